@@ -11,6 +11,7 @@ from dts_client.times import Duration, seconds
 PATH = "/api/v1/problems"
 _HOLDING_UP = frozenset(
     {"no-leader", "server-down", "agent-lost", "agent-unready", "no-agent-fits", "schedule-stuck", "steps-stuck"}
+    | {"agent-full", "queue-stalled"}
 )
 """Other kinds also name jobs and schedules, but their runs go on."""
 

@@ -159,7 +159,7 @@ def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdo
     if archive := archive_of(store):
         monitor = ArchiveMonitor(metrics, store, parts_of(archive, settings), resources.clock)
         first, state, vitals = [*first, monitor], monitor.added_to(state), monitor.added_to(vitals)
-    finder = ProblemFinder(store, settings, vitals)
+    finder = ProblemFinder(store, settings, vitals, resources.registry)
     problems = ProblemScan(store, finder.find, settings, resources.clock, name)
     groups = [partial(StoreProblems, current=problems.current)]
     service = StoreService(

@@ -4,6 +4,7 @@ import logging
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 
 from common.clock import Clock
 from common.domain.errors import DtsError, Unavailable
@@ -14,6 +15,8 @@ LONG_WAIT = 2.0
 """How many seconds a step waits for work if it can be interrupted. Each wake-up costs processor time."""
 UNTIL_WOKEN = 60.0
 """The rest of a service that has nothing to do until its `wakeup` is set, in seconds."""
+RECOVERED_AFTER = 30.0
+"""Seconds until an unexpected error is over. A service that pauses after its errors has good steps between them."""
 
 
 class Service(ABC):
@@ -46,15 +49,37 @@ def interrupt_of(source: object) -> Callable[[], None] | None:
     return getattr(source, "interrupt", None)
 
 
+@dataclass(slots=True, eq=False)
+class ServiceHealth:
+    """How the steps of a running service have gone. Times are monotonic. Stage 5 reports lasting failures. Internal."""
+
+    name: str
+    step_began: float | None = None
+    """None between two steps."""
+    error: Exception | None = None
+    """The last error, until the service has recovered."""
+    first_failure: float = 0.0
+    last_failure: float = 0.0
+
+    def step_ended(self, error: Exception | None, now: float) -> None:
+        self.step_began = None
+        if error:
+            self.first_failure = self.first_failure if self.error else now
+            self.last_failure, self.error = now, error
+        elif isinstance(self.error, DtsError) or now - self.last_failure >= RECOVERED_AFTER:
+            self.error = None
+
+
 class ServiceHost:
     """Runs each service in its own thread. They are started in order and stopped in reverse.
 
     So while a service closes, it can still use those that were started before it.
     """
 
-    def __init__(self, services: Sequence[Service], clock: Clock) -> None:
+    def __init__(self, services: Sequence[Service], clock: Clock, health: list[ServiceHealth] | None = None) -> None:
+        """Each service has an entry in `health` while it runs."""
         self._services = list(services)
-        self._runners = [_Runner(service, clock) for service in services]
+        self._runners = [_Runner(service, clock, [] if health is None else health) for service in services]
 
     def start(self) -> None:
         """Start all services. Does not block."""
@@ -77,7 +102,8 @@ class ServiceHost:
 
 
 class _Runner:
-    def __init__(self, service: Service, clock: Clock) -> None:
+    def __init__(self, service: Service, clock: Clock, running: list[ServiceHealth]) -> None:
+        self._running = running
         self.stopping = threading.Event()
         self._woken = service.wakeup or threading.Event()
         self._service = service
@@ -112,16 +138,22 @@ class _Runner:
             self._log.exception("did not close well")
 
     def _repeat(self) -> None:
+        health = ServiceHealth(self._service.name)
+        self._running.append(health)
         while not self.stopping.is_set():
             try:
+                health.step_began = self._clock.monotonic()
                 rest = self._service.step()
+                health.step_ended(None, self._clock.monotonic())
                 self._log_recovery()
                 if rest > 0 and self._clock.wait(self._woken, rest):
                     self._woken.clear()
             except Exception as error:  # noqa: BLE001
                 # The outermost loop: the service continues after any error.
+                health.step_ended(error, self._clock.monotonic())
                 self._log_error(error)
                 self._clock.wait(self.stopping, PAUSE_AFTER_ERROR)
+        self._running.remove(health)
 
     def _log_error(self, error: Exception) -> None:
         # Log a repeated error only once, because two lines a second would hide all others.

@@ -81,6 +81,8 @@ EXPIRING_CALENDARS = Hook[Callable[[TaskStore], list[ExpiringCalendar]]]("expiri
 UNREACHABLE_AGENTS = Hook[Callable[[Redis, Keys], list[UnreachableAgent]]]("unreachable_agents")
 STUCK_IDS = Hook[Callable[[TaskStore, Literal["jobs", "schedules"]], Collection[str]]]("stuck_ids")
 """Returns the jobs or schedules whose runs can't go on, according to the last scan for problems."""
+SLOT_HOLDERS = Hook[Callable[[TaskStore, str], str]]("slot_holders")
+"""Returns which runs fill the agents that a task waits for, or ''."""
 BUNDLES = Hook[Any]("bundles")
 """The operations on bundles, for commands that work without an API."""
 _Warn = Callable[[str], object]

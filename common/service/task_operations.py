@@ -14,7 +14,7 @@ from common.domain.versions import PARAMS_0_7
 from common.domain.work import Way
 from common.process.logs import log_by_outcome
 from common.process.tokens import Role
-from common.service import codecs
+from common.service import codecs, stage5
 from common.service.admission import admit, admit_retry
 from common.service.audit import Audited, is_new
 from common.service.codecs import many
@@ -121,6 +121,8 @@ class StoreTaskOperations(Operations):
         if task is None:
             return None
         decision = latest_decision(task, self._store.history(task_id), self._store.waiting(task_id))
+        if task.status is Status.PENDING and (holders := stage5.SLOT_HOLDERS.target(self._store, task_id)):
+            decision["heldBy"] = holders
         if task.late or (task.late_at and not task.status.final):
             decision["lateSince" if task.late else "lateAt"] = task.late_at
         return decision

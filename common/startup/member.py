@@ -32,7 +32,7 @@ class RegisteredProcess:
             )
             self._announcer.used, self._announcer.wakeups = resources.used_features, resources.feature_wakeups
             services = [self._announcer, *services]
-        self.resources, self.host = resources, ServiceHost(services, resources.clock)
+        self.resources, self.host = resources, ServiceHost(services, resources.clock, resources.health)
 
     def announcing(self, features: Iterable[str]) -> Self:
         """Add features that not every stage has (common.domain.versions). Call it before `begin`."""

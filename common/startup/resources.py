@@ -10,6 +10,7 @@ from common.clock import SystemClock
 from common.contracts import Bus, Queue, Registry
 from common.domain.ids import IdGenerator
 from common.domain.messages import StatusUpdate
+from common.process.service import ServiceHealth
 from common.process.settings import Settings
 from common.store.keys import Keys
 
@@ -47,6 +48,8 @@ class Resources:
         """The features in use, as a scheduler or task-manager saw them last. Services can rest until theirs is."""
         self.feature_wakeups: list[threading.Event] = []
         """The `wakeup` of each such service. They are set when another feature comes into use."""
+        self.health: list[ServiceHealth] = []
+        """An entry for each running service of this boot."""
         self._client, self._opened = client, ExitStack()
 
     def redis(self, **options: Any) -> "Redis":

@@ -173,7 +173,7 @@ class AgentProcess:
 
     def serve(self, *services: Service) -> "AgentProcess":
         """Set the services that this boot runs. They are started in this order and stopped in reverse order."""
-        self.host = ServiceHost([*services, self.readiness], self.resources.clock)
+        self.host = ServiceHost([*services, self.readiness], self.resources.clock, self.resources.health)
         return self
 
     def begin(self, pause: Callable[[float], bool]) -> bool:

@@ -152,5 +152,5 @@ def scheduler_process(
 
     `duties` creates the services of one term. The services in `always` also run while the scheduler does not lead.
     """
-    scheduler = Scheduler(resources.registry, resources.member, duties, resources.clock)
+    scheduler = Scheduler(resources.registry, resources.member, duties, resources.clock, resources.health)
     return RegisteredProcess(resources, "scheduler", [*always, scheduler], "runs for election")

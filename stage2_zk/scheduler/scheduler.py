@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from common.clock import Clock
 from common.contracts import Closing, Registry
 from common.domain.term import Term
-from common.process.service import Service, ServiceHost
+from common.process.service import Service, ServiceHealth, ServiceHost
 
 log = logging.getLogger("dts.scheduler")
 
@@ -29,9 +29,15 @@ class Scheduler(Service):
     name = "scheduler"
 
     def __init__(
-        self, registry: Registry, name: str, duties: Callable[[Term], Sequence[Service]], clock: Clock
+        self,
+        registry: Registry,
+        name: str,
+        duties: Callable[[Term], Sequence[Service]],
+        clock: Clock,
+        health: list[ServiceHealth] | None = None,
     ) -> None:
         self._registry, self._name, self._duties, self._clock = registry, name, duties, clock
+        self._health = health
         self._campaign: Closing | None = None
 
     def step(self) -> float:
@@ -47,7 +53,7 @@ class Scheduler(Service):
     def _lead(self, term: Term) -> None:
         about = {"scheduler": self._name, "epoch": term.epoch}
         log.info("leading", extra=about)
-        host = ServiceHost(self._duties(term), self._clock)
+        host = ServiceHost(self._duties(term), self._clock, self._health)
         host.start()
         while not self._clock.wait(term.lost, CHECK_EVERY):
             pass

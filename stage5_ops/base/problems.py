@@ -24,9 +24,12 @@ class ProblemKind(StrEnum):
     CLOCK_JUMPED = "clock-jumped"
     DISK_FULL = "disk-full"
     MEMORY_FULL = "memory-full"
+    SERVICE_FAILING = "service-failing"
     AGENT_LOST = "agent-lost"
     AGENT_UNREADY = "agent-unready"
     NO_AGENT_FITS = "no-agent-fits"
+    AGENT_FULL = "agent-full"
+    QUEUE_STALLED = "queue-stalled"
     STEPS_STUCK = "steps-stuck"
     SECRET_UNUSABLE = "secret-unusable"  # noqa: S105
     SCHEDULE_BROKEN = "schedule-broken"

@@ -21,7 +21,7 @@ from dts_tools.lab.errors import LabError
 from dts_tools.lab.until import until
 from tests.chaos.faults import AT_ONCE, FOR_LONG, WITHIN, FaultInjector, FaultKind, InjectedFault
 from tests.chaos.flows.crashes import crash_settings, planned
-from tests.chaos.load import Load
+from tests.chaos.load import Load, answered
 from tests.chaos.messages.on_call import OnCall
 from tests.chaos.messages.rule import Absence
 from tests.chaos.proxy import ReverseProxy
@@ -35,7 +35,7 @@ REFUSING_SEAT = "1"
 """Its agent joins with `--untrusted refuse`, and restarts without that option."""
 BURST = 100
 SEVERAL_LEASES = (2.0, 3.5)
-HARMLESS = ("cut off", "away for long", "gets 502", "loses connections", "loses an exchange", "without APIs")
+HARMLESS = ("cut off", "away for long", "gets 502", "loses connections", "loses an exchange", "without APIs", "filled")
 """Faults that end no process of the agent."""
 REFUSED, UNAVAILABLE = 4, 5
 """Exit codes of `dts`. `dts agent lost` is refused until the lease has ended."""
@@ -82,6 +82,7 @@ class JoinedFaults:
             "without power": self._cut_power,
             "cut off": self._cut_off,
             "away for long": self._keep_away,
+            "filled": self._fill,
             "gets 502": self._answer_502,
             "loses connections": self._cut_connections,
             "without APIs": self._kill_apis,
@@ -168,6 +169,21 @@ class JoinedFaults:
             begun = time.time()
             on_call.wait_for(Absence(seat.agent.name, begun, begun + self._setting.lease, [schedule]))
             seat.proxy.mend()
+
+    def _fill(self, seat: Seat) -> None:
+        """Fill the only agent that can run a schedule with tasks that hang, until a person is told."""
+        setting, agent, name = self._setting, seat.agent.name, f"hanging-{next(self._numbers)}"
+        assert setting.on_call
+        fields, released = {"labels": {"seat": seat.label}, "priority": 9}, setting.folder / name
+        content = f"until [ -e {released} ]; do sleep 1; done; {setting.journal.task(0)}"
+        slots = until(lambda: answered(lambda: setting.store.leases([agent]))[agent].get("slots"), WITHIN)
+        try:
+            for number in range(int(slots)):
+                self._load.submit(f"{name}-{number}", content, fields)
+            with setting.on_call.schedule_for({"seat": seat.label}):
+                setting.on_call.expect(f"agent-full:{agent}")
+        finally:
+            released.touch()
 
     def _answer_502(self, seat: Seat) -> None:
         seat.proxy.fault = "502"

@@ -26,6 +26,7 @@ from dts_tools.lab.stages import MemberSpec, RoleCounts, stage
 from dts_tools.lab.until import WaitTimeout
 from stage5_ops.history.archive.reading.store import open_store
 from tests.chaos.archive import RETENTION, ArchiveLoad
+from tests.chaos.failing_service import FAILING_SERVICE, ServiceFaults
 from tests.chaos.faults import FaultInjector, FaultKind, FaultLoop, kinds
 from tests.chaos.flows.crashes import CRASHES, Crashes, crash_settings
 from tests.chaos.jobs import JobLoad, make_key_file
@@ -94,9 +95,12 @@ class Run:
             setting = Setting(cluster, queue_client.store, folder, journal, JOINED_LEASES * self._lease, on_call)
             joined = JoinedFaults(setting, faults, load, self._seed, cleanup)
             joined.join(plan.joined)
-            wanted = _selected_kinds([*kinds(cluster), *joined.kinds(), *(CRASHES if admin else ())], plan.only)
+            of_stage_5 = [*CRASHES, FAILING_SERVICE] if admin else []
+            wanted = _selected_kinds([*kinds(cluster), *joined.kinds(), *of_stage_5], plan.only)
             storm, over = (
-                FaultLoop(Crashes(cluster, folder, faults, joined), rng, plan.every),
+                FaultLoop(
+                    Crashes(cluster, folder, faults, ServiceFaults(setting.store, on_call, joined)), rng, plan.every
+                ),
                 time.monotonic() + plan.seconds,
             )
             jobs = JobLoad(admin, queue_client.store, journal, folder / "code" if records else None) if admin else None

@@ -20,6 +20,7 @@ from stage5_ops.automation.jobs.resolver import Resolver
 from stage5_ops.history.archive.command_store import command_store
 from stage5_ops.history.archive.history_records import open_records
 from stage5_ops.history.bundles.operations import Bundles
+from stage5_ops.system.problems.finding.holders import slot_holders
 from stage5_ops.system.problems.store import stuck_ids
 from stage5_ops.system.runners.access import Rules
 
@@ -38,6 +39,7 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(stage5._READ_CALENDAR, read_calendar),
         _loaded(stage5.EXPIRING_CALENDARS, expiring_calendars),
         _loaded(stage5.UNREACHABLE_AGENTS, unreachable_agents),
+        _loaded(stage5.SLOT_HOLDERS, slot_holders),
         _loaded(stage5.STUCK_IDS, stuck_ids),
         _loaded(stage5.BUNDLES, Bundles),
         _loaded(stage5.COMMAND_STORE, command_store),

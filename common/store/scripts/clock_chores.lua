@@ -4,7 +4,7 @@
 -- Returns 1 if there is more to do, else 0
 local BATCH, LOCK = 200, 15000
 local GROUPS = { 'live-agents', 'live-schedulers', 'live-managers', 'live-apis', 'dts/task-manager/providers',
-  'dts/metrics/providers' }
+  'failing-services', 'dts/metrics/providers' }
 local waits = note_clock()
 if ARGV[3] ~= '' and tonumber(ARGV[4]) <= now then
   redis.call('HSET', clock_key, 'jump', 'ahead', 'from', ARGV[3], 'to', ARGV[4], 'doubtUntil', ARGV[4] + SMALL_STEP)

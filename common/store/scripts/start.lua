@@ -12,7 +12,7 @@ local agent, boot, room = ARGV[3], ARGV[4], tonumber(ARGV[5])
 local leased = redis.call('HGET', KEYS[8], 'boot') == boot
 local stopped = stage5.on_hold()
 local answers = {}
-local k = 10
+local k, any_started = 10, false
 
 local function start(task, history, id, attempt)
   local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'startedAt', 'expiresAt', 'onAgentLost', 'watches',
@@ -50,6 +50,7 @@ end
 
 for at = 6, #ARGV, 2 do
   local answer, on_lost, workflow = start(KEYS[k], KEYS[k + 1], ARGV[at], ARGV[at + 1])
+  any_started = any_started or answer == 'OK'
   local with_hash = room and (answer == 'OK' or answer == 'SAME')
   stage5.on_start(KEYS[k], agent, on_lost)
   answers[#answers + 1] = { answer, with_hash and redis.call('HGETALL', KEYS[k]) or {} }
@@ -57,5 +58,9 @@ for at = 6, #ARGV, 2 do
     room = room - stage5.size_with_values(answers[#answers][2])
   end
   k = k + 2
+end
+if any_started then
+  -- Stage 5 reports agents that start nothing while tasks wait for them.
+  redis.call('HSET', KEYS[8], 'lastStart', now)
 end
 return answers

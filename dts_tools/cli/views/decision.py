@@ -12,6 +12,7 @@ def decision_details(decision: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
         "at",
         "strategy",
         "because",
+        "heldBy",
         "comment",
         "approver",
         "unreachableSince",

@@ -37,6 +37,7 @@ from stage5_ops.agents.users.task_users import task_users
 from stage5_ops.agents.values.report import ValuesReport
 from stage5_ops.agents.values.wiring import support_values
 from stage5_ops.base.agent_api.protocol import STOPPING
+from stage5_ops.base.failing_services import failing_services
 
 
 def compose(
@@ -74,6 +75,7 @@ def compose(
     poller = OrderPoller(polling, boot, orders.follow, clock)
     orders.hang_up, process.readiness.return_waiting = poller.hang_up, orders.return_waiting
     leases.heartbeat = partial(_heartbeat, process, assigned, orders, LoadMeter(fence_link.pid, process.workplace.path))
+    leases.failing = partial(failing_services, resources)
     # Once the new lease proves that earlier boots have ended, their tasks run again, unless their results are stored.
     leases.before_take = partial(process.spool.replay, report)
     orders.on_stop = partial(leases.set_unready, agent, boot, STOPPING)

@@ -13,6 +13,7 @@ from stage5_ops.agents.joined.client import GatewayClient, Revoked
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.conversion import beat_to_wire
 from stage5_ops.base.agent_api.protocol import AgentInfo, EndedBoot, LeaseAnswer, Proof, Refused, RenewAnswer
+from stage5_ops.base.failing_services import FailingService
 
 USUAL_LEASE = 30.0
 """The duration until the server has named one, in seconds."""
@@ -29,6 +30,7 @@ class GatewayLeases:
     def __init__(self, client: GatewayClient, clock: Clock, weight: float = 1.0) -> None:
         self._client, self._clock, self._weight = client, clock, weight
         self.heartbeat: Callable[[int], Heartbeat] | None = None
+        self.failing: Callable[[], list[FailingService]] = list
         self.before_take: Callable[[], None] = lambda: None
         self._seconds, self._renew_every = USUAL_LEASE, USUAL_LEASE / 3
         self._renewed_at: float | None = None
@@ -66,7 +68,7 @@ class GatewayLeases:
         sent = self._clock.monotonic()
         self._beats += 1
         beat = beat_to_wire(self.heartbeat(self._beats)) if self.heartbeat else None
-        request = protocol.RenewRequest(boot=boot, unready=self._unready, heartbeat=beat)
+        request = protocol.RenewRequest(boot=boot, unready=self._unready, heartbeat=beat, failing=self.failing())
         try:
             answer = self._client.call(protocol.RENEW, request, self._time_left(), urgent=True)
         except Revoked:
@@ -87,7 +89,8 @@ class GatewayLeases:
         self._unready = reason = reason[:1000]
         if reason != self._unready_sent:
             with contextlib.suppress(Unavailable, Refused, Revoked):
-                self._client.call(protocol.RENEW, protocol.RenewRequest(boot=boot, unready=reason), SLOW_ANSWER)
+                request = protocol.RenewRequest(boot=boot, unready=reason, failing=self.failing())
+                self._client.call(protocol.RENEW, request, SLOW_ANSWER)
                 self._unready_sent = reason
 
     def server(self) -> str:

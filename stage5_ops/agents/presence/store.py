@@ -82,6 +82,10 @@ class Presence:
             "note", agent, self._keys_of(agent), [boot, "", StoredLease.strays.name, json.dumps(sorted(attempts))]
         )
 
+    def failing(self, agent: str, boot: str, report: str) -> None:
+        """Store which services of this boot keep failing."""
+        self._scripts.call("note", agent, self._keys_of(agent), [boot, "", StoredLease.failing.name, report])
+
     def _keys_of(self, agent: str) -> list[str]:
         return [self._keys.agent(agent), self._own.leases, self._own.boots, self._own.heartbeats]
 

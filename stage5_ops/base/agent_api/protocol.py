@@ -19,6 +19,7 @@ from common.domain.stage5.trust import RUN
 from common.domain.status import Status
 from common.domain.task import LARGEST_OUTPUT
 from common.domain.text import UNSAFE
+from stage5_ops.base.failing_services import FailingService
 
 PREFIX = "/agent/v1/"
 LONGEST_WAIT = 25.0
@@ -217,6 +218,7 @@ class RenewRequest(Model):
     boot: Boot
     unready: Annotated[str, *_line(1000)] = ""
     heartbeat: Beat | None = None
+    failing: list[FailingService] = Field(default=[], max_length=50)
 
 
 class RenewAnswer(Model):

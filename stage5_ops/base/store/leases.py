@@ -32,6 +32,8 @@ class StoredLease:
     silent = mark_field("silent")
     """Whether a scheduler has noticed that its renewal is overdue."""
     revoked = mark_field("revoked")
+    failing = text_field("failing")
+    """A JSON object with the `services` that keep failing (stage5_ops.base.failing_services), or ''."""
     strays = Field("strays", lambda strays: [(task_id, attempt) for task_id, attempt in json.loads(strays or "[]")])
     """The attempts that its boot must stop, because they are not its own any more."""
 

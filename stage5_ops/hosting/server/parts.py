@@ -24,6 +24,7 @@ from stage5_ops.__main__ import compose_api, compose_manager, compose_scheduler
 from stage5_ops.access.secrets.gate import SecretGate
 from stage5_ops.access.secrets.keyring import Keyring
 from stage5_ops.base.data_directory import SECRET_KEYS, DataDirectory
+from stage5_ops.base.failing_services import FailureReporter
 from stage5_ops.base.valkey import Valkey
 from stage5_ops.hosting.server.cgroups import enter_agent_group
 from stage5_ops.hosting.server.direct_waiting import DirectWaiting
@@ -96,7 +97,7 @@ def run_watchdog(settings: Settings, valkey: Valkey | None, directory: DataDirec
     store.secret_gate = SecretGate(store, Keyring(store, key_file, settings.manager))
     file = OutageFile(directory.path / "outage.json")
     watchdog = StoreWatchdog(store, settings, resources.clock, file, directory.path if valkey else None)
-    ServiceHost([watchdog], resources.clock).start()
+    ServiceHost([watchdog, FailureReporter(resources, "server")], resources.clock, resources.health).start()
     threading.Event().wait()
 
 

@@ -7,9 +7,9 @@ from functools import partial
 from prometheus_client import CollectorRegistry, Gauge
 
 from common.clock import Clock
-from common.domain.errors import DtsError
 from common.domain.overview import Health
 from common.store.tasks import TaskStore
+from stage5_ops.base.failing_services import describe
 from stage5_ops.base.overview import ArchiveState, FullCluster
 from stage5_ops.base.work_watch import WatchedService
 from stage5_ops.history.archive.keys import ArchiveKeys
@@ -49,8 +49,8 @@ class Prober:
         try:
             self.part.probe()
             why, took = "", round(self._clock.monotonic() - began, 4)
-        except DtsError as error:
-            why, took = str(error), None
+        except Exception as error:  # noqa: BLE001  # the outermost function of its thread
+            why, took = describe(error), None
         finally:
             self._asked_at = None
         self._state = self._state | {"why": why, "took": took, "free": self.part.free_bytes()}

@@ -19,6 +19,7 @@ from common.process.service import UNTIL_WOKEN, Service
 from common.process.settings import Settings
 from common.rpc.providers import register_provider
 from common.startup.resources import Resources
+from stage5_ops.base.failing_services import FailureReporter
 from stage5_ops.system.metrics.base import LogMetrics, create_registry
 
 SERVICE = "metrics"
@@ -34,12 +35,12 @@ log = logging.getLogger("dts.metrics")
 
 
 def process_metrics(resources: Resources, role: str) -> tuple[CollectorRegistry, Sequence[Service]]:
-    """Return the metrics of a process, and the services that collect and serve them. Raises BadSetting."""
+    """Return the metrics of a process, and the services that serve them and report failures. Raises BadSetting."""
     metrics = create_registry(role, resources.member)
     endpoint = MetricsEndpoint(
         metrics, resources.settings, resources.registry, resources.clock, (role, resources.member, resources.boot)
     )
-    return metrics, (LogMetrics(metrics), endpoint)
+    return metrics, (LogMetrics(metrics), endpoint, FailureReporter(resources, role))
 
 
 class MetricsEndpoint(Service):

@@ -22,6 +22,7 @@ from common.process.service import Service
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.delivery.sender import default_receivers
+from stage5_ops.base.failing_services import describe
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.problems import Problem, ProblemKind, ProblemList
 from stage5_ops.system.problems.messages import Message, ProblemMessages
@@ -48,6 +49,8 @@ LOCAL = frozenset(
     }
 )
 """Problems that perhaps only one of the task-managers can find."""
+TIMED = frozenset({ProblemKind.AGENT_FULL, ProblemKind.QUEUE_STALLED})
+"""Problems that are found only once the delay has passed, because a shorter wait for a slot is normal."""
 Find = Callable[[Sequence[Problem]], Sequence[Problem]]
 """Returns the problems that exist now, given the stored ones."""
 
@@ -78,7 +81,7 @@ class ProblemScan(Service):
         try:
             stored = self.scan()
         except Exception as error:
-            self._unstored = _reason(error)
+            self._unstored = describe(error)
             raise
         self._unstored = ""
         return min(self._every, REST) if stored else FRESH / 2
@@ -125,7 +128,7 @@ class ProblemScan(Service):
             return self._find(known)
         except Exception as error:
             # Whatever the error is, people must learn that the list is incomplete.
-            failed = [self._failed(_reason(error))]
+            failed = [self._failed(describe(error))]
             if failed != self._found:
                 log.warning("can't check for problems: %s", error, exc_info=not isinstance(error, DtsError))
             return failed
@@ -171,20 +174,16 @@ class ProblemScan(Service):
         entries: list[Entry] = []
         messages: list[Message] = []
         for entry in scan.entries:
+            early = entry.lasted < self._delay and entry.problem.kind not in TIMED
             if on_hold and entry.problem.kind is not ProblemKind.ON_HOLD:
                 # This may be a trial of a backup, beside the real system with the same receivers.
                 entries.append(replace(entry, lasted=0.0))
             elif entry.ended_at and entry.unseen >= min(self._delay, SETTLED):
                 messages += self._messages.resolved(entry)
-            elif entry.ended_at or entry.unseen or entry.lasted < self._delay or scan.silenced_until(entry.problem.id):
+            elif entry.ended_at or entry.unseen or early or scan.silenced_until(entry.problem.id):
                 entries.append(entry)
             else:
                 reported, due = self._messages.due(entry, scan.at)
                 entries.append(reported)
                 messages += due
         return replace(scan, entries=entries), messages
-
-
-def _reason(error: Exception) -> str:
-    # Only the errors of dts are known to contain no secret.
-    return str(error) if isinstance(error, DtsError) else type(error).__name__

@@ -7,7 +7,7 @@ from stage5_ops.base.problems import ProblemKind as Kind
 
 _OF_THE_SYSTEM = frozenset({
     Kind.NO_LEADER, Kind.CLOCK_JUMPED, Kind.MEMORY_FULL, Kind.STEPS_STUCK, Kind.ARCHIVE_FAILING, Kind.ARCHIVE_BEHIND,
-    Kind.FILES_LOST, "server-down:ZooKeeper", "server-down:Kafka",
+    Kind.FILES_LOST, Kind.QUEUE_STALLED, "server-down:ZooKeeper", "server-down:Kafka",
     "disk-full:server:store", "disk-full:server:archive", "disk-full:server:files",
 })  # fmt: skip
 
@@ -17,7 +17,7 @@ def can_begin(store: TaskStore, problem_id: str) -> bool:
     kind, _, subject = problem_id.partition(":")
     if problem_id in _OF_THE_SYSTEM:
         return True
-    if kind in (Kind.AGENT_LOST, Kind.AGENT_UNREADY, "agent-full", Kind.NO_AGENT_FITS, Kind.DISK_FULL):
+    if kind in (Kind.AGENT_LOST, Kind.AGENT_UNREADY, Kind.AGENT_FULL, Kind.NO_AGENT_FITS, Kind.DISK_FULL):
         return subject in store.agents()
     if kind in (Kind.SCHEDULE_BROKEN, Kind.SCHEDULE_STUCK):
         return subject in store.schedule_ids()

@@ -65,6 +65,14 @@ class OnCall:
         with suppress(WaitTimeout):
             until(lambda: time.time() > due and reported(), due + rule.SLACK - time.time(), every=0.2)
 
+    def expect(self, problem_id: str) -> None:
+        """Wait for the message about a problem whose id begins like this. Raises WaitTimeout."""
+
+        def reported() -> bool:
+            return any(message.about.startswith(problem_id) for message in rule.open_problems(self._messages()))
+
+        until(reported, 2 * rule.DELAY + rule.ARRIVES_WITHIN, every=0.2, what=f"a message about {problem_id}")
+
     def verdict(self, storm: FaultLoop) -> FeatureVerdict:
         """Call it when all tasks have ended. Waits for the messages that are missing."""
         outcomes = answered(lambda: list(read_outcomes(self._store, self._journal)))

@@ -2,6 +2,7 @@
 
 import json
 import logging
+from contextlib import suppress
 from hashlib import blake2b
 
 from common.domain.errors import Rejected, Unavailable
@@ -59,13 +60,18 @@ class JoinedLeases:
         With another server's setting, a renewal whose answer is lost could end the lease before the agent's deadline.
         """
         agent, boot = who.agent, request.boot
-        lease = read_lease(self._store, agent, StoredLease.boot, StoredLease.length_ms)
+        lease = read_lease(self._store, agent, StoredLease.boot, StoredLease.length_ms, StoredLease.failing)
         if lease.boot != boot or not lease.length_ms:
             raise _lost()
         seconds = lease.length_ms / 1000
         heartbeat = beat_from_wire(request.heartbeat, agent, boot) if request.heartbeat else None
         if not self._presence.renew(agent, boot, seconds, request.unready, heartbeat):
             raise _lost()
+        services = [service.model_dump() for service in request.failing]
+        if (failing := json.dumps({"services": services}) if services else "") != lease.failing:
+            # A full store must not cost the agent its lease.
+            with suppress(Unavailable):
+                self._presence.failing(agent, boot, failing)
         return protocol.RenewAnswer(seconds=seconds, renew_every=renew_every(seconds))
 
     def release(self, who: Identity, request: protocol.ReleaseRequest) -> protocol.ReleaseAnswer:

@@ -26,9 +26,11 @@ class AgentCheck:
         self._agents, self._tasks = FleetReader(store), WaitingReader(store)
         self.fleet = Fleet({})
         """As it was last read."""
+        self.placeable: list[Waiting] = []
+        """The waiting tasks that fit an agent which is ready."""
 
     def find(self, survey: Survey) -> Iterator[Problem]:
-        self.fleet = self._agents.read(survey)
+        self.fleet, self.placeable = self._agents.read(survey.now, survey.known), []
         # A restored system knows the agents of the old one, which have had no reason to connect yet.
         if Kind.ON_HOLD in survey.found:
             return
@@ -42,7 +44,6 @@ class AgentCheck:
         nearest, subject_of = cache(self._nearest), cache(partial(_subject, survey))
         by_agent: defaultdict[str, list[Waiting]] = defaultdict(list)
         unfit: defaultdict[str, list[Waiting]] = defaultdict(list)
-        placeable = []
         for waiting in tasks:
             agent = nearest(waiting.requirements)
             if waiting.task.unreachable_since:
@@ -50,7 +51,7 @@ class AgentCheck:
             elif not agent or agent.state in (State.DRAINED, State.STOPPED):
                 unfit[subject_of(waiting.requirements, agent.name if agent else "")].append(waiting)
             elif agent.state is State.READY:
-                placeable.append(waiting)
+                self.placeable.append(waiting)
             else:
                 by_agent[agent.name].append(waiting)
         for name, agent in self.fleet.agents.items():
@@ -59,7 +60,7 @@ class AgentCheck:
             yield holding_up(survey, self._no_fit(subject, held[0], nearest(held[0].requirements)), held)
         # One that was only kept from the round before has its runs already.
         if survey.halt and not survey.halt.runs:
-            yield holding_up(survey, survey.halt, placeable)
+            yield holding_up(survey, survey.halt, self.placeable)
 
     def _nearest(self, requirements: Requirements) -> Agent | None:
         return nearest_of(
@@ -128,10 +129,10 @@ def _problems_of(survey: Survey, agent: Agent, tasks: Sequence[Waiting]) -> Iter
         else:
             text = "Fix that on the machine {}. The agent then takes tasks again by itself."
             advice = phrase("found.unready-do", text, agent.host)
-        yield holding_up(survey, Problem(Kind.AGENT_UNREADY, name, summary, advice, page="/agents"), tasks)
+        yield holding_up(survey, Problem(Kind.AGENT_UNREADY, name, summary, advice, page=f"/agents/{name}"), tasks)
     elif agent.state is State.UNKNOWN:
         survey.explained.update(waiting.run.member for waiting in tasks)
-        for kind in (*AT_FAULT.values(), Kind.NO_AGENT_FITS):
+        for kind in (*AT_FAULT.values(), Kind.NO_AGENT_FITS, Kind.AGENT_FULL):
             yield from survey.earlier(kind, name)
 
 

@@ -48,7 +48,10 @@ def archive(survey: Survey) -> Iterator[Problem]:
     errors = [part["why"] for part in state["parts"] if not part["ok"]] + [state["why"] if state["waiting"] else ""]
     if errors[0]:
         summary = phrase("found.archive", "The archive is unavailable: {}.", errors[0])
-        text = "Repair its database or disk. Tasks continue, and ended ones wait in the store until then (now {})."
+        text = (
+            "Remove that cause; the server's log has details. "
+            "Tasks continue, and ended ones wait in the store until then (now {})."
+        )
         advice = phrase("found.archive-do", text, state["waiting"])
         yield Problem(ProblemKind.ARCHIVE_FAILING, "", summary, advice, page="/system")
         yield from survey.reported(ProblemKind.ARCHIVE_BEHIND)

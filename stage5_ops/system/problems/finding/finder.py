@@ -4,6 +4,7 @@ import logging
 from collections.abc import Callable, Collection, Iterable
 from typing import NamedTuple
 
+from common.contracts import Registry
 from common.domain.errors import Unavailable
 from common.domain.phrases import phrase
 from common.process.settings import Settings
@@ -11,7 +12,19 @@ from common.store.tasks import TaskStore
 from stage5_ops.base.overview import FullCluster, ServerDisk
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
-from stage5_ops.system.problems.finding import bundles, clock, cluster, expiry, followers, hooks, late, space, steps
+from stage5_ops.system.problems.finding import (
+    bundles,
+    clock,
+    cluster,
+    expiry,
+    followers,
+    hooks,
+    late,
+    services,
+    space,
+    stalls,
+    steps,
+)
 from stage5_ops.system.problems.finding.agents import AgentCheck
 from stage5_ops.system.problems.finding.definitions.check import DefinitionCheck
 from stage5_ops.system.problems.finding.notifications import NotificationCheck
@@ -34,7 +47,9 @@ class Check(NamedTuple):
 class ProblemFinder:
     """Keep it from round to round, because it remembers what it has read. Use it in one thread."""
 
-    def __init__(self, store: TaskStore, settings: Settings, state: Callable[[], FullCluster]) -> None:
+    def __init__(
+        self, store: TaskStore, settings: Settings, state: Callable[[], FullCluster], registry: Registry | None = None
+    ) -> None:
         self._store, self._settings, self._state = store, settings, state
         self._last: list[Problem] = []
         self._disks: dict[str, ServerDisk] = {}
@@ -45,6 +60,7 @@ class ProblemFinder:
             Check("cluster", cluster.servers, [Kind.SERVER_DOWN, Kind.NO_LEADER]),
             Check("clock", clock.jump, [Kind.CLOCK_JUMPED]),
             Check("agents", agents.find, [Kind.AGENT_LOST, Kind.AGENT_UNREADY, Kind.NO_AGENT_FITS]),
+            Check("stalls", stalls.StallCheck(agents).find, stalls.KINDS),
             Check("steps", steps.stuck_steps, [Kind.STEPS_STUCK]),
             Check("schedules", ScheduleCheck(store, agents).find, [Kind.SCHEDULE_BROKEN, Kind.SCHEDULE_STUCK]),
             Check("definitions", DefinitionCheck().find, DefinitionCheck.KINDS),
@@ -59,6 +75,7 @@ class ProblemFinder:
             Check("certificates", expiry.certificates, [Kind.CERTIFICATE_EXPIRES]),
             Check("tokens", expiry.tokens, [Kind.TOKEN_EXPIRES]),
             Check("calendars", expiry.calendars, [Kind.CALENDAR_EXPIRES]),
+            Check("services", lambda survey: services.failing(survey, agents.fleet, registry), [Kind.SERVICE_FAILING]),
         ]
 
     def with_disks(self, state: Callable[[], FullCluster]) -> Callable[[], FullCluster]:

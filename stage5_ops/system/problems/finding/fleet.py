@@ -1,6 +1,6 @@
 """Fleet: the state of each agent, and which tasks it can run, or could before it went away. Internal."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from functools import cached_property
@@ -12,11 +12,11 @@ from common.domain.stage5.trust import kinds_refused
 from common.domain.versions import fields_lacking
 from common.domain.workflows.expansion import AGENT_LABEL
 from common.store.tasks import TaskStore
+from common.strategies.pool import Requirements, fits
 from stage5_ops.base.agent_api.protocol import STOPPING
 from stage5_ops.base.problems import ProblemKind
 from stage5_ops.base.store.leases import StoredLease
 from stage5_ops.system.problems.finding.store import AgentRow, SurveyStore
-from stage5_ops.system.problems.finding.survey import Survey
 
 RETURNS_WITHIN = 60.0
 """How many seconds a joined agent has to come back after an outage of the server."""
@@ -50,6 +50,8 @@ class Agent:
     unready: str
     seen_at: str
     """Only if it has no lease."""
+    failing: str
+    """See StoredLease."""
 
 
 @dataclass(frozen=True)
@@ -62,6 +64,11 @@ class Fleet:
         """Return the agents that have all these labels."""
         groups = sorted((self._by_label.get(label, {}) for label in labels), key=len) or [self.agents]
         return [agent for name, agent in groups[0].items() if all(name in group for group in groups)]
+
+    def ready_for(self, requirements: Requirements) -> tuple[str, ...]:
+        """Return the names of the agents that take tasks with these requirements, whether they are full or not."""
+        ready = (agent for agent in self.with_labels(requirements[1]) if agent.state is State.READY)
+        return tuple(agent.name for agent in ready if fits(agent.abilities, requirements))
 
     @cached_property
     def _by_label(self) -> Mapping[tuple[str, str], Mapping[str, Agent]]:
@@ -79,17 +86,18 @@ class FleetReader:
         self._store = SurveyStore(store)
         self._decoded: dict[AgentRow, tuple[Agent, float]] = {}
 
-    def read(self, survey: Survey) -> Fleet:
+    def read(self, now: float, problems: Container[str] = ()) -> Fleet:
+        """`problems` has the ids of the known problems."""
         rows, drained, quarantined = self._store.agents()
-        self._decoded = {row: self._decoded.get(row) or (_agent(*row), survey.now) for row in rows}
+        self._decoded = {row: self._decoded.get(row) or (_agent(*row), now) for row in rows}
         agents = {}
         for agent, since in self._decoded.values():
             # The leader gives no agent up while the API is down.
-            overdue = agent.state is State.UNKNOWN and agent.seen_at and abs(survey.now - since) > RETURNS_WITHIN
+            overdue = agent.state is State.UNKNOWN and agent.seen_at and abs(now - since) > RETURNS_WITHIN
             agents[agent.name] = replace(agent, state=State.LOST) if overdue else agent
         for name, until in quarantined.items():
-            known = survey.earlier(ProblemKind.AGENT_UNREADY, name)
-            lasts = until + (PROBATION if known else 0) > survey.now
+            known = f"{ProblemKind.AGENT_UNREADY}:{name}" in problems
+            lasts = until + (PROBATION if known else 0) > now
             if lasts and name in agents and agents[name].state in (State.READY, State.UNKNOWN, State.LOST):
                 agents[name] = replace(agents[name], state=State.UNREADY, unready=QUARANTINED)
         for name in agents.keys() & drained:
@@ -122,4 +130,6 @@ def _agent(name: str, lease: str, seen: str, expected: str) -> Agent:
         users=frozenset(stored.users.split(",")),
         lacks=kinds_refused(fields) | (fields_lacking(fields) if lease else frozenset()),
     )
-    return Agent(name, state, abilities, stored.host or name, stored.joined, unready, fields.get("at", ""))
+    return Agent(
+        name, state, abilities, stored.host or name, stored.joined, unready, fields.get("at", ""), stored.failing
+    )

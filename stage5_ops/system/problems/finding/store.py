@@ -24,9 +24,11 @@ from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.store.leases import ABILITIES, StoredLease
 
 PART = 500
-"""How many schedules one script reads. Redis serves nobody else meanwhile."""
+"""How many schedules or tasks one script reads. Redis serves nobody else meanwhile."""
 _LEASE = (*names_of([StoredLease.boot, StoredLease.host, StoredLease.joined]), *ABILITIES)
-_HEALTH = names_of([StoredLease.unready, StoredLease.unready_id, StoredLease.silent, StoredLease.revoked])
+_HEALTH = names_of(
+    [StoredLease.unready, StoredLease.unready_id, StoredLease.silent, StoredLease.revoked, StoredLease.failing]
+)
 
 
 class AgentRow(NamedTuple):
@@ -44,6 +46,14 @@ class AgentRows(NamedTuple):
     agents: list[AgentRow]
     drained: list[str]
     quarantined: dict[str, float]
+
+
+class AgentLoad(NamedTuple):
+    """Whether an agent has no free slot, and when it last started a task, in seconds since 1970."""
+
+    name: str
+    full: bool
+    last_start: float
 
 
 class Suspect(NamedTuple):
@@ -98,6 +108,22 @@ class SurveyStore:
         drained, flat, *rows = self._scripts.call("agents", "", sources, [*_LEASE, *_HEALTH])
         quarantined = {name: float(until) / 1000 for name, until in zip(flat[::2], flat[1::2], strict=True)}
         return AgentRows([AgentRow(*row) for row in sorted(rows)], drained, quarantined)
+
+    def loads(self, agents: Sequence[str]) -> list[AgentLoad]:
+        """Return the load of each of these agents."""
+        keys = [key for agent in agents for key in (self._keys.agent(agent), self._keys.held_tasks(agent))]
+        rows = self._scripts.call("loads", "", keys, []) if agents else []
+        return [AgentLoad(name, bool(full), at / 1000) for name, (full, at) in zip(agents, rows, strict=True)]
+
+    def places_taken(self, limit_key: str) -> int:
+        """Return how many tasks hold a place under a limit."""
+        with redis_errors():
+            return int(self._redis.scard(self._keys.limit(limit_key)))
+
+    def held_ids(self, agent: str) -> list[str]:
+        """Return the oldest tasks of an agent."""
+        with redis_errors():
+            return list(map(str, self._redis.zrange(self._keys.held_tasks(agent), 0, PART - 1)))
 
     def waiting_tasks(self, limit: int) -> dict[str, str]:
         """Return up to `limit` tasks of each queue: by its id, a text that changes whenever the task does."""

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from typing import Self
 
 from common.domain.phrases import phrase
 from common.domain.schedules.runs import TAG
@@ -22,13 +23,20 @@ MOST_RUNS = 50
 
 @dataclass(frozen=True, slots=True)
 class Waiting:
-    """A task that is ready to start, or that runs on an unreachable agent."""
+    """A task that is ready to start, or that holds a slot, with the run that it belongs to."""
 
     task: Task
     requirements: Requirements
     run: RunRef
     schedule: str
     job: str
+
+    @classmethod
+    def of(cls, task: Task) -> Self:
+        run = RunRef("workflow", task.workflow) if task.workflow else RunRef("task", task.task_id)
+        tag = task.spec.tags.get(TAG, "")
+        schedule = tag if run.id.startswith(f"{tag}.") else ""
+        return cls(task, requirements_of(task), run, schedule, task.job.job_id if task.job else "")
 
     @property
     def name(self) -> str:
@@ -53,10 +61,10 @@ class WaitingReader:
         for task in self._store.summaries(list(unread)):
             if task.task_id in unread:
                 unread.remove(task.task_id)
-                self._read[task.task_id, rows[task.task_id]] = _waiting(task)
+                self._read[task.task_id, rows[task.task_id]] = Waiting.of(task)
         found = {waiting.task.task_id: waiting for waiting in self._read.values()}
         for task_id, (task, _) in self._narrow([waiting.task for waiting in found.values()]).items():
-            found[task_id] = _waiting(task)
+            found[task_id] = Waiting.of(task)
         return sorted(found.values(), key=lambda waiting: (waiting.task.created_at, waiting.task.task_id)), unread
 
 
@@ -88,10 +96,3 @@ def holding_up(survey: Survey, problem: Problem, tasks: Sequence[Waiting]) -> Pr
 def cancel_command(run: RunRef) -> str:
     """Return the command that cancels a run."""
     return f"dts cancel {run.id}" if run.kind == "task" else f"dts workflow cancel {run.id}"
-
-
-def _waiting(task: Task) -> Waiting:
-    run = RunRef("workflow", task.workflow) if task.workflow else RunRef("task", task.task_id)
-    tag = task.spec.tags.get(TAG, "")
-    schedule = tag if run.id.startswith(f"{tag}.") else ""
-    return Waiting(task, requirements_of(task), run, schedule, task.job.job_id if task.job else "")

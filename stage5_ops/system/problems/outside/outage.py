@@ -1,4 +1,4 @@
-"""An outage of the store, and the file that keeps it across restarts of the server. Internal."""
+"""An outage of the store or of the reports, and the file that keeps it across restarts of the server. Internal."""
 
 import logging
 import os
@@ -29,10 +29,15 @@ class Outage:
     """When each receiver last got the problem."""
     resolved: frozenset[int] = frozenset()
     """The receivers that got its end."""
+    kind: ProblemKind = ProblemKind.STORE_DOWN
 
     def problem(self, server: str, directory: Path | None) -> Problem:
         """`directory` is the data directory, if the store is in it."""
-        if directory and is_disk_full(self.error):
+        if self.kind is ProblemKind.CHECK_FAILING:
+            summary = phrase("outage.reports", "{} can't report failures and problems. {}", server, self.error)
+            english = "Run `dts status`, read the log of the server or of the task-managers, then restart them."
+            advice = phrase("outage.reports-do", english)
+        elif directory and is_disk_full(self.error):
             summary = phrase("outage.disk", "The disk of the server {} is full, so nothing starts.", server)
             english = "Free some space on the disk of {}, but keep the files of dts. The server continues by itself."
             advice = phrase("outage.disk-do", english, str(directory))
@@ -43,7 +48,7 @@ class Outage:
                 if directory
                 else phrase("outage.external-do", "Start or repair Redis. dts continues by itself.")
             )
-        return Problem(ProblemKind.STORE_DOWN, "", summary, advice, since=self.since)
+        return Problem(self.kind, "", summary, advice, since=self.since)
 
 
 class OutageFile:

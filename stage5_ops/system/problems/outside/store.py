@@ -1,8 +1,9 @@
-"""Checks that the store accepts writes, and that the leader handles its schedules. Internal."""
+"""Checks that the store accepts writes, and reads the schedule and the message that are due first. Internal."""
 
 from common.store.agents import scored_members
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
+from stage5_ops.automation.notifications.keys import NotificationKeys
 
 
 def check_writable(store: TaskStore) -> None:
@@ -14,6 +15,15 @@ def check_writable(store: TaskStore) -> None:
 
 def first_due_schedule(store: TaskStore) -> tuple[str, float] | None:
     """Return the schedule that the leader should have checked first, and since when (ms). Raises Unavailable."""
+    return _first_due(store, store.keys.schedules)
+
+
+def first_due_message(store: TaskStore) -> tuple[str, float] | None:
+    """Return the same for the queue of notifications that has those about problems."""
+    return _first_due(store, NotificationKeys(store.keys).notifications_due_0_6)
+
+
+def _first_due(store: TaskStore, key: str) -> tuple[str, float] | None:
     with redis_errors():
-        due = store.redis.zrangebyscore(store.keys.schedules, "-inf", store.now() * 1000, 0, 1, withscores=True)
+        due = store.redis.zrangebyscore(key, "-inf", store.now() * 1000, 0, 1, withscores=True)
     return next(iter(scored_members(due)), None)

@@ -1,4 +1,4 @@
-"""StoreWatchdog: sends the problem `store-down` directly, because other notifications need the store. Internal."""
+"""StoreWatchdog: sends a message directly if the store or the task-managers can't carry it. Internal."""
 
 import hashlib
 import logging
@@ -17,9 +17,11 @@ from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.delivery.sender import NotificationSender, default_receivers
 from stage5_ops.automation.notifications.delivery.webhooks import NotSent
 from stage5_ops.automation.notifications.store import TRIED_FOR
+from stage5_ops.base.problems import ProblemKind
 from stage5_ops.system.problems.messages import PROBLEM, REMIND_AFTER, RESOLVED, problem_body, receivers_of
 from stage5_ops.system.problems.outside.kept_secrets import KeptSecrets
 from stage5_ops.system.problems.outside.outage import LONGEST_ERROR, Outage, OutageFile
+from stage5_ops.system.problems.outside.reporting import ReportingWatch
 from stage5_ops.system.problems.outside.store import check_writable
 from stage5_ops.system.problems.scan import SETTLED
 
@@ -51,6 +53,7 @@ class StoreWatchdog(Service):
         names = [name for index in self._events if (name := secret_of(defaults[index].url))]
         self._secrets = KeptSecrets(store, names, self._server)
         self._sender = NotificationSender(settings, clock, reveal=self._secrets.reveal)
+        self._reporting = ReportingWatch(store, clock)
         self._outage = file.load() if file else None
         # These times are monotonic, so that a jump of the clock sends nothing.
         self._last_failure = clock.monotonic()
@@ -62,23 +65,25 @@ class StoreWatchdog(Service):
         try:
             check_writable(self._store)
             self._secrets.refresh()
+            kind, why = ProblemKind.CHECK_FAILING, self._reporting.obstacle()
         except Unavailable as error:
-            self._on_failure(str(error)[:LONGEST_ERROR])
-            down = True
+            self._reporting.restart()
+            kind, why = ProblemKind.STORE_DOWN, str(error)
+        if down := bool(why):
+            self._on_failure(kind, why[:LONGEST_ERROR])
         else:
             self._on_success()
-            down = False
         for receiver, events in self._events.items():
             if self._outage and self._clock.monotonic() >= self._next_tries.get(receiver, -inf):
                 self._notify(self._outage, receiver, events, down=down)
         return min(self._interval, INTERVAL_WHILE_DOWN) if down else self._interval
 
-    def _on_failure(self, error: str) -> None:
+    def _on_failure(self, kind: ProblemKind, error: str) -> None:
         self._last_failure = now = self._clock.monotonic()
         if self._first_failure is None:
             self._first_failure = now
         if now - self._first_failure >= self._delay and (self._outage is None or self._outage.ended_at):
-            self._record(Outage(self._timestamp(self._first_failure), error))
+            self._record(Outage(self._timestamp(self._first_failure), error, kind=kind))
 
     def _on_success(self) -> None:
         # A store that comes and goes has one outage.
@@ -113,13 +118,13 @@ class StoreWatchdog(Service):
             self._sender.send(message_id[:32], "", body, default=receiver)
         except NotSent as error:
             if self._send_errors.get(receiver) != str(error):
-                log.warning("can't report store-down to receiver %d of DTS_NOTIFY_URL: %s", receiver + 1, error)
+                log.warning("can't report %s to receiver %d of DTS_NOTIFY_URL: %s", problem.id, receiver + 1, error)
             self._send_errors[receiver] = str(error)
             pause = max(self._interval, min(error.again_after, TRIED_FOR))
             self._next_tries[receiver] = self._clock.monotonic() + pause
             return error.final
         self._send_errors.pop(receiver, None)
-        log.info("sent `%s` for store-down to receiver %d of DTS_NOTIFY_URL", event, receiver + 1)
+        log.info("sent `%s` for %s to receiver %d of DTS_NOTIFY_URL", event, problem.id, receiver + 1)
         return True
 
     def _record(self, outage: Outage | None) -> None:

@@ -1,0 +1,73 @@
+"""What takes up the slots of agents, for problems, `--explain` and the page of a run. Internal."""
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from common.domain.phrases import Phrase, in_sequence, phrase
+from common.domain.timestamps import to_seconds_or_zero
+from common.store.tasks import TaskStore
+from stage5_ops.access.secrets.placement import SecretLabels
+from stage5_ops.system.problems.finding.fleet import FleetReader
+from stage5_ops.system.problems.finding.store import AgentLoad, SurveyStore
+from stage5_ops.system.problems.finding.survey import NAMED
+from stage5_ops.system.problems.finding.waiting import Waiting
+
+
+@dataclass(frozen=True, slots=True)
+class Holders:
+    """The tasks on the first of some full agents, oldest first, and a sentence about them."""
+
+    tasks: Sequence[Waiting]
+    text: str
+
+
+def read_holders(store: TaskStore, full: Sequence[AgentLoad], now: float) -> Holders:
+    """The text is like "web2 is full: 4 runs of heartbeat, the oldest for 9 minutes"."""
+    ids = [task_id for load in full[:NAMED] for task_id in SurveyStore(store).held_ids(load.name)]
+    tasks = sorted(map(Waiting.of, store.summaries(ids) if ids else ()), key=_began)
+    parts = []
+    for load in full[:NAMED]:
+        if own := [held for held in tasks if held.task.agent == load.name]:
+            text = "{} is full: {}, the oldest for {}"
+            parts.append(phrase("found.full", text, load.name, _counted(own), _duration(now - _began(own[0]))))
+    if full[NAMED:]:
+        parts.append(phrase("found.full-more", "further agents that fit and are full: {}", len(full) - NAMED))
+    return Holders(tasks, in_sequence(parts) if parts else "")
+
+
+def slot_holders(store: TaskStore, task_id: str) -> str:
+    """Return what holds the agents that fit a task; '' unless the task waits for a slot. Raises Unavailable."""
+    if not (ready := store.ready(among=[task_id])):
+        return ""
+    task, _ = SecretLabels(store)(ready).get(task_id, (ready[0], ""))
+    now = store.now()
+    loads = SurveyStore(store).loads(FleetReader(store).read(now).ready_for(Waiting.of(task).requirements))
+    return read_holders(store, loads, now).text if all(load.full for load in loads) else ""
+
+
+def _began(held: Waiting) -> float:
+    return to_seconds_or_zero(held.task.started_at or held.task.updated_at)
+
+
+def _counted(tasks: Sequence[Waiting]) -> str:
+    names = Counter(held.name for held in tasks).most_common(NAMED)
+    parts = []
+    for name, count in names:
+        if count == 1:
+            parts.append(phrase("found.holder", "1 run of {}", name))
+        elif count == len({held.run for held in tasks if held.name == name}):
+            parts.append(phrase("found.holder-runs", "{} runs of {}", count, name))
+        else:
+            parts.append(phrase("found.holder-tasks", "{} tasks of {}", count, name))
+    if others := len(tasks) - sum(count for _, count in names):
+        parts.append(phrase("found.holder-others", "{} more", others))
+    return Phrase(", ".join(parts), "list", *parts)
+
+
+def _duration(seconds: float) -> str:
+    if seconds >= 7200:
+        return phrase("found.hours", "{} hours", int(seconds / 3600))
+    if seconds >= 120:
+        return phrase("found.minutes", "{} minutes", int(seconds / 60))
+    return phrase("found.seconds", "{} s", max(0, int(seconds)))
