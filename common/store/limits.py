@@ -22,6 +22,7 @@ def limits_of(settings: Settings) -> Limits:
         audit_retention=settings.audit_retention,
         audit_entries=settings.audit_entries,
         archived=bool(settings.archive_url),
+        run_budget=settings.run_budget,
     )
 
 

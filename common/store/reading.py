@@ -162,8 +162,8 @@ class TaskReader(AgentReader):
             priority = self._redis.hget(self.keys.task(task_id), "priority")
             seconds, micros = self._redis.time()
         # The task's score is the time since which it is ready, minus a minute per level of priority above 4 (see
-        # `ready` in prelude.lua).
-        since = turn / 1000 + (int(priority or 4) - 4) * 60
+        # `ready` in prelude.lua). A large run adds a multiple of 10**13 (stage5/turns.lua).
+        since = turn % 10**13 / 1000 + (int(priority or 4) - 4) * 60
         return max(0.0, seconds + micros / 1_000_000 - since)
 
     def unplaceable(self, limit: int = 1000) -> list[Task]:

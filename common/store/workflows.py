@@ -9,13 +9,14 @@ from common.domain.batches import batches
 from common.domain.errors import CorruptTask, InvalidWorkflow
 from common.domain.phrases import Phrase, phrase
 from common.domain.stage5.approval import WAITING, decode_approval, expired_text
+from common.domain.stage5.budget import check_budget, within_budget
 from common.domain.stage5.job_run import JobRun
 from common.domain.stage5.run_warnings import Warnings, task_warnings, workflow_warnings
 from common.domain.stage5.steps import CONDITION_FAILED
 from common.domain.stage5.trust import Trust, callers_trust, trust_of
 from common.domain.status import Answer, Status
 from common.domain.tracing import caller
-from common.domain.workflows.dependencies import WorkflowTaskState, without_items, workflow_status
+from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.domain.workflows.expansion import (
     Agent,
     expand_tasks,
@@ -125,7 +126,7 @@ class WorkflowOperations(TaskWriter):
 
         SAME means that the same workflow exists already. CONFLICT means that a different workflow, or a task, has the
         returned id. FULL means that too many tasks wait. STALE_STATE means that the workflow is a run of a job that has
-        another revision by now.
+        another revision by now. Raises InvalidWorkflow, also if its run would have too many tasks.
         """
         try:
             keys, args = self.keys, self.workflow_args(workflow_id, workflow)
@@ -138,10 +139,8 @@ class WorkflowOperations(TaskWriter):
             return Submitted(workflow_id, Answer.SAME)
         shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring]
         shared += [keys.workflows, keys.task_prefix, keys.workflow_prefix]
-        # Steps that wait for their child runs can fill the queue, so those runs need room of their own.
-        bound = self._limits.pending * (1 + (workflow.job_run.depth if workflow.job_run else 0))
-        answer, found = self._scripts.call("workflow", by, shared, [bound, *args])
-        return Submitted(found, Answer(answer))
+        answer, found = self._scripts.call("workflow", by, shared, [self.pending_bound, self.run_budget, *args])
+        return Submitted(found, within_budget(answer, self.run_budget))
 
     def workflow_args(self, workflow_id: str, workflow: Workflow) -> list[Any]:
         """Return the arguments that create a workflow (scripts/create_workflow.lua). Raises InvalidWorkflow."""
@@ -153,6 +152,7 @@ class WorkflowOperations(TaskWriter):
             joined_agents(self._redis, self.keys) if any(task.require_all for task in workflow.tasks.values()) else (),
         )
         members = list(expand_tasks(workflow, workflow_id, each))
+        check_budget(len(members), self.run_budget)
         names = [name for group in expanded_names(workflow, each).values() for name in group]
         placement = {name: {"agents": one.agents, "leftOut": one.left_out} for name, one in each.items()}
         args: list[Any] = [workflow_id, workflow.digest(), json.dumps(workflow.document(), ensure_ascii=False)]
@@ -243,12 +243,12 @@ class WorkflowOperations(TaskWriter):
         (stored,) = self.workflows([workflow_id])
         if stored is None:
             return Answer.NOT_FOUND
-        tasks = self.members(stored)
+        tasks = self.members(stored.only_steps())
         if any(task.approval == WAITING for task in tasks) and not any(task.attempt for task in tasks):
             # Nothing has run, so there is nothing to clean up, and a step that stayed would ask for approval again.
             spared = ""
         unended = [task for task in tasks if not task.status.final and task.when != spared]
-        left = [task_id_of(workflow_id, task.name) for task in without_items(unended)]
+        left = [task_id_of(workflow_id, task.name) for task in unended]
         answers = self.cancel_together(left, by) if left else []
         self.note_cancelled(workflow_id, cancelled=True)
         if not spared and left:

@@ -57,6 +57,8 @@ class Limits:
     """Whether the default receiver is also notified of each success."""
     archived: bool = False
     """Whether the settings name an archive. If so, nothing is purged, even before the archive is noted in the store."""
+    run_budget: int = 1_000_000
+    """How many tasks an outermost run may have, with its items, shards and child runs."""
 
 
 class TaskWriter(TaskReader):
@@ -153,6 +155,11 @@ class TaskWriter(TaskReader):
     def pending_bound(self) -> int:
         """How many tasks may wait. Internal."""
         return self._limits.pending
+
+    @property
+    def run_budget(self) -> int:
+        """How many tasks an outermost run may have. Internal."""
+        return self._limits.run_budget
 
     def in_detail(self, tasks: Sequence[Task]) -> list[Task]:
         """Return these ready tasks with all their fields, shortened as in lists. Unreadable tasks stay as they are."""

@@ -4,6 +4,7 @@ from functools import cache
 
 from common.domain.errors import NeedsAdmin
 from common.domain.phrases import phrase
+from common.domain.stage5.budget import check_budget
 from common.domain.task import Submission, TaskSpec
 from common.domain.tracing import caller
 from common.domain.versions import STEPS
@@ -17,6 +18,8 @@ from stage5_ops.automation.jobs.changes import JobChange
 from stage5_ops.automation.jobs.child_retry import why_not_alone
 from stage5_ops.automation.jobs.inputs import decide_inputs
 from stage5_ops.automation.jobs.protection import Protection
+from stage5_ops.automation.jobs.references.checks import stored_jobs
+from stage5_ops.automation.jobs.run_size import RunSize
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.history.bundles.admission import check_bundles
 
@@ -41,6 +44,7 @@ class Admission(stage5.Admission):
             self._store.require([STEPS], work.refusal)
         if work.way is Way.RETRY_MANY:
             return
+        self._check_budget(work)
         if work.bundles:
             check_bundles(self._store, work)
         # Nobody waits for the answer at a schedule's time. Its run fails at the start gate, and so sends notifications.
@@ -55,6 +59,11 @@ class Admission(stage5.Admission):
             return workflow
         protection = Protection(self._store)
         return decide_inputs(workflow, cache(lambda job_id: bool(protection.why(job_id, None))))
+
+    def _check_budget(self, work: Work) -> None:
+        """Only a run is counted. The size of a definition depends on values and jobs that can change until it runs."""
+        if work.around and isinstance(run := work.around[0], Workflow) and not isinstance(work, JobChange):
+            check_budget(RunSize(stored_jobs(self._store)).of_workflow(run, {}), self._store.run_budget)
 
     def _why_only_admins(self, work: Work) -> str:
         if isinstance(work, JobChange):

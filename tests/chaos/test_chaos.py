@@ -46,10 +46,8 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
     assert {line.split("\t")[0] for line in shown.stdout.splitlines()} >= set(HURT)
     assert "0 lost, 0 violations" in shown.stdout
     assert "not checked" not in shown.stdout
-    assert all(
-        f"{name}\t0 of " in shown.stdout
-        for name in ("jobs", "archive", "approvals", "late", "hooks", "calendar", "trust", "flows", "messages")
-    )
+    loads = ("jobs", "archive", "approvals", "late", "hooks", "calendar", "trust", "flows", "budgets", "messages")
+    assert all(f"{name}\t0 of " in shown.stdout for name in loads)
 
 
 @pytest.mark.long

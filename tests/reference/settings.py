@@ -13,7 +13,7 @@ SECTIONS = {
     "Agents and their tasks": (
         "slots labels weight env users task untrusted sandbox python preload reuse executors uv work grace cgroups"
     ),
-    "Scheduling and storage": "strategy strategies pending max retention audit",
+    "Scheduling and storage": "strategy strategies pending run max retention audit",
     "Archive": "archive artifacts files",
     "Connection to ZooKeeper": "zookeeper",
     "Connection to Kafka": "kafka",

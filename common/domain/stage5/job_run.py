@@ -26,8 +26,6 @@ class JobRun:
     """The job as JSON, if the run is a step that gets some of its values later (common.domain.stage5.steps)."""
     cause: tuple[str, ...] = field(default=(), compare=False)
     """For a new child run or follower: fields and values that name its cause (store/scripts/stage5/ends.lua)."""
-    depth: int = field(default=0, compare=False)
-    """For a new child run: how many runs are around it. Not stored."""
     agent_labels: Mapping[str, Mapping[str, str]] = field(default_factory=dict, compare=False)
     """For the admission: the labels that each parameter demands of its agents. Not stored."""
     number: int = field(default=0, compare=False)

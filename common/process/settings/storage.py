@@ -53,4 +53,7 @@ class StorageSettings:
         ByteSize(2**30), ge=0, description="how many bytes of the packed `files` of tasks an agent keeps for later runs"
     )
     pending_bound: int = Field(1_000_000, ge=1, description="how many tasks may wait; above that, new ones are refused")
+    run_budget: int = Field(
+        1_000_000, ge=1, le=10**12, description="how many tasks a run may have, with its items, shards and child runs"
+    )
     max_lost: int = Field(3, ge=1, description="a task fails after this many agents were lost while running it")

@@ -37,6 +37,7 @@ STAGE_5 = tuple(
     for name in (
         "approvals",
         "archive",
+        "budget",
         "clock",
         "ends",
         "groups",
@@ -46,6 +47,7 @@ STAGE_5 = tuple(
         "steps",
         "tasks",
         "trust",
+        "turns",
         "wait",
         "warnings",
     )

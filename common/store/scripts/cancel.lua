@@ -6,7 +6,7 @@
 --         then per task: id
 -- Returns per task OK; REQUESTED: its agent will stop it; SAME: cancelled or requested before; TERMINAL; NOT_FOUND
 local answers = {}
-local k = 12
+local k, items = 12, 0
 
 local function cancel(task, history, id)
   local found = fields(task, 'status', 'attempt', 'cancelRequested', 'agent', 'linked', 'watches', 'unresolved')
@@ -18,7 +18,8 @@ local function cancel(task, history, id)
   elseif final[status] then
     return 'TERMINAL'
   elseif found[7] == 'open' then
-    for _, item in ipairs(stage5.items_to_cancel(id)) do
+    for _, item in ipairs(stage5.items_to_cancel(id, items)) do
+      items = items + 1
       cancel(space .. 'task:' .. item, space .. 'task:' .. item .. ':history', item)
     end
     return stage5.cancel_step(id, task)

@@ -40,7 +40,7 @@ local function wait_for_needs(delayed, task, id, needs, workflow)
   end
   redis.call('HSET', task, 'waitsFor', needs[#needs] or '')
   if status and not final[status] then
-    redis.call('ZADD', delayed, now + LOOK_AGAIN, id)
+    redis.call('ZADD', delayed, now + stage5.repair_after(id, LOOK_AGAIN), id)
   else
     -- The needed task has ended or is gone, so no hint may come any more. Check this task at once.
     redis.call('ZADD', delayed, now, id)
@@ -90,7 +90,7 @@ end
 local function settle(task, id, after)
   local found = fields(task, 'limits', 'limitedBy', 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed')
   if found[7] then
-    stage5.skip_held_items(id, after, settle)
+    stage5.skip_waiting_items(id, after, settle)
   end
   if final[after] then
     stage5.on_end(task, id, after, found[3], found[4], found[5], found[8])

@@ -173,7 +173,8 @@ end
 -- priority above the default of 4 counts as a minute of waiting, so tasks of a low priority are not delayed forever.
 local function ready(pending, bell, id, priority, since)
   local usual = not (priority or since)
-  ready_at(pending, bell, id, usual and now_text or (since or now) - ((tonumber(priority) or 4) - 4) * 60000)
+  local at = usual and now_text or (since or now) - ((tonumber(priority) or 4) - 4) * 60000
+  ready_at(pending, bell, id, stage5.in_lane(id, at))
 end
 
 -- Adds a PENDING task to the delayed ones if it is due later, else to the ready ones. `due` is ISO 8601 text or nil.

@@ -11,7 +11,7 @@ local function look_at_limit(id, key)
   local task, place = KEYS[11] .. id, space .. 'limit:' .. key
   local most = tonumber(decoded(fields(task, 'limits')[1])[key]) or 1
   if redis.call('SCARD', place) >= most then
-    redis.call('ZADD', KEYS[8], now + LOOK_AGAIN, id)
+    redis.call('ZADD', KEYS[8], now + stage5.repair_after(id, LOOK_AGAIN), id)
     return
   end
   local turn = redis.call('ZSCORE', place .. ':waiting', id)

@@ -8,7 +8,8 @@ if stage5.on_hold() then
 end
 local names = { unpack(ARGV, 4) }
 local answers = {}
-local ids = KEYS[10] and {} or redis.call('ZRANGE', KEYS[8], 0, tonumber(ARGV[3]) - 1)
+local limit = tonumber(ARGV[3])
+local ids = KEYS[10] and {} or stage5.ready_by_lanes(KEYS[8], limit) or redis.call('ZRANGE', KEYS[8], 0, limit - 1)
 for k = 10, #KEYS do
   local id = string.sub(KEYS[k], #KEYS[9] + 1)
   ids[#ids + 1] = redis.call('ZSCORE', KEYS[8], id) and id or nil

@@ -111,7 +111,7 @@ local function judge(id, hint)
   if found[1] ~= 'PENDING' or not found[2] or hint and found[2] ~= hint then
     return
   elseif found[13] then
-    redis.call('ZADD', KEYS[8], now + 12 * LOOK_AGAIN, id)
+    redis.call('ZADD', KEYS[8], now + stage5.repair_after(id, 12 * LOOK_AGAIN), id)
     return
   elseif found[12] then
     -- The step of an item has judged `needs` and `when` (stage5/items.lua).
@@ -121,7 +121,7 @@ local function judge(id, hint)
     -- Most checks without a hint come too early, so first check only the task that this task waits for.
     local how, again = ended_as(found[2])
     if not how then
-      redis.call('ZADD', KEYS[8], now + again, id)
+      redis.call('ZADD', KEYS[8], now + stage5.repair_after(id, again), id)
       return
     end
   end

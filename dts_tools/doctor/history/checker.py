@@ -26,6 +26,7 @@ from dts_tools.doctor.history.job_runs import check_job_runs, job_run_check
 from dts_tools.doctor.history.lateness import check_lateness
 from dts_tools.doctor.history.leftovers import Leftovers, check_leftovers
 from dts_tools.doctor.history.liveness import AvailableAgents, check_liveness
+from dts_tools.doctor.history.outermost_runs import OutermostRuns
 from dts_tools.doctor.history.reader import archived_records
 from dts_tools.doctor.history.records import JournalLine, TaskRecords
 from dts_tools.doctor.history.results import check_results
@@ -118,6 +119,7 @@ class HistoryChecker:
         self._trust = TrustCheck(terms.lookup, terms.now) if terms.lookup else None
         self._groups, self._causes = GroupCheck(terms.now), CausedRuns(terms.lookup) if terms.lookup else None
         self._waits, self._items = StepWaits(terms.now, terms.quiet), ItemApprovals(terms.now)
+        self._outermost = OutermostRuns(terms.lookup, terms.now) if terms.lookup else None
         have = {RecordKind.STORE} | ({RecordKind.JOURNAL} if journal is not None else set())
         self._have = have | ({RecordKind.CLIENT_LOG} if client_log else set())
         self._outcomes = {one.name: self._outcome(one) for one in INVARIANTS}
@@ -129,6 +131,8 @@ class HistoryChecker:
         if self._client_log or self._terms.archived:
             self._seen[life.task_id] = life.created
         self._waits.note(life)
+        if self._outermost:
+            self._outermost.note(life)
         whole = self._whole(life)
         self._check(whole, journaled=self._journal is not None and (self._terms.all_journaled or bool(whole.lines)))
 
@@ -186,6 +190,7 @@ class HistoryChecker:
         self._note(self._groups.violations())
         self._note(self._waits.violations())
         self._note(self._items.violations())
+        self._note(self._outermost.violations() if self._outermost else ())
         self._note(self._needs.violations(self._terms.now, self._terms.quiet))
         if left is not None:
             self._outcomes["I15"].checked, self._outcomes["I15"].unchecked = True, ""

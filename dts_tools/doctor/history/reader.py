@@ -43,7 +43,7 @@ _FIELDS = (
     *("job", "jobStartedBy", "jobRequest", "approval", "lateAfter", "lateAt"),
     *("jobRevision", "approvalAfter", "trusted", "input", "maxLost"),
     *("createdAt", "step", UNRESOLVED, "group", "atOnce", "stopAfter", "held", "itemOf", "follows"),
-    *("child", "childRound", "stepRound"),
+    *("child", "childRound", "stepRound", "when"),
 )
 _TEXTS = {
     "request_id": "requestId",
@@ -59,6 +59,7 @@ _TEXTS = {
     "phase": UNRESOLVED,
     "item_of": "itemOf",
     "follows": "follows",
+    "when": "when",
 }
 """The fields of a StoredTask that are text, and their names in the hash."""
 

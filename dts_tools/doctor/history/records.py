@@ -142,6 +142,7 @@ class StoredTask:
     item_of: str = ""
     follows: str = ""
     """The end of a run that has started it."""
+    when: str = ""
 
 
 @dataclass(frozen=True, slots=True)

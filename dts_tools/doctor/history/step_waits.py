@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from common.domain.stage5.steps import OPEN
+from common.domain.status import Status
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.invariants import I2, I14, Violation
 from dts_tools.doctor.history.liveness import WITHIN
@@ -24,6 +25,8 @@ class _Work:
     """How many of the unfinished tasks are not held."""
     uncancelled: int = 0
     """How many of the placed tasks have no cancel request."""
+    uncancelled_begun: int = 0
+    """How many of those are with an agent, or have a child run."""
 
 
 @dataclass(slots=True)
@@ -46,11 +49,13 @@ class StepWaits:
         last, group, unfinished = life.entries[-1], stored.group, not stored.status.final
         works = [self._tasks.setdefault(life.task_id, _Work()), self._runs.setdefault(stored.workflow, _Work())]
         works += [self._groups.setdefault(group.step, _Work())] if group else []
+        uncancelled = unfinished and not (stored.held or last.flags) and last.at < self.now
         for work in works:
             work.changed = max(work.changed, last.at)
             work.unfinished += unfinished
             work.placed += unfinished and not stored.held
-            work.uncancelled += unfinished and not (stored.held or last.flags) and last.at < self.now
+            work.uncancelled += uncancelled
+            work.uncancelled_begun += uncancelled and (stored.status is not Status.PENDING or stored.phase == OPEN)
         if unfinished and stored.phase == OPEN:
             self._open[life.task_id] = stored, last
         if unfinished and group and stored.held:
@@ -64,8 +69,10 @@ class StepWaits:
                 work = _Work()
             if work and not work.unfinished and self._overdue(last.at, work.changed):
                 yield Violation(I2, task_id, "it is still open, although none of its tasks is left", (last.raw,))
-            # A cancelled child run still runs its clean-up.
-            if work and work.uncancelled and last.flags and last.at < self.now and not stored.child:
+            # A cancelled child run still runs its clean-up. Waiting items are cancelled in batches, and can't start
+            # meanwhile (I39).
+            missed = work and (work.uncancelled_begun or (work.uncancelled and self._overdue(last.at, work.changed)))
+            if work and missed and last.flags and last.at < self.now and not stored.child:
                 yield Violation(I14, task_id, f"it was cancelled, but {work.uncancelled} items were not", (last.raw,))
         for step, (task_id, stored, places) in self._held.items():
             # An item waits until its step is open, and other tasks until their needs have ended.

@@ -152,7 +152,7 @@ class JobStarter:
         if problems := agent_problems(self._store, run.job_run):
             return {"answer": INVALID, "problems": problems}
         if cause and run.job_run:
-            run = run.as_run(replace(run.job_run, cause=cause.fields, depth=cause.depth))
+            run = run.as_run(replace(run.job_run, cause=cause.fields))
         if isinstance(run, Workflow):
             run = resolve_workflow(stored_jobs(self._store), run, request)
             run = admit(self._store, with_time(run, *cause.scheduled) if cause and cause.scheduled else run, Way.RUN)

@@ -94,6 +94,8 @@ class StoredTask(StoredRun):
     """The length of its list. Reading it raises ValueError until the list is pinned."""
     items_digest = text_field("itemsDigest")
     """A hash of the list and the other values."""
+    items_checked = text_field("itemsChecked")
+    """Until the list is pinned: its digest and round, how many items were checked, and their size."""
     items_made = number_field("itemsMade")
     has_items = mark_field("itemsMade")
     item_of = text_field("itemOf")

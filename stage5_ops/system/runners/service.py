@@ -14,6 +14,7 @@ from typing import Any, NoReturn
 from common.domain.errors import InvalidJob, InvalidTask, InvalidWorkflow, UnknownMethod
 from common.domain.query import Query
 from common.domain.responses import LogPage, Page
+from common.domain.stage5.budget import is_about_budget
 from common.domain.stage5.job_patterns import matches
 from common.domain.stage5.job_run import JobRun
 from common.domain.status import Answer
@@ -195,6 +196,8 @@ class RunnerService(ServiceProxy):
         try:
             yield
         except (InvalidJob, InvalidTask, InvalidWorkflow) as error:
+            if is_about_budget(str(error)):
+                raise
             log.warning("the runner %s can't use the job %s: %s", self._name, job_id, error)
             why = f"the job {job_id!r} can't be used now; ask an operator, who finds the reason in the log of the API"
             raise type(error)(why) from None

@@ -9,6 +9,7 @@ from typing import Any, TypeVar, cast
 
 from common.domain.phrases import Phrase, id_of, phrase
 from common.domain.result import Reason, Result, exit_result, stopped_result
+from common.domain.stage5.budget import is_about_budget
 from common.domain.stage5.run_warnings import ARTIFACT_DROPPED, LEFT_OUT, RESTARTED, Warnings
 from common.domain.status import Status
 from common.domain.task import UNPLACEABLE, Task, TaskSpec
@@ -169,7 +170,7 @@ def _error(result: Result, timeout: float, *, own_workflow: bool) -> str:
         return stopped_result(result.reason, None, timeout).error
     if result.reason in (Reason.CANCELLED, Reason.EXPIRED) or (result.reason is Reason.SKIPPED and own_workflow):
         return _without_notes(result.error)
-    return _HIDDEN_ERROR
+    return result.error if is_about_budget(result.error) else _HIDDEN_ERROR
 
 
 def _without_notes(error: str) -> str:
@@ -185,7 +186,7 @@ def _why_waiting(why: str, *, own_workflow: bool) -> str:
 
 def _is_plain(task: Document) -> bool:
     closed = task.get("approval") in ("rejected", "expired")
-    return bool(task["skipped"] or closed or id_of(task["error"]) == "exit-code")
+    return bool(task["skipped"] or closed or id_of(task["error"]) == "exit-code" or is_about_budget(task["error"]))
 
 
 def _only(document: Mapping[str, Any], names: Iterable[str]) -> Document:

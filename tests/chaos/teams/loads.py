@@ -8,6 +8,7 @@ from tempfile import TemporaryDirectory
 
 from common.store.tasks import TaskStore
 from dts_client import Client
+from tests.chaos.flows.budgets import BUDGET, BudgetLoad
 from tests.chaos.flows.runs import FlowLoad
 from tests.chaos.load import Load, answered
 from tests.chaos.teams.approvals import ApprovalLoad
@@ -19,8 +20,8 @@ from tests.chaos.verdict import FeatureVerdict
 from tests.stage5.automation.notifications.receiver import receiving
 from tests.support.journal import Journal
 
-SETTINGS = {"DTS_NOTIFY_NETWORKS": "127.0.0.1"}
-"""The receiver of notifications is on this machine."""
+SETTINGS = {"DTS_NOTIFY_NETWORKS": "127.0.0.1", "DTS_RUN_BUDGET": str(BUDGET)}
+"""The receiver of notifications is on this machine. The budget is small enough to exceed."""
 
 
 class TeamLoad:
@@ -40,6 +41,7 @@ class TeamLoad:
             CalendarLoad(admin, journal),
             TrustLoad(admin, ann, store, journal, secret),
             FlowLoad(admin, store, journal, folder, cleanup.enter_context(receiving()).url),
+            BudgetLoad(admin, store, journal, cleanup.enter_context(receiving()).url),
         )
 
     def start(self) -> None:

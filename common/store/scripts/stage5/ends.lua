@@ -62,7 +62,7 @@ local function cause_is_gone(from)
   if kind == 'parent' then
     local step = space .. 'task:' .. cause
     local served, cancelled = unpack(fields(step, 'childRound', 'cancelRequested'), 1, 2)
-    return not step_is(step, 'open', round) or served == round or cancelled == '1'
+    return not step_is(step, 'open', round) or served == round or cancelled == '1' or cancel_comes(cause)
   end
   return kind == 'follows' and not redis.call('ZSCORE', space .. 'after:due', cause)
 end
@@ -142,7 +142,8 @@ local function parent_refuses(task, round)
   end
   local step = space .. 'task:' .. parent
   local child, served, cancelled = unpack(fields(step, 'child', 'childRound', 'cancelRequested'), 1, 3)
-  return child ~= workflow or not step_is(step, 'open', round or served) or round and (served == round or cancelled == '1')
+  return child ~= workflow or not step_is(step, 'open', round or served)
+    or round and (served == round or cancelled == '1' or cancel_comes(parent))
 end
 
 -- Called when a task is retried. Records the caller for `lineage_after`; and in the step of a child run, that its own

@@ -163,7 +163,7 @@ local function take_group_place(task, id, group, repaired)
   end
   redis.call('HSET', task, 'waitsFor', '')
   -- An end wakes it. These looks are only for repairs, and there may be 10,000 members.
-  redis.call('ZADD', space .. 'queue:delayed', now + 12 * LOOK_AGAIN, id)
+  redis.call('ZADD', space .. 'queue:delayed', now + repair_after(id, 12 * LOOK_AGAIN), id)
   if not repaired[group] then
     repaired[group] = true
     repair_group(group, free)

@@ -6,11 +6,20 @@ local function step_names(key)
   return fields(key, 'steps')[1] or fields(key, 'tasks')[1] or ''
 end
 
--- Returns the ids of the items to cancel with their step: those that have a place. `judge` skips the others in batches.
-local function items_to_cancel(step)
-  local held, placed = group_keys(step)
-  wake_held(held, 0, -1)
-  return redis.call('SMEMBERS', placed)
+-- Returns whether an item waits: it is not with an agent, and has not started a child run.
+local function item_waits(id)
+  local status, phase = unpack(fields(space .. 'task:' .. id, 'status', 'unresolved'), 1, 2)
+  return status == 'PENDING' and phase ~= 'open'
+end
+
+-- Returns the ids of the items to cancel with their step: those that have a place. Once the script has cancelled 100
+-- items (`done`), those that wait are left out. They can't start, and `take_steps` skips them in batches.
+local function items_to_cancel(step, done)
+  local ids = {}
+  for _, id in ipairs(redis.call('SMEMBERS', (select(2, group_keys(step))))) do
+    ids[#ids + 1] = (done + #ids < 100 or not item_waits(id)) and id or nil
+  end
+  return ids
 end
 
 -- Returns the ids of the items that run again with their step: those that did not succeed, or with `all` every one.
@@ -69,23 +78,32 @@ local function on_item_retry(task, step)
   end
 end
 
--- Called when a step with items has ended. Skips the items that still waited for it. `on_ended` is `settle`.
-local function skip_held_items(step, after, on_ended)
+-- Skips the waiting items of a step that has ended or is being cancelled, or `most` of them. Returns whether more may be
+-- left. `on_ended` is `settle`.
+local function skip_waiting_items(step, after, on_ended, most)
   local cause = fields(space .. 'task:' .. step, 'cause')[1] or (after == 'FAILED' and 'failure ' or 'cancel ') .. step
-  local why = step .. (after == 'FAILED' and ' failed' or ' was cancelled')
-  for _, id in ipairs(redis.call('ZREVRANGE', (group_keys(step)), 0, -1)) do
-    local task = space .. 'task:' .. id
-    local status, attempt, watches = unpack(fields(task, 'status', 'attempt', 'watches'), 1, 3)
-    if status == 'PENDING' then
-      redis.call('ZREM', space .. 'queue:delayed', id)
-      redis.call('HDEL', task, 'waitsFor', 'parked')
-      move(id, task, status, 'CANCELLED', 'reason', 'SKIPPED', 'error', 'skipped: ' .. why, 'cause', cause,
-        'finishedAt', stamp)
-      redis.call('RPUSH', task .. ':history', entry('judge', status, 'CANCELLED', attempt,
-        ',"reason":"SKIPPED","because":' .. cjson.encode(why)))
-      on_ended(task, id, 'CANCELLED')
-      if watches then
-        wake(id, task, watches, true)
+  local why, skipped = step .. (after == 'FAILED' and ' failed' or ' was cancelled'), 0
+  local held, placed = group_keys(step)
+  for _, ids in ipairs({ redis.call('ZREVRANGE', held, 0, most or -1), most and redis.call('SMEMBERS', placed) }) do
+    for _, id in ipairs(ids) do
+      if skipped == most then
+        return true
+      elseif item_waits(id) then
+        local task = space .. 'task:' .. id
+        local attempt, watches, unjudged = unpack(fields(task, 'attempt', 'watches', 'held'), 1, 3)
+        redis.call('ZREM', space .. 'queue:pending', id)
+        redis.call('ZREM', space .. 'queue:delayed', id)
+        redis.call('HDEL', task, 'waitsFor', 'parked')
+        forget_result(task)
+        move(id, task, 'PENDING', 'CANCELLED', 'reason', 'SKIPPED', 'error', 'skipped: ' .. why, 'cause', cause,
+          'finishedAt', stamp)
+        redis.call('RPUSH', task .. ':history', entry(unjudged and 'judge' or 'cancel', 'PENDING', 'CANCELLED', attempt,
+          ',"reason":"SKIPPED","because":' .. cjson.encode(why)))
+        on_ended(task, id, 'CANCELLED')
+        if watches then
+          wake(id, task, watches, true)
+        end
+        skipped = skipped + 1
       end
     end
   end

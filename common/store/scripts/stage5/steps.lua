@@ -6,7 +6,9 @@
 
 -- Asks a task-manager to look at a step. This is only a hint: `promote` repeats it.
 local function queue_step(id)
-  redis.call('ZADD', space .. 'steps:due', 'NX', now_text, id)
+  if not redis.call('ZSCORE', space .. 'steps:due', id) then
+    redis.call('ZADD', space .. 'steps:due', turn_of_step(id), id)
+  end
   ring('bell:steps')
 end
 
@@ -22,7 +24,7 @@ end
 -- Takes the place of the queue for an unresolved PENDING task whose needs are met.
 local function wait_for_server(id)
   queue_step(id)
-  wait_in_turn(space .. 'queue:delayed', nil, nil, id, iso(now + LOOK_AGAIN))
+  wait_in_turn(space .. 'queue:delayed', nil, nil, id, iso(now + repair_after(id, LOOK_AGAIN)))
 end
 
 -- Moves a PENDING task whose needs are met to what it waits for next: its values, its approval, or its start.
@@ -55,6 +57,7 @@ local function end_step(id, task, status, reason, error_text, ...)
   redis.call('RPUSH', task .. ':history', entry('resolve', 'PENDING', status, attempt,
     reason ~= '' and ',"reason":"' .. reason .. '","because":' .. cjson.encode(error_text) or ''))
   settle(task, id, status)
+  pass_room_on(id)
   if watches then
     wake(id, task, watches, true)
   end
@@ -82,6 +85,24 @@ local function cancel_step(id, task)
     wake(id, task, watches)
   end
   return 'REQUESTED'
+end
+
+-- Returns whether a cancel is on its way to this task, from a step around it. Task-managers pass a cancel inwards, one
+-- child run at a time. It does not reach a step with `when: always`, or anything inside such a step.
+local function cancel_comes(id)
+  local nesting = nesting_of(id)
+  if not nesting then
+    return false
+  end
+  local step, when = unpack(fields(space .. 'task:' .. id, 'itemOf', 'when'), 1, 2)
+  local outer = step or when ~= 'always' and nesting.parent
+  local phase, cancelled = unpack(outer and fields(space .. 'task:' .. outer, 'unresolved', 'cancelRequested') or {}, 1, 2)
+  return phase == 'open' and (cancelled == '1' or cancel_comes(outer))
+end
+
+-- Returns `cancel_comes` for a task that was taken from a queue, and then sets the task aside.
+local function leave_to_cancel(id)
+  return cancel_comes(id) and redis.call('ZADD', space .. 'queue:delayed', now + repair_after(id, LOOK_AGAIN), id)
 end
 
 -- Returns the bytes in the hash of a step or an item, whose values can have megabytes; 0 for any other task.

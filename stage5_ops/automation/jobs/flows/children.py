@@ -58,7 +58,7 @@ class ChildRuns:
         return self._again(step, child) if child else self._start(step)
 
     def _follow(self, step: Step, child: StoredWorkflow) -> End | Wait:
-        tasks, child_id = self._store.members(child), child.workflow_id
+        tasks, child_id = self._store.members(child.only_steps()), child.workflow_id
         status = workflow_status(tasks)
         if not status.final:
             if step.cancel_requested:
@@ -80,7 +80,7 @@ class ChildRuns:
 
     def _again(self, step: Step, child: StoredWorkflow) -> Wait:
         """After a retry of the step, go on with its child run, unless that had other values."""
-        status = workflow_status(self._store.members(child))
+        status = workflow_status(self._store.members(child.only_steps()))
         if step.stored.child_succeeded == child.workflow_id or child.job_request != _digest(step):
             return self._start(step) if status.final else _waiting(child.workflow_id)
         if status not in (Status.FAILED, Status.CANCELLED):

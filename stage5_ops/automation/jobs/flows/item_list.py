@@ -2,13 +2,14 @@
 
 import hashlib
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
 from common.domain.errors import InvalidWorkflow, Rejected
 from common.domain.formatting import compact_json
 from common.domain.phrases import phrase
+from common.domain.stage5.budget import check_budget
 from common.domain.stage5.parameter_values import as_text
 from common.domain.stage5.references import ITEM, BadValue, Reference, reference_in
 from common.domain.stage5.steps import JOB, StepPlan
@@ -20,16 +21,18 @@ from common.store.codec import encode_submission
 from common.store.fields import names_of
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.flows.binding import Binder
-from stage5_ops.automation.jobs.flows.steps import Step
+from stage5_ops.automation.jobs.flows.steps import Step, Wait
 from stage5_ops.automation.jobs.flows.values import Values
+from stage5_ops.automation.jobs.references.checks import stored_jobs
+from stage5_ops.automation.jobs.run_size import RunSize
 from stage5_ops.base.store.tasks import StoredTask
 
-BATCH, BATCH_SIZE = 200, 1_048_576
-"""The most items that one script creates, and about how many characters they have."""
+BATCH, BATCH_SIZE = 100, 1_048_576
+"""The most items that one turn checks or creates, and about how many characters they have."""
 LARGEST = 64 * 1_048_576
 """The most characters in all items of a step. Each has a copy of the command and the parameters."""
 AT_ONCE = 1000
-"""The default of `atOnce`. One script cancels or stops all items that have a place."""
+"""The default of `atOnce`. One script stops all items that have a place."""
 TITLE_LENGTH = 60
 _OF_STEP_ONLY = ("notify", "lateAfter", "delay", "startAt", "needs")
 _INHERITED = (
@@ -67,32 +70,49 @@ class ItemList:
             )
             raise InvalidWorkflow(phrase("items-changed", english, step.workflow_id))
 
-    def pin(self) -> dict[str, str]:
-        """Check all new items, so that none runs if one is invalid. Returns the fields that pin the list."""
-        size = 0
-        for batch in self.batches(self._step.stored.items_made):
-            size += sum(item.size for item in batch)
-            if size > LARGEST:
-                english = (
-                    "forEach: the items need more than 64 MiB, because each has a copy of the command and the "
-                    "parameters. Pass large scripts as `files`, and large values as artifacts"
-                )
-                raise InvalidWorkflow(phrase("items-large", english))
+    def pin(self) -> dict[str, str] | Wait:
+        """Check the next batch of new items, so that none runs if one is invalid.
+
+        Returns the fields that pin the list after the last batch, and before that a Wait that stores the progress.
+        """
+        stored, version = self._step.stored, f"{self._digest}:{self._step.round}"
+        if stored.items_checked.startswith(f"{version} "):
+            checked, size = map(int, stored.items_checked.split()[1:])
+        else:
+            checked, size = stored.items_made, 0
+            self._check_budget()
+        batch = self.batch(checked)
+        checked, size = checked + len(batch), size + sum(item.size for item in batch)
+        if size > LARGEST:
+            english = (
+                "forEach: the items need more than 64 MiB, because each has a copy of the command and the "
+                "parameters. Pass large scripts as `files`, and large values as artifacts"
+            )
+            raise InvalidWorkflow(phrase("items-large", english))
+        if checked < len(self._items):
+            return Wait(fields={StoredTask.items_checked.name: f"{version} {checked} {size}"}, again=True)
         return {StoredTask.item_count.name: str(len(self._items)), StoredTask.items_digest.name: self._digest}
 
-    def batches(self, first: int) -> Iterator[list[Item]]:
-        """Yield the admitted items from this number on."""
+    def batch(self, first: int) -> list[Item]:
+        """Return a batch of admitted items, from this number on."""
         batch, size = list[Item](), 0
-        for number in range(first, len(self._items)):
+        for number in range(first, min(first + BATCH, len(self._items))):
             try:
                 batch.append(self._item(number))
             except (Rejected, BadValue) as error:
                 raise InvalidWorkflow(phrase("items-invalid", "forEach: item {}: {}", number, str(error))) from None
             size += batch[-1].size
-            if len(batch) == BATCH or size >= BATCH_SIZE or number == len(self._items) - 1:
-                admit(self._store, [item.task for item in batch], Way.TIME)
-                yield batch
-                batch, size = [], 0
+            if size >= BATCH_SIZE:
+                break
+        admit(self._store, [item.task for item in batch], Way.TIME)
+        return batch
+
+    def _check_budget(self) -> None:
+        """Fail before the first item if the list with its child runs is known to exceed the budget."""
+        params = {name: {"from": name} for name in self._params}
+        params |= {name: reference.document() for name, reference in self._references.items()}
+        size = RunSize(stored_jobs(self._store)).of_items(self._items, self._step.plan.job, params, self._params)
+        check_budget(size, self._store.run_budget)
 
     def _item(self, number: int) -> Item:
         value, job = self._items[number], self._step.plan.job

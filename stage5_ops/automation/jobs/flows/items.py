@@ -35,6 +35,8 @@ class ForEach:
             except (Rejected, BadValue) as error:
                 # The step fails only after its items, so that no clean-up runs beside them.
                 return Wait(str(error)) if progress.goes_on else End(Status.FAILED, str(error))
+            if progress.answer is Answer.OK and progress.made < count:
+                return Wait(again=True)
         if progress.answer is Answer.FULL:
             english = "{} of {} items are created; the others wait for room in the task queue"
             return Wait(phrase("items-full", english, progress.made, count))
@@ -45,16 +47,14 @@ class ForEach:
         return end
 
     def _expand(self, step: Step, progress: ItemProgress) -> ItemProgress:
-        for batch in ItemList(self._store, step, Values(self._store), step.values).batches(progress.made):
-            failpoint("items-admitted")
-            progress = self._steps.add_items(step, progress.made, [item.fields for item in batch])
-            failpoint("items-created")
-            if progress.answer is Answer.CONFLICT:
-                taken = f"{step.task_id}.{progress.made}"
-                english = "forEach: another task has the id {}; start a new run"
-                raise InvalidWorkflow(phrase("items-id-taken", english, taken))
-            if progress.answer is not Answer.OK:
-                break
+        """Create one batch of items. Other runs have their turns before the next one."""
+        batch = ItemList(self._store, step, Values(self._store), step.values).batch(progress.made)
+        failpoint("items-admitted")
+        progress = self._steps.add_items(step, progress.made, [item.fields for item in batch])
+        failpoint("items-created")
+        if progress.answer is Answer.CONFLICT:
+            english = "forEach: another task has the id {}; start a new run"
+            raise InvalidWorkflow(phrase("items-id-taken", english, f"{step.task_id}.{progress.made}"))
         return progress
 
     def _end(self, step: Step, item_ids: Sequence[str]) -> End:

@@ -1,8 +1,10 @@
 """The Redis keys of steps. Internal."""
 
-DUE, BELL = "steps:due", "bell:steps"
+DUE, TAKEN, BELL = "steps:due", "steps:taken", "bell:steps"
 KEYS = {
-    DUE: ("zset", "steps of workflows that a task-manager has to resolve, by when they began to wait (ms)"),
+    DUE: ("zset", "steps of workflows that a task-manager has to resolve, in turns by outermost run"),
+    TAKEN: ("string", "when a task-manager last took such a step (ms); expires"),
+    "run:<id>:full": ("zset", "steps of an outermost run whose child runs wait for room, by their depth; expires"),
     BELL: ("list", "at most one element, which wakes a task-manager that resolves steps"),
     "group:<id>:held": ("zset", "tasks of a step that wait for a place under its atOnce, by their numbers"),
     "group:<id>:placed": ("set", "tasks of a step that have such a place"),

@@ -86,13 +86,15 @@ class StepResolver(Service):
             why = phrase("flow.unresolved", "the task-manager could not resolve this step; its log has the error")
             return End(Status.FAILED, why, reason=Reason.UNREADABLE)
 
-    def _resolve(self, step: Step, values: Values) -> Resolved:
+    def _resolve(self, step: Step, values: Values) -> Resolved | Wait:
         params = step.plan.params
         late = {name: values.read(step, reference) for name, reference in _late(step).items()}
         constants = {name: value for name, value in params.items() if not reference_in(value)}
         if step.plan.kind:
             pinned = {**step.values, **constants, **late}
             of_list = ItemList(self._store, step, values, pinned).pin() if step.plan.kind == FOR_EACH else {}
+            if isinstance(of_list, Wait):
+                return of_list
             return Resolved({StoredTask.values_json.name: compact_json(pinned), **of_list})
         binder = Binder(step)
         admit(self._store, binder.bind(late), Way.TIME)

@@ -8,13 +8,14 @@ from common.domain.batches import batches
 from common.domain.formatting import compact_json
 from common.domain.phrases import encode_phrases
 from common.domain.result import Reason
+from common.domain.stage5.budget import within_budget
 from common.domain.stage5.steps import OPEN, VALUES
 from common.domain.status import Answer, Status
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from common.transports.redis.hashes import read_hashes
-from stage5_ops.automation.jobs.flows.keys import DUE
+from stage5_ops.automation.jobs.flows.keys import DUE, TAKEN
 from stage5_ops.automation.jobs.flows.steps import End, Resolved, Step, Wait
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
@@ -36,12 +37,12 @@ class StepStore:
 
     def __init__(self, store: TaskStore, by: str = "") -> None:
         self._redis, self._keys, self._by = store.redis, store.keys, by
-        self._store, self._due = store, store.keys.namespace + DUE
+        self._store, self._due, self._taken = store, store.keys.namespace + DUE, store.keys.namespace + TAKEN
         self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
 
     def take(self, limit: int) -> tuple[list[Step], bool]:
         """Return steps to decide on, and whether there are more. Without a `commit`, a step is due again after 5 s."""
-        left, ids = self._scripts.call("take_steps", self._by, [self._due, self._keys.delayed], [limit])
+        left, ids = self._scripts.call("take_steps", self._by, [self._due, self._keys.delayed, self._taken], [limit])
         hashes = read_hashes(self._redis, [self._keys.task(task_id) for task_id in ids]) if ids else []
         # A step may have been cancelled or retried between the two requests.
         steps = [Step(task_id, fields) for task_id, fields in zip(ids, hashes, strict=True)]
@@ -77,14 +78,17 @@ class StepStore:
         return Answer(self._scripts.call("resolve_step", self._by, keys, args))
 
     def add_items(self, step: Step, made: int, items: Sequence[Sequence[str]]) -> ItemProgress:
-        """Create the items of a step from the number `made` on. Each is given as the names and values of its hash."""
-        keys = self._keys
+        """Create the items of a step from the number `made` on. Each is given as the names and values of its hash.
+
+        Raises InvalidWorkflow if the whole list exceeds the budget of the run.
+        """
+        keys, bound, budget = self._keys, self._store.pending_bound, self._store.run_budget
         shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring, keys.task(step.task_id)]
-        args: list[str | int] = [step.task_id, step.stored.created_at, step.round, made, self._store.pending_bound]
+        args: list[str | int] = [step.task_id, step.stored.created_at, step.round, made, bound, budget]
         for fields in items:
             args += [len(fields), *fields]
         answer, made, goes_on = self._scripts.call("add_items", self._by, shared, args)
-        return ItemProgress(Answer(answer), made, bool(goes_on))
+        return ItemProgress(within_budget(answer, budget), made, bool(goes_on))
 
     def ended_items(self, item_ids: Sequence[str]) -> list[StoredTask]:
         """Return the status, cause, title and trust of each item."""
@@ -92,8 +96,10 @@ class StepStore:
         return [item for batch in batches(item_ids, AT_ONCE) for item in read_tasks(self._store, batch, *fields)]
 
     def due_before(self, time: float, limit: int) -> list[str]:
-        """Return the steps that no task-manager has taken since this time, in seconds since 1970."""
+        """Return the steps that have waited since this time (s since 1970), if no step at all was taken since then."""
         with redis_errors():
+            if float(self._redis.get(self._taken) or 0) > time * 1000:
+                return []
             return [str(task_id) for task_id in self._redis.zrangebyscore(self._due, "-inf", time * 1000, 0, limit)]
 
 

@@ -11,7 +11,7 @@ from stage5_ops.system.problems.finding.survey import Survey, listed
 from stage5_ops.system.problems.finding.waiting import MOST_RUNS
 
 STUCK_AFTER = 60.0
-"""Seconds that a step may wait for a task-manager."""
+"""Seconds that steps may wait while no task-manager takes any. A long queue that moves is no problem."""
 
 
 def stuck_steps(survey: Survey) -> Iterator[Problem]:

@@ -3,15 +3,18 @@
 -- KEYS    8-12 as in create_task.lua  13 the step's hash
 --         The script numbers the items, so it builds their keys.
 -- ARGV    3 the step's id  4-6 its createdAt, stepRound and itemsMade, as the caller read them  7 the most tasks that may wait
---         then per item: number of fields, field, value, ...
+--         8 the budget of a run, then per item: number of fields, field, value, ...
 -- Returns {answer, how many items exist, 1 if some have not ended, else 0}
---         OK; FULL: there was no room for all; STALE_STATE: the step has changed; CONFLICT: another task has the next id
+--         OK; FULL: there was no room for all; STALE_STATE: the step has changed; CONFLICT: another task has the next id;
+--         OVER_BUDGET: the whole list does not fit into the budget of the outermost run
 local step, step_id, made = KEYS[13], ARGV[3], tonumber(ARGV[6])
 local created_at, cursor, cancelled, workflow, needs, approval_text, released, digest = unpack(fields(step, 'createdAt',
   'itemsMade', 'cancelRequested', 'workflow', 'needs', 'approval', 'itemsRound', 'itemsDigest'), 1, 8)
 if created_at ~= ARGV[4] or not step_is(step, 'open', ARGV[5]) or tonumber(cursor or 0) ~= made
-  or ARGV[8] and (cancelled or on_hold()) then
+  or ARGV[9] and (cancelled or on_hold() or cancel_comes(step_id)) then
   return { 'STALE_STATE', made, 1 }
+elseif ARGV[9] and not spend_budget(step_id, tonumber(fields(step, 'itemCount')[1]), tonumber(ARGV[8])) then
+  return { 'OVER_BUDGET', made, 1 }
 end
 local approval, created_ms = decoded(approval_text), instant(created_at)
 approval.scope = approval.scope == 'workflow' and 'workflow' or 'shards'
@@ -57,13 +60,14 @@ if released ~= ARGV[5] then
   for _, id in ipairs(redis.call('ZRANGE', (group_keys(step_id)), 0, -1)) do
     release(id)
   end
-elseif not ARGV[8] then
+elseif not ARGV[9] and fields(step, 'waiting')[1] then
+  -- Only a step that has waited needs a repair, and not one that is between two batches.
   repair_group(step_id, 0)
 end
 
 -- There is always room for one item. Otherwise, steps that fill the queue would wait for each other for ever.
-local room = math.max(ARGV[7] - redis.call('ZCARD', index.PENDING), group_is_open(step_id) and 0 or 1)
-local answer, names, at = 'OK', {}, 8
+local room = math.max(room_for(step_id, tonumber(ARGV[7])), group_is_open(step_id) and 0 or 1)
+local answer, names, at = 'OK', {}, 9
 while ARGV[at] and answer == 'OK' do
   local id, last = step_id .. '.' .. made, at + tonumber(ARGV[at])
   if #names >= room then

@@ -1,6 +1,6 @@
 -- take_steps: takes steps that a task-manager has to look at, and opens the server steps that may start.
 -- If the caller dies, `promote` brings them back after LOOK_AGAIN.
--- KEYS    8 steps:due  9 queue:delayed
+-- KEYS    8 steps:due  9 queue:delayed  10 steps:taken
 --         The ids come from the store, so the script builds the keys of the tasks.
 -- ARGV    3 the most steps to take
 -- Returns {how many are left, the ids}
@@ -25,15 +25,29 @@ local function open_step(id, task)
   return true
 end
 
-local popped, taken = redis.call('ZPOPMIN', KEYS[8], ARGV[3]), {}
-for i = 1, #popped, 2 do
-  local id = popped[i]
+-- Steps that become due meanwhile wait for this turn, so it is short: it has at most one server step, and drops or skips
+-- at most BATCH tasks of cancelled runs.
+local BATCH = 100
+local taken = {}
+for _ = 1, BATCH do
+  local id = redis.call('ZPOPMIN', KEYS[8])[1]
+  if not id then
+    break
+  end
+  redis.call('SET', KEYS[10], now_text, 'PX', 600000)
   local task = space .. 'task:' .. id
-  local status, waits, phase, cancelled = unpack(fields(task, 'status', 'waitsFor', 'unresolved', 'cancelRequested'), 1, 4)
-  if status == 'PENDING' and phase and not waits then
+  local status, waits, phase, cancelled, plan =
+    unpack(fields(task, 'status', 'waitsFor', 'unresolved', 'cancelRequested', 'step'), 1, 5)
+  if status == 'PENDING' and phase and not waits and (cancelled or not leave_to_cancel(id)) then
     redis.call('ZADD', KEYS[9], now + LOOK_AGAIN, id)
-    if (cancelled or not stopped) and (phase ~= 'ready' or open_step(id, task)) then
+    if cancelled and skip_waiting_items(id, 'CANCELLED', settle, BATCH) then
+      queue_step(id)
+      break
+    elseif (cancelled or not stopped) and (phase ~= 'ready' or open_step(id, task)) then
       taken[#taken + 1] = id
+      if #taken == tonumber(ARGV[3]) or string.find(plan or '', '^{"kind"') then
+        break
+      end
     end
   end
 end

@@ -12,6 +12,7 @@ from common.domain.task import Task
 from common.domain.versions import FEATURES, STAGE_5_FEATURES
 from common.domain.workflows.workflow import Workflow
 from common.service.admission import admit, store_workflow
+from common.store.tasks import TaskStore
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
 from stage5_ops.automation.jobs.flows.services import create_kinds
@@ -27,6 +28,10 @@ def workflow(tasks: dict[str, dict[str, Any]]) -> dict[str, Any]:
     return {
         "tasks": {name: task if "job" in task else {"content": f"./{name}", **task} for name, task in tasks.items()}
     }
+
+
+def set_limits(store: TaskStore, **limits: Any) -> None:
+    store._limits = replace(store._limits, **limits)
 
 
 class Flows:
@@ -48,6 +53,16 @@ class Flows:
         """`document` has a `jobId`."""
         assert self.jobs.put_job(document["jobId"], Job.of(document), ROOT if admin else ANN, admin=admin).answer.done
 
+    def put_flow(self, job_id: str, tasks: dict[str, dict[str, Any]], **params: Any) -> None:
+        self.put_job({"jobId": job_id, "params": params, "workflow": workflow(tasks)})
+
+    def put_doubling_jobs(self, count: int) -> str:
+        """Store jobs that each name the next twice, and return the first."""
+        self.put_flow(f"j{count}", {"a": {}})
+        for number in range(count - 1, 0, -1):
+            self.put_flow(f"j{number}", {name: {"job": f"j{number + 1}"} for name in "ab"})
+        return "j1"
+
     def run(self, job_id: str, **params: Any) -> str:
         started = self.jobs.run_job(job_id, params, ANN)
         return str(started.get("taskId") or started["workflowId"])
@@ -56,6 +71,15 @@ class Flows:
         """Let the leader and the resolver work until neither has anything to do."""
         while self.store.promote("leader") or self.resolver.resolve_due():
             pass
+
+    def turns(self, count: int) -> None:
+        for _ in range(count):
+            self.store.promote("leader")
+            self.resolver.resolve_due()
+
+    def count(self) -> int:
+        """Return how many tasks exist."""
+        return int(self.redis.zcard(self.keys.all))
 
     def ready(self) -> list[str]:
         """Settle, and return the tasks that wait for an agent."""
@@ -71,6 +95,10 @@ class Flows:
         )
         if settle:
             self.settle()
+
+    def finish_all(self, returned: Any = None) -> None:
+        while ready := self.ready():
+            self.finish(ready[0], returned)
 
     def task(self, task_id: str) -> Task:
         found = self.store.get(task_id)

@@ -184,7 +184,7 @@ def test_a_clean_up_runs_again_with_all_its_items(flows: Flows, when: str) -> No
     assert flows.store.workflow_status("w") is Status.SUCCESS
 
 
-@pytest.mark.parametrize(("bound", "first"), [(5, 3), (2, 1)])
+@pytest.mark.parametrize(("bound", "first"), [(10, 3), (2, 1)])
 def test_items_wait_for_room_in_the_queue(flows: Flows, at: At, bound: int, first: int) -> None:
     at("items-admitted", lambda: setattr(flows.store, "_limits", replace(flows.store._limits, pending=bound)))
     fan_out(flows)

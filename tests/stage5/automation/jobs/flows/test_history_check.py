@@ -1,4 +1,4 @@
-"""The history checker accepts real flows, and finds each kind of damage in them: I31 to I36."""
+"""The history checker accepts real flows, and finds each kind of damage in them: I31 to I36, I38 and I39."""
 
 import json
 from typing import Any
@@ -8,6 +8,7 @@ import pytest
 from dts_tools.doctor.history.checker import CheckSettings
 from dts_tools.doctor.history.records import Group, StoredApproval, TaskRecords
 from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
+from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.flows.followers import Followers
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows, workflow
 from tests.tools.doctor.history.notation import DONE, FAILED, RUN, SUBMIT, task, violations_of
@@ -86,6 +87,7 @@ BAD = [
     ("I4 w.a.0", [item(JUDGED, *RUN, DONE, "6 retry SUCCESS PENDING 1 follows=w.n", needs=("w.n",))]),
     ("I9 t", [task(SUBMIT, OPENED, "5 resolve PENDING SUCCESS 1", is_step=True, journal=["2 start 1"])]),
     ("I14 w.a", [step(OPENED, FLAGGED), item(JUDGED)]),
+    ("I14 w.a", [step(OPENED, "990 cancel PENDING PENDING 1"), item(JUDGED, *RUN)]),
     ("I17 w.a.0: it was judged twice", [item(JUDGED, RUN[0], RETURNED, SKIPPED)]),
     ("I17 w.a.0: it was judged twice", [item(JUDGED, *RUN, FAILED, SKIPPED, group=STOPS, retries=1)]),
     ("I25 w.a.0: it was approved before", [item(JUDGED, APPROVED, approval=RULE, needs=("w.n",))]),
@@ -135,11 +137,6 @@ def start(flows: Flows) -> str:
     return run
 
 
-def finish_all(flows: Flows) -> None:
-    while ready := flows.ready():
-        flows.finish(ready[0], 7)
-
-
 def test_a_run_that_stops_and_is_cancelled_and_retried_violates_nothing(flows: Flows) -> None:
     run = start(flows)
     flows.finish(f"{run}.each.0", ok=False)
@@ -147,14 +144,14 @@ def test_a_run_that_stops_and_is_cancelled_and_retried_violates_nothing(flows: F
     flows.service.cancel_workflow(run, ANN)
     flows.settle()
     assert flows.service.retry_workflow(run, ANN).done
-    finish_all(flows)
+    flows.finish_all(7)
     assert (flows.service.workflow(run) or {})["status"] == "SUCCESS"
     assert violations(flows) == []
 
 
 def test_wrong_items_and_values_are_found(flows: Flows) -> None:
     run = start(flows)
-    finish_all(flows)
+    flows.finish_all(7)
     outer = "I22 job outer, revision 1: "
     for name, field, value, expected in (
         ("each.1", "env", {"PARAM_ITEM": "a"}, "I33 its item 1 is not from its list"),
@@ -181,9 +178,25 @@ def test_items_that_are_approved_with_their_step_violate_nothing(flows: Flows) -
     run = flows.run("all")
     flows.settle()
     flows.approvals.approve_task(f"{run}.each", BOB)
-    finish_all(flows)
+    flows.finish_all(7)
     assert (flows.service.workflow(run) or {})["status"] == "SUCCESS"
     assert violations(flows) == []
+
+
+def test_a_run_over_its_budget_is_found(flows: Flows) -> None:
+    run = start(flows)
+    for limit, expected in ((13, []), (12, ["I38 it has 13 tasks, and its limit is 12"])):
+        flows.redis.hset(flows.keys.workflow(run), "taskLimit", limit)
+        assert violations(flows) == expected
+
+
+def test_a_run_that_grows_after_its_cancel_is_found(flows: Flows) -> None:
+    flows.submit({"go": {"job": flows.put_doubling_jobs(3)}})
+    flows.turns(2)
+    flows.store.cancel_workflow("w", ANN)
+    flows.redis.hdel(flows.keys.task("w.go"), "cancelRequested")
+    flows.settle()
+    until(lambda: set(violations(flows)) == {"I39 it went on after the cancel of w.go"})
 
 
 def test_a_second_child_run_is_found(flows: Flows) -> None:

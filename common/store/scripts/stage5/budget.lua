@@ -1,0 +1,115 @@
+-- The outermost run of a task, which is the workflow around all its child runs, and the budget of tasks that it has.
+-- Its hash has `taskCount` once a step has added tasks, and in `taskLimit` the highest limit that the count was checked
+-- against. Each step that has added tasks has their number in `tasksBelow`.
+
+-- Returns where a task is, or false if it is in no workflow: `run` is the id of its outermost run and `key` its hash,
+-- `parent` the id of the step that has started its own workflow, and `depth` the number of such steps around it.
+local nestings = {}
+local function nesting_of(id)
+  local workflow = string.find(id, '.', 1, true) and fields(space .. 'task:' .. id, 'workflow')[1]
+  if workflow and nestings[workflow] == nil then
+    local key = space .. 'workflow:' .. workflow
+    local exists, parent = unpack(fields(key, 'workflowId', 'parent'), 1, 2)
+    nestings[workflow] = false -- This ends the recursion if damaged data has a circle.
+    local outer = parent and nesting_of(parent)
+    nestings[workflow] = outer and { run = outer.run, key = outer.key, parent = parent, depth = outer.depth + 1 }
+      or exists and { run = workflow, key = key, depth = 0 }
+  end
+  return workflow and nestings[workflow]
+end
+
+-- Returns how many tasks an outermost run has, with the items that its steps are about to create.
+local function task_count(nesting)
+  return tonumber(fields(nesting.key, 'taskCount')[1] or '') or select(2, string.gsub(step_names(nesting.key), '%S+', ''))
+end
+
+-- Records that a step adds `count` tasks to its outermost run. They replace those that it has added before, so repeated
+-- calls and retries cost nothing. Returns false, and changes nothing, if the run would exceed its budget.
+-- Steps with `when: always`, and the steps inside them, have a reserve, so that a run without budget still cleans up.
+local CLEAN_UP_RESERVE = 10000
+local function spend_budget(id, count, budget)
+  local nesting, more = nesting_of(id), count - (fields(space .. 'task:' .. id, 'tasksBelow')[1] or 0)
+  if not nesting or more == 0 then
+    return true
+  end
+  local steps, limit, total = {}, budget, task_count(nesting) + more
+  while id do
+    steps[#steps + 1] = space .. 'task:' .. id
+    if fields(steps[#steps], 'when')[1] == 'always' then
+      limit = budget + math.min(budget, CLEAN_UP_RESERVE)
+    end
+    id = nesting_of(id).parent
+  end
+  if more > 0 and total > limit then
+    return false
+  end
+  for _, step in ipairs(steps) do
+    redis.call('HINCRBY', step, 'tasksBelow', string.format('%d', more))
+  end
+  limit = math.max(limit, tonumber(fields(nesting.key, 'taskLimit')[1] or 0))
+  redis.call('HSET', nesting.key, 'taskCount', string.format('%d', total), 'taskLimit', string.format('%d', limit))
+  return true
+end
+
+-- Returns how many tasks a step may add to those that wait, of which there may be `bound`. A run leaves as many places
+-- to others as it has tasks, up to half of the bound. Each level further inside leaves fewer, down to a tenth, so that
+-- waiting items don't take the places that their own child runs need.
+local function room_for(id, bound, is_child_run)
+  local nesting, room = nesting_of(id), bound - redis.call('ZCARD', index.PENDING)
+  if not nesting then
+    return room
+  end
+  local level = 2 * nesting.depth + (is_child_run and 2 or 1)
+  return room - math.floor(math.min(task_count(nesting), bound / 2) * (0.2 + 0.8 / level))
+end
+
+-- Returns whether a step may start a child run of `count` tasks now. If there is no room, an outermost run can still have
+-- one more child run at each depth. Otherwise, steps that fill the queue would wait for each other for ever.
+-- With these extra child runs, all runs together exceed the bound by at most another bound for each depth.
+local function has_room_for_child(id, count, bound)
+  local nesting = nesting_of(id)
+  if not nesting then
+    return true
+  end
+  local waiting, field = space .. 'run:' .. nesting.run .. ':full', 'extraChild:' .. nesting.depth
+  if count > room_for(id, bound, true) then
+    local other = fields(nesting.key, field)[1] or id
+    if other ~= id and fields(space .. 'task:' .. other, 'unresolved')[1] == 'open'
+      or redis.call('ZCARD', index.PENDING) + count > bound * (2 + nesting.depth) then
+      redis.call('ZADD', waiting, nesting.depth, id)
+      redis.call('PEXPIRE', waiting, 600000)
+      return false
+    end
+    redis.call('HSET', nesting.key, field, id)
+  end
+  redis.call('ZREM', waiting, id)
+  return true
+end
+
+-- Called when a step ends. Wakes two steps that wait for room for their child runs, so that the number of child runs can
+-- grow again. This is only a hint: each of them also looks by itself.
+local function pass_room_on(id)
+  local nesting = nesting_of(id)
+  if nesting then
+    local waiting = space .. 'run:' .. nesting.run .. ':full'
+    redis.call('ZREM', waiting, id)
+    for _, other in ipairs(redis.call('ZRANGEBYSCORE', waiting, nesting.depth, nesting.depth, 'LIMIT', 0, 2)) do
+      redis.call('ZREM', waiting, other)
+      wake_step(other)
+    end
+  end
+end
+
+-- Returns the room for the workflow whose arguments begin at ARGV[at] (create_workflow.lua), if it is a child run. The
+-- second value is true if it exceeds the budget.
+local function room_for_child(at, bound, budget)
+  local count, from = tonumber(ARGV[at + 5]), at + 7
+  if ARGV[from] ~= 'job' or ARGV[from + 4] ~= 'parent' then
+    return
+  elseif cause_is_gone(from) then
+    return count -- `refuse_workflow` refuses it.
+  elseif not spend_budget(ARGV[from + 5], count, budget) then
+    return 0, true
+  end
+  return has_room_for_child(ARGV[from + 5], count, bound) and count or 0
+end

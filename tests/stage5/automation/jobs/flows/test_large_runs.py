@@ -1,0 +1,154 @@
+"""A large run slows only itself, and its cancel comes first."""
+
+from typing import Any
+
+import pytest
+
+from common.domain.status import Answer, Status
+from common.domain.task import Submission
+from common.store.attempts import Assignment
+from stage5_ops.automation.jobs.flows import item_list
+from stage5_ops.automation.jobs.flows.keys import DUE
+from stage5_ops.automation.jobs.flows.store import StepStore
+from stage5_ops.automation.jobs.flows.values import Values
+from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows, set_limits
+from tests.stage5.automation.jobs.flows.test_history_check import violations
+from tests.stage5.console.conftest import BOOT
+from tests.stage5.system.problems.finding.conftest import Watched
+
+SMALL = {"a": {"params": {"sizes": [1]}}}
+"""A workflow whose step needs one turn of a task-manager."""
+
+
+def items(count: int, **fields: Any) -> dict[str, Any]:
+    passed = {"params": {"part": {"from": "item"}}} if "job" in fields else {}
+    return {"forEach": [str(number) for number in range(count)], **passed, **fields}
+
+
+def test_a_due_step_waits_for_one_turn_of_a_run_with_many(flows: Flows) -> None:
+    flows.put_flow("inner", {f"s{number}": items(1) for number in range(30)})
+    flows.submit({name: {"job": "inner"} for name in "abcd"})
+    while flows.count() < 124:
+        flows.turns(1)
+    flows.submit(SMALL, "small")
+    flows.turns(2)
+    assert flows.redis.zscore(flows.keys.pending, "small.a")
+
+
+def test_a_turn_checks_or_creates_one_batch_of_items(flows: Flows, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(item_list, "BATCH", 2)
+    flows.submit({"each": items(5)})
+    made = []
+    for _ in range(6):
+        flows.turns(1)
+        made.append(flows.count() - 1)
+    assert made == [0, 0, 0, 2, 4, 5]
+
+
+def test_a_long_queue_of_steps_that_moves_is_no_problem(flows: Flows) -> None:
+    flows.submit({f"s{number}": items(1) for number in range(30)})
+    flows.redis.zadd(DUE, {f"w.s{number}": number for number in range(30)})
+    system = Watched(flows.redis)
+    flows.turns(1)
+    assert "steps-stuck" not in system.problems()
+    system.ahead = 90
+    assert system.only("steps-stuck")
+
+
+def test_large_runs_take_turns_with_other_tasks_for_slots(flows: Flows) -> None:
+    for run in ("first", "second"):
+        flows.submit({"each": items(1001, atOnce=20)}, run)
+        flows.settle()
+    flows.service.submit_all([Submission(task_id=f"plain.{number}", content="true") for number in range(5)], BOB)
+    runs = [task.task_id.partition(".")[0] for task in flows.store.ready(100)]
+    assert (sorted(runs[:3]), runs[:15], len(runs)) == (["first", "plain", "second"], runs[:3] * 5, 45)
+    assert {flows.store.ready(1)[0].task_id.partition(".")[0] for _ in range(100)} == set(runs)
+
+    flows.store.cancel([f"plain.{number}" for number in range(5)], BOB)
+    assert flows.store.next_waits() > 0
+    flows.service.submit_all([Submission(task_id=name, content="true", priority=9) for name in "ab"], BOB)
+    assert [task.task_id for task in flows.store.ready(2)] == ["a", "b"]
+
+
+@pytest.mark.long
+def test_the_waiting_tasks_of_a_large_run_are_checked_less_often(flows: Flows) -> None:
+    steps: Any = {"a": {}, "b": {"needs": ["a"], "shards": 900}}
+    flows.put_flow("inner", steps)
+    flows.submit({name: {"job": "inner"} for name in "abcdefgh"})
+    flows.submit(steps, "small")
+    flows.settle()
+    before = flows.store.now() * 1000
+    flows.redis.zadd(flows.keys.delayed, dict.fromkeys(map(str, flows.redis.zrange(flows.keys.delayed, 0, -1)), 0))
+    flows.settle()
+    soon = flows.redis.zrangebyscore(flows.keys.delayed, 0, before + 16_000)
+    assert {str(task_id).partition(".")[0] for task_id in soon} == {"small"}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("shape", ["items", "items in items", "shards in items", "doubling"])
+def test_a_run_leaves_room_in_the_queue_and_still_ends(flows: Flows, shape: str) -> None:
+    flows.put_flow("inner", {"a": items(5) if shape == "items in items" else {"shards": 5}}, part={})
+    steps = {"items": items(150), "doubling": {"job": flows.put_doubling_jobs(7)}}
+    set_limits(flows.store, pending=100)
+    flows.submit({"go": steps.get(shape, items(60, job="inner"))})
+    while ready := flows.ready():
+        assert flows.redis.zcard(flows.keys.index(Status.PENDING)) < 100
+        flows.finish(ready[0])
+    assert flows.store.workflow_status("w") is Status.SUCCESS
+
+
+@pytest.mark.parametrize("shape", ["doubling", "items in items"])
+def test_a_cancelled_run_does_not_grow_and_a_retry_completes_it(flows: Flows, shape: str) -> None:
+    flows.put_flow("inner", {"each": items(3)}, part={})
+    flows.submit({"go": {"job": flows.put_doubling_jobs(5)} if shape == "doubling" else items(8, job="inner")})
+    while (count := flows.count()) < 15:
+        flows.turns(1)
+    flows.store.cancel_workflow("w", ANN)
+    assert (flows.ready(), flows.count(), flows.store.workflow_status("w")) == ([], count, Status.CANCELLED)
+
+    assert flows.service.retry_workflow("w", ANN) is Answer.OK
+    flows.finish_all()
+    assert (flows.store.workflow_status("w"), violations(flows)) == (Status.SUCCESS, [])
+
+
+@pytest.mark.parametrize("step", [items(3), {"job": "deep"}], ids=["items", "child"])
+def test_a_manager_that_took_a_step_before_the_cancel_creates_nothing(flows: Flows, step: Any) -> None:
+    flows.put_flow("deep", {"a": {}})
+    flows.put_flow("inner", {"last": step})
+    flows.submit({"go": {"job": "inner"}})
+    steps = StepStore(flows.store, "manager-2")
+    while True:
+        (taken,), _ = steps.take(1)
+        if taken.task_id.endswith(".last") and taken.stored.phase == "open":
+            break
+        steps.commit(taken, flows.resolver.decide(taken, Values(flows.store)))
+    flows.store.cancel_workflow("w", ANN)
+    steps.commit(taken, flows.resolver.decide(taken, Values(flows.store)))
+    assert (flows.ready(), flows.count(), flows.store.workflow_status("w")) == ([], 2, Status.CANCELLED)
+
+
+def test_a_clean_up_inside_a_cancelled_run_creates_its_items_and_child_runs(flows: Flows) -> None:
+    flows.put_flow("tidy", {"each": items(2)}, part={})
+    flows.put_flow("inner", {"a": {}, "clean": items(2, job="tidy", needs=["a"], when="always")})
+    flows.submit({"go": {"job": "inner"}})
+    (work,) = flows.ready()
+    flows.store.cancel_workflow("w", ANN)
+    assert flows.store.assign([Assignment(work, "agent-1", BOOT)], "leader", 1)[0][0] is Answer.STALE_STATE
+    assert len(flows.ready()) == 4
+    flows.finish_all()
+    assert (flows.store.workflow_status("w"), violations(flows)) == (Status.CANCELLED, [])
+
+
+def test_many_items_are_cancelled_in_batches_and_none_starts_meanwhile(flows: Flows) -> None:
+    flows.submit({"each": items(350, atOnce=250)})
+    running = [flows.backend.run(task_id) for task_id in flows.ready()[::80]]
+    flows.store.cancel_workflow("w", ANN)
+    assert all(flows.task(attempt.task_id).cancel_requested for attempt in running)
+    left = [Assignment(task.task_id, "agent-1", BOOT) for task in flows.store.ready(10)]
+    assert [answer for answer, _ in flows.store.assign(left, "leader", 1)] == [Answer.STALE_STATE] * 10
+    assert violations(flows) == []
+    for attempt in running:
+        flows.backend.ends(attempt)
+    assert (flows.ready(), flows.store.workflow_status("w"), violations(flows)) == ([], Status.CANCELLED, [])
+    flows.service.retry_workflow("w", ANN)
+    assert len(flows.ready()) == 250
