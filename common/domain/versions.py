@@ -15,7 +15,7 @@ from operator import itemgetter
 from pydantic.alias_generators import to_camel
 
 from common.domain.notify import NotifyValue, needs_0_3, needs_0_5, needs_0_6, secrets_of_receivers
-from common.domain.stage5.trust import WITHHELD
+from common.domain.stage5.trust import SHARED, WITHHELD
 from common.domain.task import CALL, TaskSpec
 from common.domain.workflows.workflow import WorkflowTaskSpec
 
@@ -71,11 +71,12 @@ STAGE_5_FEATURES = frozenset(
         ALLOW_EMPTY,
         PARAMS_0_7,
     }
-) | {STEPS, FROM_PARAMETER}
+) | {STEPS, SHARED, FROM_PARAMETER}
 """The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""
 FIELDS = (
     *(name for name in map(to_camel, TaskSpec.model_fields) if name not in {*STAGE_5_FIELDS, *SERVER_FIELDS}),
     WITHHELD,
+    SHARED,
 )
 """The fields of a task that all agents of this version understand."""
 _SINCE_0_2 = ("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify")

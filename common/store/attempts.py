@@ -18,7 +18,7 @@ from common.domain.output import as_bytes
 from common.domain.phrases import encode_phrases, values_of
 from common.domain.result import Result
 from common.domain.stage5.run_warnings import encode_warnings
-from common.domain.stage5.trust import gives
+from common.domain.stage5.trust import SHARED, gives
 from common.domain.status import ANSWERS, IN_PROGRESS, STATUSES, Answer, Status
 from common.domain.task import DependencyResult, Task
 from common.domain.task_spec import MAX_TIMEOUT
@@ -28,6 +28,7 @@ from common.store.codec import BRIEF, decode_brief, decode_task
 from common.store.dependencies import ENDED, encode_dependency_results, marked_end
 from common.store.reading import decode_valid_tasks
 from common.store.reasons import encode_choice_id
+from common.store.shared_values import add_shared
 from common.store.writing import BATCH, TaskWriter, decode_answers, encode_epoch, milliseconds
 from common.transports.redis.client import LONGEST_BLOCK, redis_errors
 from dts_client.status import warning_documents
@@ -324,10 +325,16 @@ class AttemptOperations(TaskWriter):
         return tasks
 
     def add_ended(self, hashes: Iterable[dict[str, str]]) -> None:
-        """Add the results of needed tasks to the hashes of tasks that are about to start.
+        """Add the results of needed tasks, and shared values, to the hashes of tasks that are about to start.
 
         This changes only the given dicts, which get the field ENDED, and not the store.
         """
+        hashes = list(hashes)
+        add_shared(self._redis, self.keys, hashes)
+        for fields in hashes:
+            if fields.get(SHARED):
+                # This is not JSON, so an agent of any version fails the task, and does not run it with placeholders.
+                fields["kwargs"] = "gone from the store; retry the workflow"
         needing = [fields for fields in hashes if fields.get("needs")]
         for fields in needing:
             share = min(ALL_OUTPUT, MAX_BATCH_BYTES // len(needing))

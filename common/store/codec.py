@@ -20,7 +20,7 @@ from common.domain.stage5.job_run import JobRun
 from common.domain.stage5.run_warnings import task_warnings
 from common.domain.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
 from common.domain.stage5.steps import OPEN, UNRESOLVED, VALUES, step_text
-from common.domain.stage5.trust import Trust, callers_trust
+from common.domain.stage5.trust import SHARED, Trust, callers_trust
 from common.domain.status import FINAL, STATUSES, Status
 from common.domain.task import OUTPUT_LIMIT, Submission, Task, TaskSpec
 from common.domain.tracing import caller, remember_trace, trace_id_of
@@ -126,6 +126,8 @@ def decode_task(fields: dict[str, str]) -> Task:
             truncated = tuple(name for mark, name in _EXCERPTED.items() if mark in fields)
             fields = fields | {name: _excerpt(fields[name], is_json=_is_json(name, fields)) for name in truncated}
         get = fields.get
+        if get(SHARED):
+            truncated = tuple(dict.fromkeys((*truncated, "kwargs", "env")))
         task_id, status, traceparent = fields["taskId"], STATUSES[fields["status"]], get("traceparent", "")
         if traceparent:
             remember_trace(task_id, trace_id_of(traceparent))
@@ -209,7 +211,7 @@ _ASKED = (
 )
 BRIEF = (
     *("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent"),
-    *("trusted", "withheld", *_ASKED),
+    *("trusted", "withheld", SHARED, *_ASKED),
 )
 """The fields that can affect the choice of an agent: all except the task's content and result."""
 
@@ -220,7 +222,7 @@ def decode_brief(task_id: str, values: Sequence[str]) -> Task:
     Tasks with the same requirements share one `spec`, because creating a spec takes longer than everything else here.
     """
     status, attempt, created_at, updated_at, failures, lost, request_id, traceparent = values[:8]
-    trusted, withheld, *requirements = values[8:]
+    trusted, withheld, shared, *requirements = values[8:]
     try:
         if not (created_at and updated_at):
             raise ValueError("its times are missing")
@@ -235,7 +237,7 @@ def decode_brief(task_id: str, values: Sequence[str]) -> Task:
             created_at=created_at,
             updated_at=updated_at,
             traceparent=traceparent,
-            trust=Trust.of({"trusted": trusted, "withheld": withheld}),
+            trust=Trust.of({"trusted": trusted, "withheld": withheld, SHARED: shared}),
         )
     except (KeyError, ValueError, TypeError, RecursionError):
         return Task(task_id, TaskSpec(content="unreadable"), Status.PENDING)

@@ -144,6 +144,9 @@ class Keys:
     def workflow(self, workflow_id: str) -> str:
         return f"{self.workflow_prefix}{workflow_id}"
 
+    def shared_values(self, workflow_id: str) -> str:
+        return f"{self.namespace}values:{workflow_id}"
+
     def limit(self, key: str) -> str:
         return f"{self.limit_prefix}{key}"
 

@@ -25,6 +25,7 @@ from common.store.keys import Keys
 from common.store.reasons import decode_entry
 from common.store.scripts import Scripts
 from common.store.search import TaskFinder, matches_query
+from common.store.shared_values import FOR_READERS, add_shared
 from common.transports.redis.client import redis_errors
 from common.transports.redis.hashes import read_hashes
 from common.transports.redis.replication import await_replicas
@@ -69,7 +70,7 @@ class TaskReader(AgentReader):
         return self.get_many([task_id])[0]
 
     def get_many(self, task_ids: Sequence[str]) -> list[Task | None]:
-        """Return the tasks in the given order, in one round trip."""
+        """Return the tasks in the given order. Of many that share a large value, only the first ones have it."""
         return [decode_hash(fields) for fields in self._hashes(task_ids)]
 
     def with_cancel_request(self, task_ids: Sequence[str]) -> list[str]:
@@ -318,7 +319,9 @@ class TaskReader(AgentReader):
         ]
 
     def _hashes(self, task_ids: Sequence[str]) -> list[Hash]:
-        return read_hashes(self._redis, [self.keys.task(task_id) for task_id in task_ids])
+        hashes = read_hashes(self._redis, [self.keys.task(task_id) for task_id in task_ids])
+        add_shared(self._redis, self.keys, hashes, FOR_READERS)
+        return hashes
 
 
 def decode_progress(task_id: str, status: str | None, updated: str | None, attempt: str | None) -> Progress | None:

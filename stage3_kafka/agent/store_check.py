@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from redis import Redis
 
 from common.domain.attempt import Attempt
+from common.domain.stage5.trust import SHARED
 from common.domain.status import Answer, Status
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
@@ -34,7 +35,7 @@ class StoreCheck:
         """
         answers = self._read(attempts)
         ready = [fields for answer, fields in answers if answer is Answer.OK]
-        if not any(fields.get("needs") for fields in ready):
+        if not any(fields.get("needs") or fields.get(SHARED) for fields in ready):
             return answers
         # Reading the needed tasks takes more requests, and seconds if an answer is lost. The tasks may be cancelled in
         # that time, so they are read again afterwards.

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.stage5.trust import WITHHELD
+from common.domain.stage5.trust import SHARED, WITHHELD
 from common.domain.task import TaskSpec
 from common.domain.versions import FIELDS, STAGE_5_FIELDS, STORED_BY_AGENT, fields_lacking, fields_used
 from common.service.documents import agent_documents
@@ -38,7 +38,7 @@ def why(harness: LeaderHarness, task_id: str) -> dict[str, Any]:
 
 def test_each_field_that_was_added_is_checked() -> None:
     # `kwargs` comes only with the type CALL, and `when` only with `needs`. `kinds_refused` checks WITHHELD.
-    assert fields_lacking({}) == {*FIELDS, *STAGE_5_FIELDS} - {*FIELDS_OF_0_1, "kwargs", "when", WITHHELD}
+    assert fields_lacking({}) == {*FIELDS, *STAGE_5_FIELDS} - {*FIELDS_OF_0_1, "kwargs", "when", WITHHELD, SHARED}
     assert fields_used(TaskSpec(content="true")) == set()
 
 
@@ -76,7 +76,7 @@ def test_an_agent_that_reports_to_a_manager_needs_no_fields_that_only_the_store_
     harness.live = LiveAgents(harness.registry, harness.store.leases, harness.clock, STORED_BY_AGENT)
     arrive(harness, "0.1.0")
     lacks = harness.live.agents()[0].lacks
-    assert lacks == {"cwd", "scriptEncoding", "outputEncoding", "needs", WITHHELD, *SINCE_0_5, *STAGE_5_FIELDS}
+    assert lacks == {"cwd", "scriptEncoding", "outputEncoding", "needs", WITHHELD, SHARED, *SINCE_0_5, *STAGE_5_FIELDS}
 
 
 def test_an_unready_agent_gets_no_task_until_it_is_ready(harness: LeaderHarness) -> None:

@@ -10,9 +10,9 @@ ANY, FROM_TRUSTED, NOTHING = "", "trusted", "none"
 """From which needed tasks a task gets output, values and artifacts. It always sees their status."""
 RUN, REFUSE, SANDBOX = "run", "refuse", "sandbox"
 """What an agent does with untrusted tasks: the values of DTS_UNTRUSTED, and of `untrusted` in its lease."""
-NOT_TRUSTED, WITHHELD = "untrusted", "withheld"
+NOT_TRUSTED, WITHHELD, SHARED = "untrusted", "withheld", "sharedValues"
 """The kinds of tasks that some agents can't take. The scheduler treats them like fields that an agent lacks."""
-KINDS = frozenset({NOT_TRUSTED, WITHHELD})
+KINDS = frozenset({NOT_TRUSTED, WITHHELD, SHARED})
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +25,8 @@ class Trust:
     """The names of the needed tasks whose results it does not get, as its error shows them."""
     written_by: Sequence[str] = ()
     """Who wrote the definitions that it comes from. Only workflows store that."""
+    shared: bool = False
+    """Whether it has placeholders for values that it gets at its start (common.store.shared_values)."""
 
     def also_by(self, authors: Iterable[str]) -> "Trust":
         """Return it with more authors. Only those with a token or login count: others can't approve anyway."""
@@ -45,14 +47,15 @@ class Trust:
     def of(cls, fields: Mapping[str, str]) -> "Trust":
         """Read the hash of a task. One of an earlier release is not trusted."""
         trusted = fields.get("trusted") == "1"
-        if fields.get("input") or fields.get("withheld"):
-            return cls(trusted, fields.get("input", ANY), fields.get("withheld", ""))
+        if fields.get("input") or fields.get("withheld") or fields.get(SHARED):
+            return cls(trusted, fields.get("input", ANY), fields.get("withheld", ""), shared=bool(fields.get(SHARED)))
         return TRUSTED if trusted else UNTRUSTED
 
     @property
     def kinds(self) -> frozenset[str]:
         """Those of the KINDS that the task is of."""
         kinds = frozenset() if self.trusted else _NOT_TRUSTED
+        kinds = kinds | {SHARED} if self.shared else kinds
         return kinds | {WITHHELD} if self.withheld else kinds
 
 
@@ -78,5 +81,11 @@ def gives(wanted: str | None, trusted: bool) -> bool:
 def kinds_refused(lease: Mapping[str, str]) -> frozenset[str]:
     """Return the KINDS that the agent with this lease must not get."""
     refused = _NOT_TRUSTED if lease.get("untrusted") == REFUSE else frozenset()
+    if "joined" in lease:
+        return refused
+    known = set(lease.get("fields", "").split(","))
+    if "secrets" in known:
+        # Such an agent gets its tasks from a task-manager, which adds the shared values.
+        known.add(SHARED)
     # A direct agent reads the results of needed tasks itself, and those of 0.5.0 would withhold none.
-    return refused if "joined" in lease or WITHHELD in lease.get("fields", "").split(",") else refused | {WITHHELD}
+    return refused | ({WITHHELD, SHARED} - known)

@@ -14,8 +14,10 @@ from common.domain.schedules.runs import SCHEDULED_AT
 from common.domain.stage5.parameter_values import as_text
 from common.domain.stage5.references import ITEM, BadValue, reference_in
 from common.domain.stage5.steps import UNRESOLVED
+from common.domain.stage5.trust import SHARED
 from common.domain.workflows.expansion import SHARD, SHARDS
 from common.store.keys import Keys
+from common.store.shared_values import PARTS, PLACEHOLDER
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.invariants import I22, Violation
 from dts_tools.doctor.history.reader import BATCH
@@ -25,7 +27,7 @@ Fields = Mapping[str, str]
 _TEXTS, _JSON = ("cwd", "user", "files", "dependencies"), ("args", "secrets", "secretFiles")
 _READ = (
     *("job", "jobRevision", "jobParams", "createdAt", "workflow", "content", "argv", "type", "env", "kwargs"),
-    *(*_TEXTS, *_JSON, "approval", "step", "attempt", UNRESOLVED),
+    *(*_TEXTS, *_JSON, "approval", "step", "attempt", UNRESOLVED, SHARED),
 )
 _CONTENT = _READ.index("content")
 """A task that has just left Redis for the archive has none."""
@@ -105,7 +107,7 @@ def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Ite
         yield "the step starts another job"
     elif not spec.get("job"):
         yield from _other_fields(task, spec, job, late)
-        yield from _other_constants(_actual(task), spec, params) if filled else ()
+        yield from _other_constants(task, spec, params) if filled else ()
 
 
 def _late_params(plan: Mapping[str, Any]) -> set[str]:
@@ -115,15 +117,17 @@ def _late_params(plan: Mapping[str, Any]) -> set[str]:
     return {*references, *([ITEM] if gets_item else ())}
 
 
-def _other_constants(actual: Mapping[str, Any], spec: Mapping[str, Any], params: Mapping[str, Any]) -> Iterator[str]:
+def _other_constants(task: Fields, spec: Mapping[str, Any], params: Mapping[str, Any]) -> Iterator[str]:
     """Compare the parameters of a step that are known when its run is created. I33 and I34 have the others."""
+    actual = _actual(task)
     kwargs = actual["kwargs"] or {}
     for name, written in spec.get("params", {}).items():
         reference = reference_in(written)
         if reference and (reference.task or (reference.param == ITEM and "forEach" in spec)):
             continue
         value = reference.select(params[reference.param]) if reference else written
-        if kwargs[name] != value if name in kwargs else actual["env"].get(f"PARAM_{name.upper()}") != as_text(value):
+        given = kwargs.get(name, actual["env"].get(f"PARAM_{name.upper()}"))
+        if given != (value if name in kwargs else as_text(value)) and not (task.get(SHARED) and given == PLACEHOLDER):
             yield f"the step has another value for its parameter {name}"
 
 
@@ -131,6 +135,9 @@ def _other_fields(task: Fields, spec: Mapping[str, Any], job: Mapping[str, Any],
     actual, expected = _actual(task), _expected(spec, json.loads(task["jobParams"]) | dict.fromkeys(late))
     for fields in (actual, expected):
         _drop_step_params(fields, spec, late)
+    for part in PARTS if task.get(SHARED) else ():
+        # Items share these entries of their step, which is checked itself.
+        expected[part] |= {name: PLACEHOLDER for name in expected[part] if actual[part].get(name) == PLACEHOLDER}
     expected["files"] = spec.get("files") or job.get("workflow", {}).get("files") or job.get("files")
     # Only names, because the values may be long or private.
     if names := [name for name in expected if (expected[name] or None) != (actual[name] or None)]:

@@ -15,6 +15,7 @@ from common.domain.status import Status
 from common.domain.timestamps import to_seconds, to_seconds_or_zero
 from common.store.keys import Keys
 from common.store.reading import TaskReader
+from common.store.shared_values import FOR_READERS, add_shared
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.archived import ArchivedTask, ArchiveRecords
 from dts_tools.doctor.history.liveness import AvailableAgents
@@ -123,6 +124,7 @@ class TaskRecordsReader:
             found += [
                 {name: text or "" for name, text in zip_longest(names, whole.get(task_id, ()))} for task_id in part
             ]
+        add_shared(self._redis, self._keys, found, FOR_READERS)
         return found
 
     def now(self) -> float:

@@ -11,8 +11,10 @@ from typing import Any
 from common.domain.stage5.parameter_values import RELATIVE_DAYS, as_text
 from common.domain.stage5.references import ITEM, BadValue, Condition, Reference, reference_in
 from common.domain.stage5.steps import StepPlan
+from common.domain.stage5.trust import SHARED
 from common.domain.status import Status, Verb
 from common.domain.timestamps import to_seconds, to_seconds_or_zero
+from common.store.shared_values import PLACEHOLDER
 from dts_tools.doctor.history.invariants import I33, I34, Violation
 from dts_tools.doctor.history.records import TaskRecords
 
@@ -20,8 +22,8 @@ Fields = Mapping[str, str]
 ReadTasks = Callable[[Sequence[str], Sequence[str]], Sequence[Fields]]
 """Gets ids of tasks and names, and returns those fields of each task; '' for missing ones. Raises Unavailable."""
 _RESULT = ("status", "createdAt", "finishedAt", "returned")
-_ITEM = (*_RESULT, "itemOf", "env", "kwargs", "stepValues")
-_STEP = (*_ITEM, "step", "workflow", "itemsMade")
+_ITEM = (*_RESULT, "itemOf", "env", "kwargs", "stepValues", "workflow", SHARED)
+_STEP = (*_ITEM, "step", "itemsMade")
 
 
 def check_step(life: TaskRecords, read: ReadTasks, kept_since: float) -> list[Violation]:
@@ -110,10 +112,11 @@ class _Step:
         if self.plan.named and any(part in (None, *RELATIVE_DAYS) for part in parts):
             # A job converts these values.
             return True
+        unread = [PLACEHOLDER] if task[SHARED] else []
         for field in ("stepValues", "kwargs"):
             if name in (values := json.loads(task[field] or "{}")):
-                return bool(values[name] == value)
-        return bool(json.loads(task["env"] or "{}").get(f"PARAM_{name.upper()}") == as_text(value))
+                return values[name] in (value, *unread)
+        return json.loads(task["env"] or "{}").get(f"PARAM_{name.upper()}") in (as_text(value), *unread)
 
 
 def _returned(task: Fields) -> Any:

@@ -89,6 +89,10 @@ class RequestReader:
         steps: dict[str, list[Task]] = {}
         for one in members:
             steps.setdefault(_name(one), []).append(one)
+        for alike in steps.values():
+            if alike[0].truncated:
+                # Only a task that is read alone is sure to have its shared values.
+                alike[0] = self._store.get(alike[0].task_id) or alike[0]
         tasks = [_what(alike) | {"step": review_step(self._store, alike[0].task_id)} for alike in steps.values()]
         return self._summary(task, members) | {"tasks": tasks}
 

@@ -120,6 +120,7 @@ end
 
 -- The same for a workflow.
 local function on_remove_workflow(id)
+  redis.call('UNLINK', space .. 'values:' .. id)
   local job = fields(space .. 'workflow:' .. id, 'job')[1]
   if job then
     redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', 'workflow:' .. id)

@@ -105,11 +105,12 @@ local function leave_to_cancel(id)
   return cancel_comes(id) and redis.call('ZADD', space .. 'queue:delayed', now + repair_after(id, LOOK_AGAIN), id)
 end
 
--- Returns the bytes in the hash of a step or an item, whose values can have megabytes; 0 for any other task.
+-- Returns the bytes of a step or an item with its values, which can have megabytes; 0 for any other task.
 local function size_with_values(hash)
   local size, has_values = 0, false
   for at = 1, #hash, 2 do
     size, has_values = size + #hash[at + 1], has_values or hash[at] == 'step' or hash[at] == 'itemOf'
+    size = size + (hash[at] == 'sharedBytes' and tonumber(hash[at + 1]) or 0)
   end
   return has_values and size or 0
 end

@@ -9,6 +9,7 @@ from common.domain.errors import InvalidWorkflow
 from common.domain.phrases import phrase
 from common.domain.stage5.job_run import JobRun
 from common.domain.stage5.references import BadValue
+from common.domain.stage5.trust import SHARED
 from common.domain.task import Submission
 from common.domain.timestamps import to_seconds
 from common.store.codec import encode_submission
@@ -25,7 +26,11 @@ BOUND = ("content", "env", "kwargs", "labels", "jobParams")
 class Binder:
     """Builds the task of one step, for any number of values."""
 
-    def __init__(self, step: Step) -> None:
+    def __init__(self, step: Step, shared: Mapping[str, str] | None = None) -> None:
+        """`shared` has the fields with which all these tasks get their common values (sharing.py)."""
+        # A retried shard may have shared its earlier values.
+        self._shared = shared or ({SHARED: "", "sharedBytes": "0"} if step.fields.get(SHARED) else {})
+        step = replace(step, fields={**step.fields, **shared}) if shared else step
         self._task = task = step.task
         self._stored = step.fields
         self._job = Job.parse(step.plan.named) if step.plan.named else None
@@ -43,7 +48,7 @@ class Binder:
     def fields(self, values: Mapping[str, Any]) -> dict[str, str]:
         """Return the fields of the step's hash that differ with these parameters. Raises InvalidWorkflow."""
         if not self._job:
-            return self._delivered(values)
+            return {**self._shared, **self._delivered(values)}
         flat = encode_submission(self.bind(values))
         return {name: value for name, value in zip(flat[::2], flat[1::2], strict=True) if name in BOUND}
 

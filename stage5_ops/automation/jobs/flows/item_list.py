@@ -69,6 +69,8 @@ class ItemList:
                 "Start a new run: dts workflow retry {} --all"
             )
             raise InvalidWorkflow(phrase("items-changed", english, step.workflow_id))
+        if shared := values.sharing.for_items(step, params, self._references, len(self._items), self._digest):
+            self._binder, self._params = Binder(step, shared), {}
 
     def pin(self) -> dict[str, str] | Wait:
         """Check the next batch of new items, so that none runs if one is invalid.

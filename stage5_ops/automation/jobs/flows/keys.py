@@ -8,5 +8,6 @@ KEYS = {
     BELL: ("list", "at most one element, which wakes a task-manager that resolves steps"),
     "group:<id>:held": ("zset", "tasks of a step that wait for a place under its atOnce, by their numbers"),
     "group:<id>:placed": ("set", "tasks of a step that have such a place"),
+    "values:<id>": ("hash", "large values that many tasks of this workflow get, as JSON"),
 }
 """The type and content of each key, for `dts doctor` and the documentation."""

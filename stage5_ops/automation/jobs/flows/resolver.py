@@ -97,6 +97,9 @@ class StepResolver(Service):
                 return of_list
             return Resolved({StoredTask.values_json.name: compact_json(pinned), **of_list})
         binder = Binder(step)
+        if shared := values.sharing.for_member(step, constants | late):
+            admit(self._store, binder.bind({}), Way.TIME)
+            return Resolved(shared)
         admit(self._store, binder.bind(late), Way.TIME)
         # The run of a named job has its constants already, with `today` as a date.
         return Resolved(binder.fields(late if step.plan.named else constants | late))

@@ -12,6 +12,7 @@ from common.domain.status import FINAL, Status
 from common.domain.workflows.expansion import name_of, task_id_of
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.flows.delivery import read_values
+from stage5_ops.automation.jobs.flows.sharing import Sharing
 from stage5_ops.automation.jobs.flows.steps import End, Step
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
@@ -25,7 +26,7 @@ class Values:
     """Reads each task once, so create it after reading the steps that it is for. Raises Unavailable."""
 
     def __init__(self, store: TaskStore) -> None:
-        self._store = store
+        self._store, self.sharing = store, Sharing(store)
         self._sources: dict[str, StoredTask] = {}
         self._values: dict[tuple[str, ...], list[Any]] = {}
 

@@ -91,6 +91,7 @@ local function evict(ids, workflow, is_item)
   end
   if created then
     cut_to_stub(name)
+    redis.call('UNLINK', space .. 'values:' .. workflow)
     redis.call('ZREM', space .. 'workflows:all', workflow)
   end
   if job then

@@ -91,3 +91,18 @@ def test_a_child_run_of_a_changed_job_with_a_secret_does_not_continue(office: Ne
     office.post("root", "workflows/w/retry")
     assert office.now("w.go")["error"].endswith("was changed or removed since; start a new run")
     assert office.now(f"{child}.a")["status"] == "FAILED"
+
+
+@pytest.mark.parametrize("many", [{"shards": 2}, {"forEach": [1, 2]}], ids=str)
+def test_a_shared_value_leaves_redis_with_its_run_and_is_back_after_a_retry(office: Nesting, many: Any) -> None:
+    value = "x" * 600_000
+    office.flow("load", {"make": RETURNS, "use": {"params": {"data": {"task": "make"}}, **many}})
+    run = office.start("load")
+    office.finish(f"{run}.make", value)
+    office.finish(f"{run}.use.0")
+    assert office.store.redis.exists(f"values:{run}")
+    office.finish(f"{run}.use.1", ok=False)
+    assert "kwargs" in office.now(f"{run}.use.1")["truncated"]
+    assert not office.store.redis.exists(f"values:{run}")
+    office.post("ann", f"tasks/{run}.use.1/retry")
+    assert [office.now(f"{run}.use.1")[name] for name in ("status", "kwargs")] == ["PENDING", {"data": value}]
