@@ -138,6 +138,8 @@ def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdo
     """
     # Imported here, because the other processes need no calendars, late runs or webhooks.
     from stage5_ops.automation.late_runs.overview import with_late_runs
+    from stage5_ops.automation.notifications.delivery.sender import NotificationSender
+    from stage5_ops.automation.notifications.operations import StoreReceivers
     from stage5_ops.automation.webhooks.metrics import HookMetrics
     from stage5_ops.system.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
     from stage5_ops.system.problems.finding.finder import ProblemFinder
@@ -161,7 +163,8 @@ def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdo
         first, state, vitals = [*first, monitor], monitor.added_to(state), monitor.added_to(vitals)
     finder = ProblemFinder(store, settings, vitals, resources.registry)
     problems = ProblemScan(store, finder.find, settings, resources.clock, name)
-    groups = [partial(StoreProblems, current=problems.current)]
+    refusal = NotificationSender(settings, resources.clock).refusal
+    groups = (partial(StoreProblems, current=problems.current), partial(StoreReceivers, refusal=refusal))
     service = StoreService(
         store, resources.ids, finder.with_disks(problems.added_to(state)), name, letters, groups=groups
     )

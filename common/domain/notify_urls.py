@@ -1,10 +1,10 @@
 """Whoever has the URL of a chat can write there, so viewers see only the scheme and host of receivers. Internal."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
-from common.domain.notify import HIDDEN
+from common.domain.notify import HIDDEN, list_receivers
 
 _USERS_DATA = frozenset({"args", "kwargs", "env", "labels", "tags", "params", "returned"})
 """Fields in which `notify` is only a word."""
@@ -31,6 +31,13 @@ def hide_urls(document: Any) -> Any:
 def hide_urls_in(message: str) -> str:
     """Hide all URLs in a message that has `notify`. It may be invalid JSON, as dead letters are."""
     return _IN_JSON.sub(lambda found: hide_url(found[0]), message) if "notify" in message else message
+
+
+def receiver_urls(definition: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the URLs of all receivers in the document of a valid job, schedule, workflow or task."""
+    yield from (receiver["url"] for receiver in list_receivers(definition.get("notify")))
+    for part in (*map(definition.get, ("schedule", "task", "workflow")), *definition.get("tasks", {}).values()):
+        yield from receiver_urls(part) if part else ()
 
 
 def _field(name: str, value: Any) -> Any:

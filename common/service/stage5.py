@@ -70,6 +70,9 @@ class Stage5Operations(Protocol):
     def job_run(self, job_id: str, number: int) -> "RunId | None":
         """Return the run of a job with this number, or None if there is none."""
 
+    def receiver_warnings(self, urls: list[str]) -> list[str]:
+        """Return a warning for each of these receivers that the task-managers will refuse."""
+
     def calendar_preview(self, fields: Mapping[str, Any], after: int, count: int) -> dict[str, Any]:
         """Return when a schedule with these fields would run, and which days its calendar skips."""
 

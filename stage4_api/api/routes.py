@@ -27,9 +27,10 @@ from werkzeug.http import parse_etags
 from common.clock import Clock
 from common.domain.errors import DtsError
 from common.domain.ids import IdGenerator
-from common.domain.notify_urls import hide_urls
+from common.domain.notify_urls import hide_urls, receiver_urls
 from common.domain.task import TaskSpec
 from common.process.tokens import Role
+from common.service import stage5
 from common.service.documents import PlacementCheck
 from common.service.operations import retry_once as retry_once  # noqa: PLC0414  # handlers import it from here
 from common.service.tasks import TaskService
@@ -87,6 +88,15 @@ class Context:
         except DtsError:
             # The task is stored already, so the request succeeds without the warning.
             return None
+
+    def receiver_warnings(self, *definitions: Mapping[str, Any]) -> list[str]:
+        """Return a warning for each receiver of these jobs or schedules that is known to be refused. Internal."""
+        urls = sorted({url for definition in definitions for url in receiver_urls(definition)})
+        try:
+            return stage5.operations(self.service).receiver_warnings(urls) if urls else []
+        except DtsError:
+            # Task-managers before 0.9.0 lack the operation.
+            return []
 
     @contextmanager
     def resting(self) -> Iterator[bool]:

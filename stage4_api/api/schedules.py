@@ -27,6 +27,8 @@ def put_schedule(context: Context, request: Request) -> Reply:
         lambda: context.service.put_schedule(schedule_id, request.body, request.by, request.query.revision)
     )
     document = _document(changed, schedule_id)
+    if refused := context.receiver_warnings(request.body.document()):
+        document = {**document, "warnings": [*document.get("warnings", ()), *refused]}
     return Reply(document, 201 if changed.created else 200, {"Location": f"/api/v1/schedules/{schedule_id}"})
 
 

@@ -17,6 +17,7 @@ from stage5_ops.automation.calendars.operations import StoreCalendars
 from stage5_ops.automation.calendars.working_days import expiring_calendars, read_calendar
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.resolver import Resolver
+from stage5_ops.automation.notifications.operations import StoreReceivers
 from stage5_ops.history.archive.command_store import command_store
 from stage5_ops.history.archive.history_records import open_records
 from stage5_ops.history.bundles.operations import Bundles
@@ -52,7 +53,7 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
     assert checked == {entry.load() for entry in installed_entry_points().select(group="dts.hooks")}
 
 
-class _Plugins(StoreJobs, StoreCalendars, stage5.Stage5Operations):
+class _Plugins(StoreReceivers, StoreJobs, StoreCalendars, stage5.Stage5Operations):
     """mypy compares the methods of these groups with those of the protocol."""
 
 

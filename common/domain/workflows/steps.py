@@ -4,7 +4,7 @@ It works on the JSON of a workflow, so it also serves the answers of older serve
 """
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from common.domain.status import Status
@@ -113,6 +113,27 @@ def failed_steps(tasks: Iterable[Entry]) -> list[str]:
         elif state_of(step) == "failed":
             names.append(step["name"])
     return names
+
+
+def first_failure(steps: Sequence[Entry]) -> Entry | None:
+    """Return the listed task that failed first, or else a step that failed although none of its items did."""
+    for entries in (listed_tasks(steps), steps):
+        failed: list[Entry] = [entry for entry in entries if state_of(entry) == "failed"]
+        if failed:
+            return min(failed, key=lambda entry: entry["finishedAt"] or "")
+    return None
+
+
+def failure_path(steps: Sequence[Entry], read_child: Callable[[str], Entry | None]) -> list[Entry]:
+    """Return the first failure, then the first failure in its child run, and so on. The last one is the cause.
+
+    `read_child` returns a workflow with its steps, or None if it can't be read.
+    """
+    failed = first_failure(steps)
+    if failed is None:
+        return []
+    child = read_child(failed["child"]) if failed.get("child") else None
+    return [failed, *failure_path(child["steps"] if child else (), read_child)]
 
 
 def _step(name: str, group: Sequence[Entry]) -> dict[str, Any]:

@@ -75,5 +75,6 @@ class ApiSettings:
         "",
         max_length=300,
         pattern=r"^(https?://[A-Za-z0-9.:\[\]-]+/?)?$",
-        description="where people open the console, like https://dts.example.com; notifications then link to it",
+        description="where people open the console, like https://dts.example.com; notifications link to it. "
+        "If unset, `dts server` uses its own address",
     )

@@ -21,6 +21,9 @@ class MonitoringSettings:
         "", repr=False, description="a header for the webhook in DTS_NOTIFY_URL, like Authorization: Bearer abc"
     )
     notify_after: int = Field(1, ge=1, le=1000, description="how many failures in a row are reported to DTS_NOTIFY_URL")
+    notify_output: bool = Field(
+        True, description="whether the message of a failure has its cause, with the last line of the task's output"
+    )
     notify_language: Literal["en", "zh-CN"] = Field("en", description="the language of notifications: en or zh-CN")
     problem_after: float = Field(
         300.0, ge=1, le=86_400, description="how long a problem must last before a notification is sent"

@@ -7,7 +7,7 @@ import click
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.options import RUN, json_option, tasks_option
 from dts_tools.cli.run_names import takes_runs
-from dts_tools.output.console import print_json, print_note
+from dts_tools.output.console import one_line, print_json, print_note
 
 if TYPE_CHECKING:
     from dts_tools.cli.api_task import AnyTask
@@ -26,6 +26,9 @@ if TYPE_CHECKING:
 def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
     """Print a task's output: its standard output and standard error together.
 
+    For a workflow, or a step with many tasks or a child run, it prints the task that failed first. If no task of a
+    step has failed, it prints one that runs, or else the first one.
+
     In a pipe you get the exact bytes, or UTF-8 text with --encoding. On a terminal, colours and progress bars are
     shown, and other control sequences are removed, because they could take control of your terminal; --raw keeps them.
 
@@ -35,6 +38,7 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
     \b
     Examples:
       dts logs -f 01JC5W3N8Q0000000000000000
+      dts logs release#42
       dts logs release#42.build
       dts logs 01JC5W3N8Q0000000000000000 --attempt 1 | less
       dts logs 01JC5W3N8Q0000000000000000 --encoding gbk > report.txt
@@ -44,7 +48,9 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
       3 there is no such task or attempt · 5 no server · 6 printed, but some of the output is missing
     """
     from common.domain.output import decoded_part
+    from common.domain.status import Status
     from dts_tools.cli.connection import open_tasks
+    from dts_tools.cli.log_source import task_with_output
     from dts_tools.cli.views.output import TaskOutput
     from dts_tools.cli.waiting import exit_for, follow_output, noting_task_continues, print_outcome, print_output
     from dts_tools.cli.watcher import LogPosition, TaskWatcher
@@ -53,15 +59,8 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
         raise click.UsageError("--follow and --json can't be combined: --follow prints output as it comes.")
     encoding = _encoding(options["encoding"]) if options["encoding"] else ""
     with open_tasks(ctx, options["redis_url"]) as place:
-        task = place.tasks.get(task_id)
-        if task is None and (workflow := place.tasks.workflow(task_id)):
-            first = workflow["tasks"][0]["taskId"]
-            raise NotFound(
-                f"{task_id} is a workflow. Name one of its tasks, like `dts logs {first}`; "
-                f"`dts workflow show {task_id}` lists them"
-            )
-        if task is None:
-            raise NotFound(f"there is no task {task_id}. `dts list` shows the existing ones")
+        task = task_with_output(place, task_id)
+        task_id = task.task_id
         attempt = _attempt(task, options["attempt"])
         watcher = TaskWatcher(place.tasks, place.clock, task_id)
         usual, limit = task.spec.output_encoding, task.spec.output_limit
@@ -77,9 +76,12 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
             text, _ = decoded_part(bytes(data), encoding or usual, last=True)
             print_json({"taskId": task_id, "attempt": attempt, "log": text})
             ctx.exit(exit_for(reached, limit))
+        if task.status is Status.FAILED and task.result and not (task.agent and task.started_at):
+            print_note(f"The task failed: {one_line(task.result.error)}")
+        elif not attempt:
+            print_note(f"The task has not started yet; it is {task.status}.")
         if attempt:
             ctx.exit(exit_for(print_output(watcher, task, attempt, output), limit))
-        print_note(f"The task has not started yet; it is {task.status}.")
 
 
 def _encoding(name: str) -> str:

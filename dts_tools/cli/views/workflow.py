@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from common.domain.timestamps import seconds_between, to_seconds_or_none
-from common.domain.workflows.steps import counts_text, visible_tasks, with_steps
+from common.domain.workflows.steps import counts_text, first_failure, visible_tasks, with_steps
 from dts_client.run_names import RunName
 from dts_tools.cli.views.task import job_details, state_cell
 from dts_tools.cli.views.times import ago, format_duration
@@ -62,6 +62,7 @@ def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> 
     print_table([TREE[at] for at in shown], ([row[at] for at in shown] for row in rows), elastic=["message"])
     name = RunName(job["jobId"], job["number"]) if job and job.get("number") else workflow["workflowId"]
     _print_next_commands(str(name), steps, opened)
+    print_log_command(str(name), steps)
     print_run_warnings(workflow)
 
 
@@ -86,8 +87,12 @@ def _print_next_commands(workflow_id: str, steps: Sequence[Mapping[str, Any]], o
         print_note(f"All tasks of {step['name']}: {command}")
     elif step["page"] < step["pages"]:
         print_note(f"Page {step['page']} of {step['pages']}. Next: {command} --page {step['page'] + 1}")
-    if (failed := visible_tasks(step)) and not failed[0].get("child"):
-        print_note(f"Output of the first failure: dts logs {workflow_id}.{failed[0]['name']}")
+
+
+def print_log_command(run: str, steps: Sequence[Mapping[str, Any]]) -> None:
+    """Print on stderr how to see the output of the first failure, if there is one. Internal."""
+    if failed := first_failure(steps):
+        print_note(f"Output of the first failure: dts logs {run}.{failed['name']}")
 
 
 def print_run_warnings(workflow: Mapping[str, Any]) -> None:

@@ -11,6 +11,7 @@ from typing import Any
 
 from common.domain.batches import batches
 from common.domain.errors import DtsError, Unanswered, Unavailable
+from common.domain.schedules.schedule import Schedule
 from stage4_api.api.problems import APPLY_CONFLICT, INVALID_FILES, Problem
 from stage4_api.api.routes import Context
 from stage5_ops.access.secrets.advice import with_one_command
@@ -22,6 +23,7 @@ from stage5_ops.automation.apply.plan import Plan, make_plan
 from stage5_ops.automation.apply.reader import Definition, FileError, read_files
 from stage5_ops.automation.apply.selections import NOT_SENT
 from stage5_ops.automation.apply.sources import Source
+from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.checks import BrokenReference
 
 BATCH = 200
@@ -57,6 +59,10 @@ class Applying:
                 raise Problem(APPLY_CONFLICT, detail, done=0)
             if not request.dry_run:
                 self._carry_out(plan)
+        models = [definition.model for definition in wanted.values()]
+        plan.warnings += self._context.receiver_warnings(
+            *(model.document() for model in models if isinstance(model, Job | Schedule))
+        )
         return {
             "source": str(self._source),
             "dryRun": request.dry_run,

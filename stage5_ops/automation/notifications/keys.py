@@ -7,6 +7,7 @@ KEYS = {
     "notifications:due:0.3": ("zset", "the same for those that a task-manager of 0.2.0 would send wrongly"),
     "notifications:due:0.6": ("zset", "the same for those that a task-manager of 0.5.0 would send wrongly"),
     "notifications:all": ("zset", "ids of all notifications, by when they were created (ms)"),
+    "notifications:chat:<id>": ("hash", "when a chat got its last messages, by the digest of its URL; expires"),
     "notification:<id>": ("hash", "a notification: where it goes, what it says, its tries; expires"),
 }
 """The type and content of each key, for `dts doctor` and the documentation."""
@@ -20,6 +21,7 @@ class NotificationKeys:
         self.notifications_due_0_3 = f"{keys.namespace}notifications:due:0.3"
         self.notifications_due_0_6 = f"{keys.namespace}notifications:due:0.6"
         self.notifications = f"{keys.namespace}notifications:all"
+        self.chat_prefix = f"{keys.namespace}notifications:chat:"
         self.notification_prefix = f"{keys.namespace}notification:"
 
     def notification(self, notification_id: str) -> str:

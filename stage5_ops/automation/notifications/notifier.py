@@ -10,11 +10,11 @@ from typing import Any, NamedTuple, Protocol
 
 from common.clock import Clock
 from common.domain.errors import DtsError
-from common.domain.phrases import decode_phrases, with_phrases
 from common.process.failpoints import failpoint
 from common.process.service import Service
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.delivery.webhooks import NotSent
+from stage5_ops.automation.notifications.rate_limiter import Postponed
 from stage5_ops.automation.notifications.store import NotificationStore, StoredNotification
 from stage5_ops.automation.notifications.streaks import TEST
 
@@ -114,12 +114,13 @@ class Notifier(Service):
             log.exception("notification %s was not sent", stored.notification_id)
 
     def _tried(self, stored: StoredNotification) -> _Tried:
-        body, headers = json.loads(stored.body_json), json.loads(stored.headers_json or "{}")
-        body = with_phrases(body, decode_phrases(stored.phrases))
+        body, headers = stored.body, json.loads(stored.headers_json or "{}")
         # Senders that were written for 0.3.0 take no job.
         job = {} if stored.job_id is None else {"job": stored.job_id}
         try:
             answer = self._courier.send(stored.notification_id, stored.url, body, headers, stored.default, **job)
+        except Postponed as turn:
+            return _Tried("waiting", stored.error, turn.again_after)
         except NotSent as error:
             log.info("%s was not accepted: %s", stored.notification_id, error)
             # Those that failed together don't come back together.

@@ -1,17 +1,20 @@
 """The operations on notifications."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from urllib.parse import urlsplit
 
 from common.domain.errors import Rejected
 from common.domain.notify import MAIL, SECRET, check_notify, secret_of
 from common.domain.notify_headers import check_not_hidden
+from common.domain.notify_urls import hide_url
+from common.domain.phrases import phrase
 from common.domain.schedules.timing import format_time
 from common.domain.versions import features_used
 from common.process.tokens import Role
-from common.service.audit import Audited
+from common.service.audit import Audited, AuditRecorder
 from common.service.codecs import TUPLE
 from common.service.operations import Document, Operations, changes, reads
+from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.store import NotificationStore, Outcome, StoredNotification, notification
 from stage5_ops.automation.notifications.streaks import TEST, webhook_body
 
@@ -67,7 +70,24 @@ class StoreNotifications(Operations):
         return self.notification(notification_id) or {}
 
 
-OPERATIONS = [StoreNotifications]
+class StoreReceivers(Operations):
+    """Checks the receivers of definitions for the API, and has no route. Internal."""
+
+    def __init__(
+        self, store: TaskStore, recorder: AuditRecorder | None = None, *, refusal: Callable[[str], str] = lambda _: ""
+    ) -> None:
+        """`refusal` is NotificationSender.refusal. Only task-managers have the settings for it."""
+        super().__init__(store, recorder)
+        self._refusal = refusal
+
+    @reads(Role.OPERATOR)
+    def receiver_warnings(self, urls: Sequence[str]) -> list[str]:
+        """Return a warning for each of these receivers that is known to be refused. Internal."""
+        english = "notify: {} will get no messages: {}"
+        return [phrase("receiver-refused", english, hide_url(url), why) for url in urls if (why := self._refusal(url))]
+
+
+OPERATIONS = [StoreNotifications, StoreReceivers]
 
 
 def receiver_for_test(url: str, headers: Mapping[str, str] | Sequence[str] | str) -> Document:

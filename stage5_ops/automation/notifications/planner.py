@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cache, partial
 from hashlib import sha256
 from typing import Any
 
@@ -27,6 +28,7 @@ from dts_client.status import warning_documents
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.audience import find_subject, parse_receivers
+from stage5_ops.automation.notifications.failures import cause_fields, outer_receivers
 from stage5_ops.automation.notifications.store import (
     TRIED_FOR,
     FailureCounter,
@@ -70,10 +72,21 @@ class EndEvent:
     """Keeps an end from counting twice: several tasks of a workflow can leave a note."""
     warnings: Warnings = ()
     job: str = ""
+    outer: Sequence[Notify] = ()
+    """For a child run, the receivers of the runs around it."""
 
     @property
     def ref(self) -> RunRef:
         return RunRef(self.kind, self.run)
+
+    def is_left_to_outer_run(self, event: str, receiver: Notify) -> bool:
+        """Return whether the receiver gets this event from a run around this one."""
+        return event in ("failed", "recovered") and any(
+            (outer.url, outer.headers) == (receiver.url, receiver.headers)
+            and event in outer.on
+            and outer.after <= receiver.after
+            for outer in self.outer
+        )
 
 
 class NotificationPlanner(Service):
@@ -82,10 +95,16 @@ class NotificationPlanner(Service):
     name = "notices"
 
     def __init__(
-        self, store: TaskStore, by: str, ids: IdGenerator, default: Notify | Sequence[Notify] | None = None
+        self,
+        store: TaskStore,
+        by: str,
+        ids: IdGenerator,
+        default: Notify | Sequence[Notify] | None = None,
+        *,
+        output: bool = True,
     ) -> None:
-        """`default` is for what has no `notify`."""
-        self._store, self._by, self._ids = store, by, ids
+        """`default` is for what has no `notify`. Without `output`, the message of a failure leaves out its cause."""
+        self._store, self._by, self._ids, self._output = store, by, ids, output
         self._notifications, self._runs = NotificationStore(store), RunReader(store)
         self._defaults = [default] if isinstance(default, Notify) else list(default or ())
 
@@ -115,17 +134,20 @@ class NotificationPlanner(Service):
             first, schedule = self._count_of(end)
             marks, warned = self._warned(end)
             counts += [*end.marks, *marks]
+            cause = cache(partial(cause_fields, self._store, end.ref, end.data.get("attempt")))
             for number, receiver in enumerate(end.receivers):
                 # Each receiver has its own count, because each has its own `after`.
                 where = first._replace(field=f"{first.field}:{number}") if number else first
                 before = FailureStreak.parse(self._notifications.counted(where))
                 row, event = update_streak(before, end.status, receiver)
                 counts.append(where._replace(value=str(row)))
+                event = "" if end.is_left_to_outer_run(event, receiver) else event
                 for name in filter(None, (event, "warning" if receiver in warned else "")):
                     failures = row.failures or before.failures
                     data = {**end.data, "schedule": schedule, "failures": failures, "finishedAt": payload["at"]}
                     data["warnings"] = warning_documents(end.warnings) or None
                     data["run"] = self._runs.name_of(end.ref)
+                    data |= cause() if name == "failed" and self._output else {}
                     body = webhook_body(end.kind, name, payload["at"], data)
                     job = self._notifications.job_of(end.ref.key(self._store.keys)) if secret_of(receiver.url) else ""
                     notifications |= self._notification(receiver, end.run, body, job)
@@ -252,7 +274,8 @@ class NotificationPlanner(Service):
         marks = [FailureCounter(self._store.keys.workflow(workflow_id), NOTICED, ended)]
         warnings, job = stored.warnings(tasks) if status is Status.SUCCESS else (), stored.job_id
         shown = data if failed else data | {"error": None}
-        yield EndEvent("workflow", workflow_id, status, receivers, shown, marks, warnings, job)
+        outer = list(outer_receivers(self._store, stored, self._defaults))
+        yield EndEvent("workflow", workflow_id, status, receivers, shown, marks, warnings, job, outer)
 
     def _count_of(self, end: EndEvent) -> tuple[FailureCounter, str]:
         """Return where its failures in a row are counted, and its schedule: the runs of a schedule count together."""

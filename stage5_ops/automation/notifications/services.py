@@ -1,5 +1,6 @@
 """The background services of notifications, which every task-manager runs."""
 
+import logging
 from collections.abc import Sequence
 from functools import partial
 
@@ -10,17 +11,41 @@ from stage5_ops.access.secrets.vault import Vault
 from stage5_ops.automation.notifications.delivery.sender import NotificationSender, default_receivers
 from stage5_ops.automation.notifications.notifier import REST, Notifier
 from stage5_ops.automation.notifications.planner import NotificationPlanner
+from stage5_ops.automation.notifications.rate_limiter import ChatRateLimiter
 from stage5_ops.automation.notifications.store import NotificationStore
 from stage5_ops.base.work_watch import WatchedService
+
+log = logging.getLogger("dts.notifications")
 
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
     """Return the services that decide on notifications, and send them. Raises BadSetting."""
     reveal = partial(Vault(store).receivers, by=resources.member)
-    sender = NotificationSender(resources.settings, resources.clock, reveal=reveal)
-    planner = NotificationPlanner(store, resources.member, resources.ids, default_receivers(resources.settings))
-    notifier = Notifier(store, sender, resources.member, resources.clock)
-    return [Notifications(NotificationStore(store), planner, notifier)]
+    settings, by, notifications = resources.settings, resources.member, NotificationStore(store)
+    sender = NotificationSender(
+        settings, resources.clock, reveal=reveal, admit=ChatRateLimiter(notifications, by).admit
+    )
+    planner = NotificationPlanner(store, by, resources.ids, default_receivers(settings), output=settings.notify_output)
+    service = Notifications(notifications, planner, Notifier(store, sender, by, resources.clock))
+    return [service, ReceiverCheck(store, sender)] if settings.notify_url else [service]
+
+
+class ReceiverCheck(Service):
+    """Logs once, at the start, which default receivers will be refused. Internal."""
+
+    name = "receiver-check"
+
+    def __init__(self, store: TaskStore, sender: NotificationSender) -> None:
+        self._store, self._sender, self._checked = store, sender, False
+
+    def step(self) -> float:
+        if not self._checked:
+            # This raises while the store is away. Otherwise a receiver in a secret would seem to be wrong.
+            self._store.now()
+            for refusal in self._sender.refused_defaults():
+                log.warning("%s", refusal)
+            self._checked = True
+        return UNTIL_WOKEN
 
 
 class Notifications(WatchedService):

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from common.domain.notify import SINCE_0_6, needs_0_3
-from common.domain.phrases import encode_phrases, phrases_in
+from common.domain.phrases import decode_phrases, encode_phrases, phrases_in, with_phrases
 from common.domain.status import Answer
 from common.store.codec import StoredRun
 from common.store.fields import number_field, optional_field, required_field, text_field
@@ -20,6 +20,18 @@ RETENTION = 7 * 86_400.0
 """How many seconds a notification is kept."""
 TRIED_FOR = 86_400.0
 """For how many seconds sending it is tried."""
+
+
+class ChatRate(NamedTuple):
+    """A chat gets at most `limit` messages in `period` seconds. Internal.
+
+    Each lane sends `burst` single messages, and after those one combined message every `refill` seconds.
+    """
+
+    limit: int
+    period: float
+    burst: int
+    refill: float
 
 
 class FailureCounter(NamedTuple):
@@ -61,6 +73,13 @@ class StoredNotification:
     tries = number_field("tries")
     tried_at = text_field("triedAt")
     error = text_field("error")
+    combined = text_field("combined")
+    """The ids of the notifications that it reports, too, with blanks between them."""
+
+    @property
+    def body(self) -> Mapping[str, Any]:
+        """The message, with the ids that translate its sentences."""
+        return dict(with_phrases(json.loads(self.body_json), decode_phrases(self.phrases)))
 
 
 def notification(
@@ -125,12 +144,26 @@ class NotificationStore:
         taken = self._scripts.call("deliver", by, keys, [limit, milliseconds(seconds)])
         return [dict(zip(flat[::2], flat[1::2], strict=True)) for flat in taken]
 
+    def take_turn(self, notification_id: str, chat: str, lane: str, rate: ChatRate, by: str) -> float:
+        """Return 0 if a notification may be sent to its chat now, and otherwise the seconds to wait. Internal."""
+        keys = [self._keys.chat_prefix + chat, self._keys.notification_prefix]
+        args: list[Any] = [notification_id, lane, rate.burst, milliseconds(rate.refill)]
+        return float(self._scripts.call("take_turn", by, keys, [*args, rate.limit, milliseconds(rate.period)])) / 1000
+
+    def combined_with(self, notification_id: str) -> list[StoredNotification]:
+        """Return the waiting notifications that this one reports, too, oldest first. Internal."""
+        ids = StoredNotification(self.notification(notification_id)).combined.split()
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for other_id in sorted(set(ids) - {notification_id}):
+                pipe.hgetall(self._keys.notification(other_id))
+            return [other for other in map(StoredNotification, pipe.execute()) if other.state == "waiting"]
+
     def delivered(
         self, notification_id: str, state: str, by: str, why: str = "", again: float = 0.0, *, answer: str = ""
     ) -> Answer:
         """Store how a try ended: `sent`, `failed`, or `waiting` for another one after so many seconds."""
         keys = [self._keys.notifications_due, self._keys.notification(notification_id)]
-        keys += self._due_by_version
+        keys += [*self._due_by_version, self._keys.notification_prefix]
         args: list[Any] = [notification_id, state, milliseconds(again), why[:500], milliseconds(TRIED_FOR), answer]
         return Answer(self._scripts.call("delivered", by, keys, args))
 

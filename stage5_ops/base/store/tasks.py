@@ -65,6 +65,8 @@ class StoredTask(StoredRun):
     error = text_field("error")
     exit_code = Field("exitCode", lambda value: int(value) if value else None)
     output = text_field("result")
+    notifies = text_field("notifies")
+    """Whether its end leaves a note for the `default` receivers, or for those of its `workflow`."""
     output_bytes = number_field("outputBytes")
     reported = number_field("reported")
     """The attempt that the result is from."""

@@ -37,18 +37,23 @@ from stage5_ops.system.problems.outside.watchdog import StoreWatchdog
 Client = Callable[..., Redis]
 
 
-def roles(settings: Settings, valkey: Valkey | None, data: Path | None) -> dict[str, Callable[[], None]]:
+def roles(settings: Settings, valkey: Valkey | None, data: Path | None, url: str) -> dict[str, Callable[[], None]]:
     """Return the functions that run the manager and the API until SIGTERM. They raise DtsError or StartupError.
 
-    `data` is the directory for the socket of the local agent, if there is one.
+    `data` is the directory for the socket of the local agent, if there is one. `url` is the server's address.
     """
     for part in ("operations", "services"):
         plugin_modules(part)
     client = _client(settings, valkey)
     return {
-        "manager": partial(_run_manager_and_scheduler, settings, client),
+        "manager": partial(_run_manager_and_scheduler, with_console(settings, url), client),
         "api": partial(_run_api, settings, client, data),
     }
+
+
+def with_console(settings: Settings, url: str) -> Settings:
+    """Return the settings for a part that sends messages. The API knows a better address: that of each request."""
+    return settings.model_copy(update={"console_url": settings.console_url or url})
 
 
 def _run_manager_and_scheduler(settings: Settings, client: Client) -> None:

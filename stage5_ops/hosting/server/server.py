@@ -39,7 +39,7 @@ from stage5_ops.hosting.server.cgroups import vacate_own_group
 from stage5_ops.hosting.server.endpoint import Endpoint
 from stage5_ops.hosting.server.local_agent.enrollment import enroll
 from stage5_ops.hosting.server.local_agent.files import LocalIdentity
-from stage5_ops.hosting.server.parts import roles, run_agent, run_watchdog
+from stage5_ops.hosting.server.parts import roles, run_agent, run_watchdog, with_console
 from stage5_ops.hosting.server.shared_keys import SharedKeys
 from stage5_ops.hosting.server.store import ServerStore
 from stage5_ops.hosting.server.supervisor import DISK_CHECK_INTERVAL, Part, Supervisor
@@ -103,7 +103,9 @@ class Server:
             if self._settings.notify_url:
                 # Before the store, which may not start.
                 gc.freeze()
-                watchdog = partial(run_watchdog, self._settings, valkey, self._directory)
+                watchdog = partial(
+                    run_watchdog, with_console(self._settings, self._endpoint.url), valkey, self._directory
+                )
                 supervisor.add(Part("watchdog", watchdog, STOP_WITHIN))
                 stack.callback(supervisor.stop, "watchdog")
             if valkey:
@@ -182,7 +184,7 @@ class Server:
     def _serve(self, supervisor: Supervisor, cgroup: Path | None) -> None:
         settings, data = self._settings, self._directory.path
         running.setup_logging(settings, "server")
-        run = roles(settings, supervisor.valkey, data if self._options.agent else None)
+        run = roles(settings, supervisor.valkey, data if self._options.agent else None, self._endpoint.url)
         # Otherwise the garbage collectors of the forks would write to the memory that they share, and so copy it.
         gc.freeze()
         memory.trim()

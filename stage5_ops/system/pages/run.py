@@ -10,7 +10,16 @@ from werkzeug.datastructures import MultiDict
 
 from common.domain.errors import CorruptTask, Unavailable
 from common.domain.workflows.expansion import name_of
-from common.domain.workflows.steps import PREVIEW, Entry, label, listed_tasks, state_of, step_name, visible_tasks
+from common.domain.workflows.steps import (
+    PREVIEW,
+    Entry,
+    first_failure,
+    label,
+    listed_tasks,
+    state_of,
+    step_name,
+    visible_tasks,
+)
 from common.service.documents import task_document
 from common.service.operations import Document
 from stage4_api.api.problems import Problem, task_not_found
@@ -20,6 +29,7 @@ from stage4_api.api.workflows import read_steps
 from stage5_ops.automation.jobs.console.last_success import since_last_success
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest
+from stage5_ops.history.runs.cause import FailureCause, find_cause
 from stage5_ops.system.pages.charts import step_bar
 from stage5_ops.system.pages.graph import HEIGHT, WIDTH, layout_graph
 from stage5_ops.system.pages.task_details import task_details
@@ -73,12 +83,12 @@ def _page(visit: PageRequest, document: Document, task: Document | None, unread:
 def _step_list(visit: PageRequest, workflow: Document, task: Document | None) -> dict[str, Any]:
     steps, listed = workflow["steps"], listed_tasks(workflow["steps"])
     name = name_of(task["taskId"], workflow["workflowId"]) if task else ""
-    opened, first = step_name(name), _most_relevant(steps)
+    opened = step_name(name)
     return {
         "workflow": workflow,
         "opened": opened,
         "chosen": next((entry for entry in listed if entry["name"] == name), {"name": name}),
-        "failure": first if first and state_of(first) == "failed" else None,
+        "failure": _cause(visit, steps),
         "step_rows": [(step, _members(step, opened)) for step in steps],
         "tasks": [{**entry, "name": label(entry)} for entry in listed],
         "label": label,
@@ -86,6 +96,15 @@ def _step_list(visit: PageRequest, workflow: Document, task: Document | None) ->
         "picture": layout_graph(steps),
         "box": (WIDTH, HEIGHT),
     }
+
+
+def _cause(visit: PageRequest, steps: Sequence[Entry]) -> FailureCause | None:
+    service = visit.context.service
+    try:
+        return find_cause(steps, service.workflow_steps, service.get)
+    except (Unavailable, CorruptTask):
+        # The headline still names the step.
+        return find_cause(steps, lambda _: None, lambda _: None)
 
 
 def _members(step: Entry, opened: str) -> Sequence[Entry]:
@@ -97,10 +116,8 @@ def _members(step: Entry, opened: str) -> Sequence[Entry]:
 def _most_relevant(steps: Sequence[Entry]) -> Entry | None:
     """Return the first failure, or else a task that runs or asks for approval, or else the last one that ran."""
     tasks: list[Entry] = listed_tasks(steps)
-    # A step can fail although none of its items did.
-    for entries in (tasks, steps):
-        if failed := [entry for entry in entries if state_of(entry) == "failed"]:
-            return min(failed, key=lambda entry: entry["finishedAt"] or "")
+    if failed := first_failure(steps):
+        return failed
     active = (task for task in tasks if state_of(task) == "running" or task.get("approval") == "waiting")
     return next(active, None) or max(tasks, key=lambda task: task["startedAt"] or "", default=None)
 

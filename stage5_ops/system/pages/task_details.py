@@ -12,7 +12,7 @@ from stage4_api.api.history import attempts_of
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_query
 from stage5_ops.console.page_request import PageRequest
-from stage5_ops.console.task_summary import detail, event, headline, last_line
+from stage5_ops.console.task_summary import detail, event, headline
 from stage5_ops.system.pages.charts import bars
 from stage5_ops.system.pages.fields import settings_of
 from stage5_ops.system.pages.output_html import ENCODINGS, render_output
@@ -50,7 +50,6 @@ def task_details(visit: PageRequest, task: Mapping[str, Any]) -> dict[str, Any]:
         "goes_on": goes_on,
         "encoding": encoding,
         "encodings": dict.fromkeys([task.get("outputEncoding") or ENCODINGS[0], *ENCODINGS]),
-        "last_line": last_line(task),
     }
 
 

@@ -32,7 +32,9 @@ def read_outcomes(store: TaskStore, journal: Journal) -> Iterator[Outcome]:
         if event := _event(tasks, repeated):
             first, ends = tasks[0], [to_seconds_or_zero(task.finished_at) for task in tasks]
             job = f"job {first.job.job_id}" if first.job and not first.workflow and event != FAILED else ""
-            yield Outcome(event, run_id, max(ends), first.spec.tags.get(TAG, job), min(ends))
+            outer = _outer_run(store, first) if event == FAILED else ""
+            line = first.result.output.strip().rpartition("\n")[2] if outer and first.result else ""
+            yield Outcome(event, run_id, max(ends), first.spec.tags.get(TAG, job), min(ends), outer, line)
     for plan in read_schedules(store.redis, store.keys):
         for entry in plan.history if not plan.kept.schedule.notify else ():
             if entry.get("outcome") == MISSED:
@@ -60,6 +62,12 @@ def _runs(store: TaskStore) -> dict[str, list[Task]]:
             runs[task.workflow or task.task_id].append(task)
         if not (cursor := page.next_cursor):
             return {run_id: tasks for run_id, tasks in runs.items() if not _has_receivers(store, tasks[0])}
+
+
+def _outer_run(store: TaskStore, task: Task) -> str:
+    workflow = store.workflows([task.workflow])[0] if task.workflow else None
+    step = store.get(workflow.parent) if workflow and workflow.parent else None
+    return (_outer_run(store, step) or step.workflow) if step else ""
 
 
 def _has_receivers(store: TaskStore, task: Task) -> bool:

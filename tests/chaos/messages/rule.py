@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from stage5_ops.automation.notifications.notifier import HELD
@@ -29,6 +29,7 @@ class Message:
     since: float = 0.0
     names: Collection[str] = ()
     """The schedules that a problem holds up."""
+    line: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +43,10 @@ class Outcome:
     """The schedule or job whose runs in a row share one message."""
     first_at: float = 0.0
     """When the first task of a workflow ended. Its place in a row is somewhere between this and `at`."""
+    outer: str = ""
+    """For a failed child run, the outermost run. Only that one has a message."""
+    line: str = ""
+    """The last line of output of such a child run."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +86,7 @@ def missing_messages(facts: Facts, messages: Sequence[Message]) -> Iterator[str]
 def wrong_messages(facts: Facts, messages: Sequence[Message]) -> Iterator[str]:
     """Yield each message that came too late, too early, or without a reason."""
     clean = {outcome.about for outcome in facts.outcomes if outcome.event == CLEAN}
+    yield from _wrong_about_children(facts, messages)
     for message in messages:
         name = f"the message `{message.event}` about {message.about}"
         if message.arrived > facts.faults.later(message.at, ARRIVES_WITHIN):
@@ -103,6 +109,16 @@ def open_problems(messages: Sequence[Message]) -> list[Message]:
     return [own[-1] for own in _by_problem(messages).values() if own[-1].event == PROBLEM]
 
 
+def _wrong_about_children(facts: Facts, messages: Sequence[Message]) -> Iterator[str]:
+    failures = [message for message in messages if message.event == FAILED]
+    for child in (outcome for outcome in facts.outcomes if outcome.outer):
+        own = [message for message in failures if message.about in (child.about, child.outer)]
+        if len(own) > 1:
+            yield f"the failed child run {child.about} had {len(own)} messages"
+        elif own and own[0].line != child.line:
+            yield f"the message about {child.outer} lacks the cause in its child run"
+
+
 def _unreported(facts: Facts, messages: Sequence[Message]) -> Iterator[str]:
     sent = set(map(_key, messages))
     for outcome in facts.outcomes:
@@ -116,7 +132,7 @@ def _key(item: Message | Outcome) -> tuple[str, str, float]:
 
 def _row_of(run: Outcome, outcomes: Sequence[Outcome]) -> Iterator[Outcome]:
     """Yield the run, and those of its series that have ended like it since the last clean one."""
-    yield run
+    yield replace(run, about=run.outer or run.about)
     series = [other for other in outcomes if run.series and other.series == run.series]
     clean = [other for other in series if other.event == CLEAN and other.at < (run.first_at or run.at)]
     since = max((other.first_at or other.at for other in clean), default=0.0)

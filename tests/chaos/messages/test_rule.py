@@ -67,3 +67,12 @@ def test_a_second_start_is_a_loss_unless_it_is_a_retry() -> None:
     assert not was_repeated({2}, [fenced])
     assert not was_repeated({1, 2}, [fenced | {"reason": "EXIT_CODE"}])
     assert not was_repeated({1, 2}, [fenced, {"verb": "retry", "attempt": 1}])
+
+
+def test_a_failed_child_run_has_one_message_with_its_cause() -> None:
+    outcomes = [Outcome("failed", "child", 120, outer="run", line="no disk")]
+    sent = Message("failed", "run", 121, 122, line="no disk")
+    assert verdict(sent, outcomes=outcomes) == ""
+    assert "nobody got" in verdict(outcomes=outcomes)
+    assert "had 2 messages" in verdict(sent, replace(sent, about="child"), outcomes=outcomes)
+    assert "lacks the cause" in verdict(replace(sent, line=""), outcomes=outcomes)

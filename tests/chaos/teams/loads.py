@@ -11,6 +11,7 @@ from dts_client import Client
 from tests.chaos.flows.budgets import BUDGET, BudgetLoad
 from tests.chaos.flows.runs import FlowLoad
 from tests.chaos.load import Load, answered
+from tests.chaos.messages.child_runs import FailingChildLoad
 from tests.chaos.teams.approvals import ApprovalLoad
 from tests.chaos.teams.calendars import CalendarLoad
 from tests.chaos.teams.hooks import HookLoad
@@ -42,6 +43,7 @@ class TeamLoad:
             TrustLoad(admin, ann, store, journal, secret),
             FlowLoad(admin, store, journal, folder, cleanup.enter_context(receiving()).url),
             BudgetLoad(admin, store, journal, cleanup.enter_context(receiving()).url),
+            FailingChildLoad(admin, journal),
         )
 
     def start(self) -> None:

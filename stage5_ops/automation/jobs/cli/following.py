@@ -14,7 +14,7 @@ from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.steps import LARGE, read_steps, rest_if_large
 from dts_tools.cli.views.output import TaskOutput
 from dts_tools.cli.views.times import format_duration
-from dts_tools.cli.views.workflow import print_run_warnings, tree_of
+from dts_tools.cli.views.workflow import print_log_command, print_run_warnings, tree_of
 from dts_tools.cli.waiting import exit_for
 from dts_tools.cli.watcher import LogPosition, TaskWatcher
 from dts_tools.output.console import on_terminal, one_line, print_note, status_cell
@@ -168,6 +168,8 @@ def follow_workflow(place: TaskConnection, workflow_id: str) -> int:
             # Polls miss the tasks that never started, and others if the server's clock was set back.
             follower.advance(steps_of(watcher.request(partial(require_workflow, place, workflow_id))["tasks"]))
     _print_end(workflow_id, workflow)
+    # The output of child runs was not printed above.
+    print_log_command(workflow_id, [task for task in tasks if task.get("child")])
     print_run_warnings(workflow)
     if workflow["status"] != Status.SUCCESS:
         return ExitCode.FAILED

@@ -85,9 +85,11 @@ def _store(visit: PageRequest, sent: Draft | NewJobForm, draft: Draft) -> Respon
         if draft.job_id:
             return _conflict(visit, draft, job_id, jobs.job(job_id))
         return _page(visit, sent, [*draft.errors(about_id(visit.words("jobs.exists", id=job_id)))], 409)
+    line = draft.text.partition("notify")[0].count("\n") + 1
+    refused = [Finding(text, line, is_warning=True) for text in visit.context.receiver_warnings(job.document())]
     warnings = [
         FlashMessage("jobs.mistake", "note", {"line": found.line, "why": translated(found.message, visit.words)[:300]})
-        for found in draft.warnings(job)[:WARNINGS]
+        for found in [*refused, *draft.warnings(job)][:WARNINGS]
     ]
     if saved.answer is Answer.SAME:
         return visit.then(f"/jobs/{job_id}", FlashMessage("save.SAME", "note"), *warnings)

@@ -21,6 +21,15 @@ def is_allowed_address(address: str, allowed: Sequence[Network] = ()) -> bool:
     return found.is_global and not found.is_multicast
 
 
+def is_address(host: str) -> bool:
+    """Return whether a host is an IP address, and not a name."""
+    try:
+        ipaddress.ip_address(host)
+    except ValueError:
+        return False
+    return True
+
+
 def is_loopback(host: str) -> bool:
     """Return whether a host name or an address stands for this machine. Looks up no name."""
     try:

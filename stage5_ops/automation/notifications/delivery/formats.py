@@ -1,16 +1,15 @@
 """The forms of messages: JSON for programs, and what each chat takes.
 
-Names and errors come from users. In chats they stay plain text: they can't mention people, link or format anything.
-The only link is that to the console.
+Names, errors and output come from users. In chats they stay plain text: they can't mention people, link or format
+anything. The only link is that to the console.
 """
 
 import json
-import re
 from collections.abc import Callable, Mapping
 from typing import Any
 from urllib.parse import quote
 
-from stage5_ops.automation.notifications.delivery.lines import ZERO_WIDTH_SPACE, message_lines
+from stage5_ops.automation.notifications.delivery.lines import ZERO_WIDTH_SPACE, message_lines, unlinked
 from stage5_ops.automation.notifications.delivery.responses import response_error, response_fields
 
 __all__ = ["FORMATS", "ZERO_WIDTH_SPACE", "chat_error", "message_lines", "render_body", "with_link"]
@@ -54,11 +53,6 @@ def _code_block(lines: list[str], most: int) -> str:
     return f"```\n{_cut(text, most - 8)}\n```"
 
 
-def _unlinked(line: str) -> str:
-    """Keep a chat from turning an address into a link, if it has no code blocks."""
-    return re.sub(r":(?=//)|(?<=www)\.", rf"\g<0>{ZERO_WIDTH_SPACE}", line, flags=re.IGNORECASE)
-
-
 def _cut(text: str, most: int) -> str:
     """Return the text in at most so many bytes of UTF-8."""
     raw = text.encode()
@@ -100,7 +94,7 @@ def _telegram(lines: list[str], link: str = "") -> Any:
 
 
 def _wecom(lines: list[str], link: str = "") -> Any:
-    text = _cut(_unlinked("\n".join(lines)), 2048 - _room(link))
+    text = _cut("\n".join(map(unlinked, lines)), 2048 - _room(link))
     return {"msgtype": "text", "text": {"content": _ending_with(link, text)}}
 
 
@@ -119,12 +113,12 @@ def _teams(lines: list[str], link: str = "") -> Any:
 
 
 def _dingtalk(lines: list[str], link: str = "") -> Any:
-    text = _ending_with(link, _unlinked("\n".join(lines)))
+    text = _ending_with(link, "\n".join(map(unlinked, lines)))
     return {"msgtype": "text", "text": {"content": text}, "at": {"isAtAll": False}}
 
 
 def _feishu(lines: list[str], link: str = "") -> Any:
-    rows = [[{"tag": "text", "text": _unlinked(line)}] for line in lines[1:]]
+    rows = [[{"tag": "text", "text": unlinked(line)}] for line in lines[1:]]
     rows += [[{"tag": "a", "text": link, "href": link}]] if link else []
     return {"msg_type": "post", "content": {"post": {"zh_cn": {"title": lines[0], "content": rows or [[]]}}}}
 

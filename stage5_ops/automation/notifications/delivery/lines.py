@@ -1,5 +1,7 @@
 """What a notification says to people: lines of plain text, in one of the languages in words/. Internal."""
 
+import re
+import shlex
 from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import Any, NamedTuple
@@ -14,6 +16,8 @@ LONGEST = 300
 """How many characters of a text from users are shown."""
 LONGEST_OWN = 1500
 """The same for the sentences and lists of a problem."""
+LONGEST_NAMED = 120
+"""The same for each further message that a combined one names."""
 MOST_WARNINGS = 10
 ZERO_WIDTH_SPACE = "\u200b"
 """An invisible character. After @ and < it keeps a chat from reading a name as a mention."""
@@ -24,6 +28,27 @@ _DETAILS = {
     "rejected": ("job", "name", "params", "startedBy", "decidedBy", "comment"),
 }
 """Event -> the fields of its data that people see."""
+
+
+class _Command(str):
+    """A line with a command. People paste it, so it must not get invisible characters."""
+
+    __slots__ = ()
+
+
+class TaskText(str):
+    """A line with text that a task has written."""
+
+    __slots__ = ()
+
+
+def unlinked(line: str) -> str:
+    """Keep a program that has no code blocks from turning the addresses in a line into links."""
+    if isinstance(line, _Command):
+        return line
+    # Some programs also link a bare host, like example.com.
+    dots = r"(?<=\w)\.(?=\w)" if isinstance(line, TaskText) else r"(?<=www)\."
+    return re.sub(rf":(?=//)|{dots}", rf"\g<0>{ZERO_WIDTH_SPACE}", line, flags=re.IGNORECASE)
 
 
 class _Words(NamedTuple):
@@ -37,6 +62,9 @@ class _Words(NamedTuple):
         if isinstance(value, Mapping):
             value = ", ".join(f"{name}={part}" for name, part in value.items())
         return self.texts["row"].format(label=self.texts[f"label.{label}"], value=_plain(value, most))
+
+    def command(self, command: str, label: str = "next") -> str:
+        return _Command(self.row(label, command))
 
 
 @cache
@@ -55,6 +83,19 @@ def translated_body(value: Any, language: str) -> Any:
 
 def message_lines(body: Mapping[str, Any], language: str = "en") -> list[str]:
     """Return the message as lines of plain text for people. The first one says what has happened."""
+    title, *rows = _own_lines(body, language)
+    if combined := body.get("combined"):
+        words = _words(language)
+        # The count is in the title, because chats cut long messages.
+        title = words.texts["title.combined"].format(title=title, n=combined["count"])
+        rows.append(words.command(f"dts notify list --limit {combined['count'] + 50}", "all"))
+        for other in combined["named"]:
+            parts = (_own_lines(other, language)[0].removeprefix("dts: "), other["data"].get("lastLine"))
+            rows.append(TaskText(words.row("also", ": ".join(filter(None, parts)), LONGEST_NAMED)))
+    return [title, *rows]
+
+
+def _own_lines(body: Mapping[str, Any], language: str) -> list[str]:
     data, words = translated_body(body["data"], language), _words(language)
     kind, _, event = str(body["type"]).partition(".")
     if event in ("problem", "resolved"):
@@ -70,6 +111,7 @@ def _end_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]) ->
     known = {"run": run, kind: about} | {name: data.get(name) for name in ("name", "reason", "error", "agent")}
     if known["error"] in [f"warning: {warning['message']}" for warning in data.get("warnings", ())]:
         del known["error"]
+    cause = _cause_lines(words, data, about) if event == "failed" else []
     if data.get("schedule"):
         kind, about = "schedule", data["schedule"]
     elif run:
@@ -78,10 +120,17 @@ def _end_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]) ->
     if warnings := data.get("warnings"):
         rows += [words.row("warning", warning["message"]) for warning in warnings[:MOST_WARNINGS]]
         rows += [words.row("moreWarnings", len(warnings) - MOST_WARNINGS)] if len(warnings) > MOST_WARNINGS else []
-        rows.append(words.row("next", RunRef.of(data).show_command))
+        rows.append(words.command(RunRef.of(data).show_command))
         event = "recovered-warning" if event == "recovered" else "warning"
     count = {"failed": data.get("failures", 1), "missed": data.get("count", 1)}.get(event, 1)
-    return [words.title(event, kind, _plain(about), count), *rows]
+    return [words.title(event, kind, _plain(about), count), *rows, *cause]
+
+
+def _cause_lines(words: _Words, data: Mapping[str, Any], run_id: str) -> list[str]:
+    step = ": ".join(filter(None, (data.get("failedStep"), data.get("stepError"))))
+    known = {"failedStep": step, "lastLine": data.get("lastLine")}
+    rows = [TaskText(words.row(name, value)) for name, value in known.items() if value]
+    return [*rows, words.command(shlex.join(["dts", "logs", data.get("run") or run_id]), "log")]
 
 
 def _request_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]) -> list[str]:
@@ -95,7 +144,7 @@ def _request_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]
     show = f"dts get {about} --explain" if kind == "task" else f"dts {kind} show {about}"
     command = {"approval": f"dts approve {about}", "rejected": f"dts get {about}"}.get(event, show)
     shown = [name for name in _DETAILS[event] if data.get(name) and data[name] not in (about, "task")]
-    return [title, *(words.row(name, data[name]) for name in shown), words.row("next", command)]
+    return [title, *(words.row(name, data[name]) for name in shown), words.command(command)]
 
 
 def _run_title(data: Mapping[str, Any]) -> str:

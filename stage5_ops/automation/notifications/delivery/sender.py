@@ -1,7 +1,7 @@
 """NotificationSender: sends one notification to its URL."""
 
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from urllib.parse import parse_qsl, urlencode, urlsplit
@@ -14,7 +14,7 @@ from common.domain.notify_options import KNOWN, detect_format, notify_from_optio
 from common.process.settings import Settings
 from stage5_ops.automation.notifications.delivery.addresses import parse_networks
 from stage5_ops.automation.notifications.delivery.formats import chat_error, render_body, with_link
-from stage5_ops.automation.notifications.delivery.lines import message_lines, translated_body
+from stage5_ops.automation.notifications.delivery.lines import TaskText, message_lines, translated_body, unlinked
 from stage5_ops.automation.notifications.delivery.mail import MailServer
 from stage5_ops.automation.notifications.delivery.proxies import Proxies
 from stage5_ops.automation.notifications.delivery.responses import redact, request_secrets, response_error, retry_after
@@ -28,6 +28,9 @@ WITHIN = 15.0
 GONE = 410
 REVOKED = (401, 404)
 """Discord answers these for a deleted webhook, and blocks senders that keep using it."""
+NO_MAIL_SERVER = "there is no mail server: DTS_SMTP_URL is not set"
+Admit = Callable[[str, str, str, Mapping[str, Any]], Mapping[str, Any]]
+"""See ChatRateLimiter.admit."""
 
 
 class NotificationSender:
@@ -41,8 +44,13 @@ class NotificationSender:
         environ: Mapping[str, str] | None = None,
         *,
         reveal: Reveal | None = None,
+        admit: Admit | None = None,
     ) -> None:
-        """`environ` has the proxies; by default it is that of this process. `reveal` is for `secret:NAME`."""
+        """`environ` has the proxies; by default it is that of this process. `reveal` is for `secret:NAME`.
+
+        Without `admit`, messages are sent to chats at any rate.
+        """
+        self._admit = admit
         self._reveal, self._console, self._language = reveal, settings.console_url, settings.notify_language
         self._clock, self._within, self._defaults = clock, within, default_receivers(settings)
         try:
@@ -88,6 +96,29 @@ class NotificationSender:
             raise NotSent(f"DTS_NOTIFY_URL has no receiver {default + 1}")
         return self._send(webhook_id, self._defaults[default].url, body, self._defaults[default].headers, job)
 
+    def refusal(self, url: str, *, look_up: bool = False) -> str:
+        """Return why nothing will be sent to this receiver; '' if no reason is known. Sends nothing. Internal.
+
+        Only with `look_up` does it read a secret and resolve a host name, which can block.
+        """
+        try:
+            if name := secret_of(url):
+                return self.refusal(self._in_secret(name, "").url, look_up=True) if look_up else ""
+            if is_hidden(url):
+                return HIDDEN_URL
+            if urlsplit(url).scheme == MAIL:
+                return "" if self._mail else NO_MAIL_SERVER
+            self._poster.check(_for_chat(*detect_format(url), self._clock.time())[0], look_up=look_up)
+        except NotSent as error:
+            return str(error)
+        return ""
+
+    def refused_defaults(self) -> Iterator[str]:
+        """Yield a sentence for each receiver in DTS_NOTIFY_URL that will get nothing. Can block. Internal."""
+        for number, receiver in enumerate(self._defaults, 1):
+            if why := self.refusal(receiver.url, look_up=True):
+                yield f"receiver {number} of DTS_NOTIFY_URL will get no messages: {why}"
+
     def _test_defaults(self, webhook_id: str, body: Mapping[str, Any]) -> str:
         with ThreadPoolExecutor(len(self._defaults)) as pool:
             tests = [
@@ -118,7 +149,7 @@ class NotificationSender:
         except NotSent as error:
             # Also what mail servers and libraries say.
             why, answer = redact(str(error), hidden), redact(error.answer, hidden)
-            raise NotSent(why, final=error.final, again_after=error.again_after, answer=answer) from None
+            raise type(error)(why, final=error.final, again_after=error.again_after, answer=answer) from None
 
     def _in_secret(self, name: str, job: str) -> Receiver:
         """Read a secret for one try. Its errors are not final, because an admin can correct it."""
@@ -138,12 +169,15 @@ class NotificationSender:
             raise NotSent(HIDDEN_URL, final=True)
         if urlsplit(url).scheme == MAIL:
             if self._mail is None:
-                raise NotSent("there is no mail server: DTS_SMTP_URL is not set")
+                raise NotSent(NO_MAIL_SERVER)
             lines = message_lines(body, self._language) + ([body["url"]] if "url" in body else [])
+            lines = [unlinked(line) if isinstance(line, TaskText) else line for line in lines]
             return self._mail.send(url.partition(":")[2], webhook_id, lines, now, self._within)
         if HIDDEN in headers.values():
             raise NotSent(f"a header is {HIDDEN}, as copied from an answer of dts: write its value again", final=True)
         form, address = detect_format(url)
+        if form and self._admit:
+            body = self._admit(webhook_id, form, address, body)
         address, fields = _for_chat(form, address, now)
         content = render_body(form, body, fields, self._language)
         own = {"Content-Type": "application/json; charset=utf-8", "User-Agent": "dts"}

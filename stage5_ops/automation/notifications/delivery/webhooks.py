@@ -15,7 +15,7 @@ from urllib.parse import quote, urlsplit
 
 from dts_client.proxy import ascii_host
 from dts_client.tls import trusting
-from stage5_ops.automation.notifications.delivery.addresses import Network, is_allowed_address
+from stage5_ops.automation.notifications.delivery.addresses import Network, is_address, is_allowed_address, is_loopback
 from stage5_ops.automation.notifications.delivery.proxies import Proxies, Proxy
 
 ANSWER_READ = 65_536
@@ -61,6 +61,16 @@ class WebhookClient:
     def get(self, url: str, headers: Mapping[str, str]) -> Reply:
         """Like `post`, with a GET request."""
         return self._exchange(url, None, headers, time())
+
+    def check(self, url: str, *, look_up: bool) -> None:
+        """Raise NotSent if no request to this URL would be made. Without `look_up`, host names pass. Internal."""
+        parts = urlsplit(url)
+        try:
+            host = ascii_host(parts.hostname or "")
+            if look_up or is_loopback(host) or is_address(host):
+                self._route(parts.scheme, host, parts.port or (443 if parts.scheme == "https" else 80))
+        except (OSError, ValueError) as error:
+            raise NotSent(_reason(error)) from error
 
     def _exchange(self, url: str, body: bytes | None, headers: Mapping[str, str], now: float) -> Reply:
         end = monotonic() + self._within

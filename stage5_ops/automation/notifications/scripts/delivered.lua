@@ -1,10 +1,13 @@
 -- delivered: stores how a try to send a notification ended.
--- KEYS  8 notifications:due  9 the notification  10 notifications:due:0.3  11 notifications:due:0.6
+-- KEYS  8 notifications:due  9 the notification  10 notifications:due:0.3  11 notifications:due:0.6  12 the prefix of notifications
 -- ARGV  3 id  4 'sent', 'failed', or 'waiting' for another try  5 after how many ms that follows  6 what went wrong, or ''
 --       7 for how many ms it is tried; if the next try would come later, it has failed  8 the receiver's answer, or ''
 -- Returns OK; SAME: another sender has sent it, or it has expired
+local function due_set(needs)
+  return needs == '0.6' and KEYS[11] or needs and KEYS[10] or KEYS[8]
+end
 local state, created, needs = unpack(fields(KEYS[9], 'state', 'createdAt', 'needs'), 1, 3)
-local due = needs == '0.6' and KEYS[11] or needs and KEYS[10] or KEYS[8]
+local due = due_set(needs)
 if state ~= 'waiting' then
   redis.call('ZREM', due, ARGV[3])
   return 'SAME'
@@ -23,5 +26,14 @@ if state == 'waiting' then
 else
   redis.call('HDEL', KEYS[9], 'nextAt', 'headers')
   redis.call('ZREM', due, ARGV[3])
+end
+-- It has also reported those that take_turn combined with it.
+for id in string.gmatch(state == 'sent' and fields(KEYS[9], 'combined')[1] or '', '%S+') do
+  local other_state, other_needs = unpack(fields(KEYS[12] .. id, 'state', 'needs'), 1, 2)
+  if other_state == 'waiting' then
+    redis.call('HSET', KEYS[12] .. id, 'state', 'sent', 'triedAt', stamp, 'error', '')
+    redis.call('HDEL', KEYS[12] .. id, 'nextAt', 'headers')
+    redis.call('ZREM', due_set(other_needs), id)
+  end
 end
 return 'OK'

@@ -21,6 +21,7 @@ from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.delivery.sender import NotificationSender, default_receivers
 from stage5_ops.automation.notifications.notifier import Notifier
 from stage5_ops.automation.notifications.planner import NotificationPlanner
+from stage5_ops.automation.notifications.rate_limiter import ChatRateLimiter
 from stage5_ops.automation.notifications.store import NotificationStore
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
 from tests.support.certificates import NAMES, CertificateFiles, create_certificate
@@ -42,8 +43,10 @@ class NotificationHarness:
     def set(self, within: float = PATIENCE, environ: dict[str, str] | None = None, **settings: Any) -> None:
         """Start the task-manager with these settings, and with the proxies in `environ`."""
         known = Settings.load({}, **{"notify_secret": SECRET, "notify_networks": ("127.0.0.1",)} | settings)
-        courier = NotificationSender(known, cast(Clock, SimpleNamespace(time=lambda: self.now)), within, environ or {})
         self.store = TaskStore(self.redis, Keys(), limits_of(known))
+        clock = cast(Clock, SimpleNamespace(time=lambda: self.now))
+        admit = ChatRateLimiter(NotificationStore(self.store), "manager-1").admit
+        courier = NotificationSender(known, clock, within, environ or {}, admit=admit)
         self.service = StoreService(self.store, IdGenerator(SystemClock()))
         self.notices = NotificationPlanner(
             self.store, "manager-1", IdGenerator(SystemClock()), default_receivers(known)

@@ -296,8 +296,14 @@ def test_a_stored_message_is_sent_in_chinese(system: System) -> None:
     system.start(system.receiver, notify_url=f"wecom+{system.receiver.url}", notify_language="zh-CN")
     system.has(DISK)
     system.has(lasting=MINUTE)
-    system.notifies()
-    until(lambda: len(system.receiver.got) == 2, within=60)
+    system.receiver.status, system.receiver.answer = 200, b'{"errcode": 0}'
+
+    def both_are_sent() -> bool:
+        # A chat gets one message a second.
+        system.notifies(after=1)
+        return len(system.receiver.got) == 2
+
+    until(both_are_sent, within=60)
     texts = sorted(body["text"]["content"] for body in system.receiver.said)
     assert [text.splitlines()[0] for text in texts] == ["dts: 检查耗时过长", f"dts: 问题 {DISK.id} 已解决"]
     assert "检查耗时过长" in texts[1]

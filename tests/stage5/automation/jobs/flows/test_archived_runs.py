@@ -14,6 +14,7 @@ from stage5_ops.history.archive.reading.needs import NeedsRestorer
 from stage5_ops.history.archive.reading.store import ArchivedStore
 from tests.stage5.access.trust.office import MENDED, PLAIN, SHIP
 from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG, Nesting
+from tests.stage5.automation.notifications.test_causes import LINE, OPS, fail, messages, nested
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, STUB_LEAVES
 
 pytestmark = pytest.mark.long
@@ -106,3 +107,11 @@ def test_a_shared_value_leaves_redis_with_its_run_and_is_back_after_a_retry(offi
     assert not office.store.redis.exists(f"values:{run}")
     office.post("ann", f"tasks/{run}.use.1/retry")
     assert [office.now(f"{run}.use.1")[name] for name in ("status", "kwargs")] == ["PENDING", {"data": value}]
+
+
+def test_the_message_of_a_run_has_the_cause_from_its_archived_child_run(office: Nesting) -> None:
+    _, child = nested(office, None, OPS)
+    fail(office, f"{child}.install")
+    office.settle()
+    assert not office.store.redis.hexists(f"task:{child}.install", "result")
+    assert [body["data"]["lastLine"] for _, body in messages(office)] == [LINE]

@@ -1,0 +1,61 @@
+-- take_turn: decides whether a notification may be sent to its chat now.
+-- Each lane has a bucket of turns. The first notification that finds it empty waits for the next turn, and those that come
+-- meanwhile are added to its field `combined`. All lanes together also keep to the chat's limit, and to one message a second.
+-- KEYS  8 the chat  9 the prefix of notifications
+-- ARGV  3 id  4 its lane; '' for a test, which only keeps to the limit  5 how many turns a bucket holds
+--       6 after how many ms it gets another  7 the limit: how many messages  8 in how many ms
+-- Returns 0 to send it now; otherwise after how many ms to ask again
+local GAP, OVERDUE, LONGEST_LIST = 1000, 5000, 27000
+-- If the combined message has not arrived by then, each of its parts is tried again.
+local COMBINED_FOR = 600000
+local chat, id, lane, own = KEYS[8], ARGV[3], ARGV[4], KEYS[9] .. ARGV[3]
+local burst, refill, limit, period = tonumber(ARGV[5]), tonumber(ARGV[6]), tonumber(ARGV[7]), tonumber(ARGV[8])
+
+local function wait_for_bucket()
+  local full_at, first = unpack(fields(chat, lane .. ':fullAt', lane .. ':first'), 1, 2)
+  -- A later time is from a clock that was wrong.
+  full_at = tonumber(full_at or 0) <= now + burst * refill and tonumber(full_at or 0) or 0
+  local wait = full_at - (burst - 1) * refill - now
+  if first and first ~= id and wait > -OVERDUE and not on_hold() then
+    local state, combined = unpack(fields(KEYS[9] .. first, 'state', 'combined'), 1, 2)
+    combined = (combined or '') .. ' ' .. id .. (fields(own, 'combined')[1] or '')
+    if state == 'waiting' and #combined <= LONGEST_LIST then
+      redis.call('HSET', KEYS[9] .. first, 'combined', combined)
+      redis.call('HDEL', own, 'combined')
+      return COMBINED_FOR
+    end
+  end
+  if wait > 0 then
+    redis.call('HSET', chat, lane .. ':first', id)
+    return wait
+  end
+  redis.call('HDEL', chat, lane .. ':first')
+  redis.call('HSET', chat, lane .. ':fullAt', string.format('%.0f', math.max(full_at, now) + refill))
+  redis.call('HSET', own, 'hasTurn', 1)
+end
+
+local function wait_for_limit()
+  local sent = {}
+  for at in string.gmatch(fields(chat, 'sent')[1] or '', '%d+') do
+    sent[#sent + 1] = now - period < tonumber(at) and tonumber(at) <= now and at or nil
+  end
+  if #sent >= limit then
+    return sent[1] + period - now
+  elseif lane ~= '' and sent[1] and sent[#sent] + GAP > now then
+    return sent[#sent] + GAP - now
+  end
+  redis.call('HSET', chat, 'sent', table.concat(sent, ' ') .. ' ' .. now_text)
+  redis.call('HDEL', own, 'hasTurn')
+end
+
+local state, has_turn = unpack(fields(own, 'state', 'hasTurn'), 1, 2)
+if lane ~= '' and state ~= 'waiting' then
+  -- A combined message has reported it meanwhile.
+  return GAP
+end
+local wait = lane ~= '' and not has_turn and wait_for_bucket() or wait_for_limit()
+if wait and lane ~= '' then
+  redis.call('HINCRBY', own, 'tries', -1)
+end
+redis.call('PEXPIRE', chat, 2 * period)
+return wait or 0

@@ -1,0 +1,45 @@
+"""The cause of a failed run, for the headline of its page and for its message. Internal."""
+
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from common.domain.status import Status
+from common.domain.task import Task
+from common.domain.workflows.steps import Entry, failure_path, label
+from stage5_ops.console.task_summary import last_line
+
+LONGEST_LINE = 200
+_LOGIN = re.compile(r"(?<=://)[^/\s]+@")
+
+
+@dataclass(frozen=True, slots=True)
+class FailureCause:
+    """The task that failed first. It can be in a child run."""
+
+    task_id: str
+    step: str
+    """The steps that lead to the task, like `deploy / install (web2)`."""
+    error: str
+    line: str
+
+
+def find_cause(
+    steps: Sequence[Entry], read_child: Callable[[str], Entry | None], read_task: Callable[[str], Task | None]
+) -> FailureCause | None:
+    """Return the cause of the first failure among these steps, or None if none has failed."""
+    if not (path := failure_path(steps, read_child)):
+        return None
+    task_id, error = path[-1]["taskId"], path[-1]["error"] or ""
+    return FailureCause(task_id, " / ".join(map(label, path)), error, failure_line(read_task(task_id)))
+
+
+def failure_line(task: Task | None) -> str:
+    """Return the last line of a failed task's output, without logins in URLs. Its agent has masked its secrets.
+
+    The line comes from the result, which is stored together with the status. The log can arrive later.
+    """
+    if not (task and task.result and task.status is Status.FAILED):
+        return ""
+    line = _LOGIN.sub("***@", last_line({"result": task.result.output}))
+    return line if len(line) <= LONGEST_LINE else f"{line[:LONGEST_LINE]}…"
