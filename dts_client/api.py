@@ -90,7 +90,8 @@ class Api(Generic[T]):
     def retry(self, task_ids: TaskOrId | Sequence[TaskOrId], by: str = "") -> list[Answer]:
         """Run FAILED or CANCELLED tasks again. This request is never repeated.
 
-        Returns OK, STALE_STATE if it has not ended, TERMINAL if it succeeded, or NOT_FOUND for each.
+        Returns OK, STALE_STATE if it has not ended, TERMINAL if it succeeded, or NOT_FOUND for each. Of several tasks,
+        those for which the queue has no room get FULL; retry them later.
         """
         return [
             Answer.OK if result["status"] == 200 else _REFUSED[result["problem"]["code"]]
@@ -193,7 +194,10 @@ class Api(Generic[T]):
     def _each(self, how: str, task_ids: TaskOrId | Sequence[TaskOrId], *, again: bool) -> Iterator[Mapping[str, Any]]:
         # A text is one id, not a sequence of letters.
         tasks = task_ids if isinstance(task_ids, Iterable) and not isinstance(task_ids, str) else [task_ids]
-        for part in _parts([id_of(task) for task in tasks], BATCH):
+        ids = [id_of(task) for task in tasks]
+        # Leave no id alone in the last request, because the retry of a single task ignores a full queue.
+        size = next(size for size in range(BATCH, 0, -1) if len(ids) % size != 1)
+        for part in _parts(ids, size):
             yield from self._http.ask("POST", f"/api/v1/tasks:{how}", {"taskIds": list(part)}, again=again)["results"]
 
 

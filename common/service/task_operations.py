@@ -143,7 +143,7 @@ class StoreTaskOperations(Operations):
         result=many(codecs.ANSWER),
     )
     def retry(self, task_ids: Sequence[str], by: str) -> list[Answer]:
-        """Run FAILED or CANCELLED tasks again: OK, STALE_STATE, TERMINAL or NOT_FOUND for each."""
+        """Run FAILED or CANCELLED tasks again: OK, STALE_STATE, TERMINAL, FULL or NOT_FOUND for each."""
         return _logged(f"retried by {by}", task_ids, self._store.retry(task_ids, by))
 
     @changes(None, None, forms={"attempts": many(codecs.ATTEMPT)}, result=many(codecs.GRANT), private=lambda _: True)

@@ -134,6 +134,12 @@ class StoreWorkflows(Operations):
             return Answer.NOT_FOUND
         return retry_failed(self._store, stored, by)
 
+    @changes("workflow.retry", Role.OPERATOR, repeatable=False, first="id", result=ANSWER)
+    def retry_workflow_if_room(self, workflow_id: str, by: str) -> Answer:
+        """Like `retry_workflow`, as a part of a bulk retry: FULL if its tasks don't fit into the queue. Internal."""
+        (stored,) = self._store.workflows([workflow_id])
+        return retry_failed(self._store, stored, by, bound=self._store.pending_bound) if stored else Answer.NOT_FOUND
+
     @changes(
         Audited("workflow.submit", changed=lambda _, new_id: [new_id] if new_id else []),
         Role.OPERATOR,
@@ -170,8 +176,8 @@ class StoreWorkflows(Operations):
         return self._store.put_workflow(workflow_id, admit(self._store, workflow.with_trust(stored.trust), Way.RUN), by)
 
 
-def retry_failed(store: TaskStore, stored: StoredWorkflow, by: str, step_round: int = 0) -> Answer:
-    """See StoreWorkflows.retry_workflow, and TaskStore.retry_together for `step_round`. Internal."""
+def retry_failed(store: TaskStore, stored: StoredWorkflow, by: str, step_round: int = 0, bound: int = 0) -> Answer:
+    """See StoreWorkflows.retry_workflow, and TaskStore.retry_together for `step_round` and `bound`. Internal."""
     tasks = store.members(stored.only_steps())
     if "steps" in stored.fields and not all(task.status.final for task in tasks):
         # A step that has not ended may have failed items.
@@ -180,7 +186,9 @@ def retry_failed(store: TaskStore, stored: StoredWorkflow, by: str, step_round: 
     if not again:
         return Answer.TERMINAL if workflow_status(tasks) is Status.SUCCESS else Answer.STALE_STATE
     admit_retry(store, _ids(stored.workflow_id, again))
-    answers = store.retry_together(_ids(stored.workflow_id, again), by, step_round=step_round)
+    answers = store.retry_together(_ids(stored.workflow_id, again), by, step_round=step_round, bound=bound)
+    if Answer.FULL in answers:
+        return Answer.FULL
     return Answer.OK if any(answer.done for answer in answers) else Answer.STALE_STATE
 
 

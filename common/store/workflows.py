@@ -263,15 +263,22 @@ class WorkflowOperations(TaskWriter):
         keys += [key for task_id in task_ids for key in self.keys.own(task_id)]
         return decode_answers(self._scripts.call("cancel", by, keys, [self.keys.control_prefix, *task_ids]))
 
-    def retry_together(self, task_ids: Sequence[str], by: str, *, step_round: int = 0) -> list[Answer]:
+    def retry_together(self, task_ids: Sequence[str], by: str, *, step_round: int = 0, bound: int = 0) -> list[Answer]:
         """Like `retry`, but in one script call, however many tasks there are.
 
         If one task can't be retried yet, no task is, and all answers are STALE_STATE. `step_round` is internal: it is
-        the round of a step that retries its child run.
+        the round of a step that retries its child run. With a `bound`, all answers are FULL if more tasks than that
+        would wait.
         """
         keys = [self.keys.pending, self.keys.bell, self.keys.delayed, self.keys.expiring]
         keys += [key for task_id in task_ids for key in self.keys.own(task_id)]
-        args = [str(int(caller.get().trusted)), *task_ids, "together", *([str(step_round)] if step_round else [])]
+        args = [
+            str(int(caller.get().trusted)),
+            str(bound),
+            *task_ids,
+            "together",
+            *([str(step_round)] if step_round else []),
+        ]
         return self._retried(task_ids, lambda _: self._scripts.call("retry", by, keys, args))
 
     def note_cancelled(self, workflow_id: str, *, cancelled: bool) -> None:

@@ -130,12 +130,12 @@ class TaskWriter(TaskReader):
     def retry(self, task_ids: Sequence[str], by: str) -> list[Answer]:
         """Run tasks again with all their retries: FAILED or CANCELLED -> PENDING (F-API-04).
 
-        The old result stays in the history.
+        The old result stays in the history. Of several tasks, those that don't fit into the queue get the answer FULL.
         """
         shared = [self.keys.pending, self.keys.bell, self.keys.delayed, self.keys.expiring]
-        named = [int(len(task_ids) == 1 and caller.get().trusted)]
+        args = [int(caller.get().trusted), 0] if len(task_ids) == 1 else [0, self._limits.pending]
         return self._retried(
-            task_ids, lambda ids: self._batch("retry", by, shared, named, ((self.keys.own(one), [one]) for one in ids))
+            task_ids, lambda ids: self._batch("retry", by, shared, args, ((self.keys.own(one), [one]) for one in ids))
         )
 
     def _retried(self, task_ids: Sequence[str], call: Callable[[Sequence[str]], list[str]]) -> list[Answer]:

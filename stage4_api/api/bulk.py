@@ -72,7 +72,7 @@ def cancel_tasks(context: Context, request: Request) -> Reply:
 
 
 def retry_tasks(context: Context, request: Request) -> Reply:
-    """Run many tasks again, by their ids or by a filter. 200: it waits to run again; 409: refused."""
+    """Run many tasks again, by their ids or by a filter. 200: it waits to run again; 409: refused; 429: no room."""
 
     def retry(ids: Sequence[str]) -> Sequence[Answer]:
         # Only a request with task ids counts as an admin's. A filter names no run, even if it matches only one

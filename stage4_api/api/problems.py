@@ -148,6 +148,9 @@ REFUSED: Mapping[tuple[str, Answer], StoreProblem] = {
     ("retry", Answer.STALE_STATE): StoreProblem(
         NOT_FINAL, "it has not ended yet, or a task that needs it is ready or running"
     ),
+    ("retry", Answer.FULL): StoreProblem(
+        QUEUE_FULL, "the task queue has no room for it or its workflow; retry it later"
+    ),
     ("retry", Answer.TERMINAL): StoreProblem(SUCCEEDED, "it succeeded; submit it again to repeat it"),
 }
 """The problem for each pair of operation and refusing answer. The command line uses the same texts."""

@@ -30,6 +30,7 @@ SHARED = {
     "workflow": ["create_task", "create_workflow"],
     "promote": ["resolve_dependencies"],
     "purge": ["retention"],
+    "retry": ["retry_room"],
 }
 """The shared files that each script can use, in addition to FOR_ALL."""
 STAGE_5 = tuple(

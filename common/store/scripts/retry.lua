@@ -4,14 +4,19 @@
 -- KEYS    8 queue:pending  9 bell:pending  10 queue:delayed  11 tasks:expiring
 --         then per task: hash, history
 --         The followers are found in the store, so the script builds their keys.
--- ARGV    3 '1' if an admin has named this run, for `stage5.on_retry`
+-- ARGV    3 '1' if an admin has named this run, for `stage5.on_retry`  4 the most tasks that may wait; 0 for any number
 --         then per task: id
 --         then optionally 'together': retry all of them, or none; then the round of a step that retries its child run
 -- Returns per task OK; SAME: it waits already because of a retry; STALE_STATE: it has not ended, or a task that needs
 --         it or a follower is ready or running, or `stage5.parent_refuses`; TERMINAL: it succeeded; NOT_FOUND;
---         ARCHIVED: stage 5 must bring it or a follower back first
+--         ARCHIVED: stage 5 must bring it or a follower back first; FULL: there is no room for it, or for its workflow
 local count = (#KEYS - 11) / 2
-local together = ARGV[count + 4] == 'together'
+local together = ARGV[count + 5] == 'together'
+local named = {}
+for i = 1, count do
+  named[i] = ARGV[i + 4]
+end
+local has_room = ARGV[4] ~= '0' and retry_room(tonumber(ARGV[4]), named)
 
 local function key_of(id)
   return space .. 'task:' .. id
@@ -152,6 +157,7 @@ end
 
 -- Retries these ended tasks with their followers, or changes nothing. Returns the answer.
 local function retry(ids)
+  local first = ids[1]
   ids = stage5.with_items_and_steps(ids)
   local followers = ids and followers_of(ids)
   if not followers then
@@ -163,8 +169,10 @@ local function retry(ids)
       return 'ARCHIVED'
     end
   end
-  if ids[1] and stage5.parent_refuses(key_of(ids[1]), ARGV[count + 5]) then
+  if ids[1] and stage5.parent_refuses(key_of(ids[1]), ARGV[count + 6]) then
     return 'STALE_STATE'
+  elseif first and has_room and not has_room(first, #ids + #followers) then
+    return 'FULL'
   end
   for _, id in ipairs(ids) do
     reopen(id)
@@ -200,7 +208,7 @@ end
 
 local answers, wanted, asked = {}, {}, {}
 for i = 1, count do
-  local id = ARGV[i + 3]
+  local id = named[i]
   -- A task that followed an earlier one of this call was retried by this call, too.
   answers[i] = reopened[id] and not asked[id] and 'OK' or check(KEYS[10 + 2 * i], KEYS[11 + 2 * i])
   asked[id] = true

@@ -38,6 +38,7 @@ _RETRIED = {
     "SAME": (ExitCode.OK, "waits to run again already"),
     "STALE_STATE": (ExitCode.REFUSED, "refused: it has not ended yet"),
     "TERMINAL": (ExitCode.REFUSED, "refused: it succeeded; submit it again to repeat it"),
+    "FULL": (ExitCode.FAILED, "left: the task queue has no room for it"),
     "NOT_FOUND": (ExitCode.NOT_FOUND, "not found"),
 }
 
@@ -255,6 +256,8 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
     Tasks that were skipped because of them continue. Those that need them with `when: always` or `when: failure` run
     again; while one of these is ready or running, the retry is refused.
 
+    Of several tasks, only as many are retried as fit into the queue. The tasks of one workflow are never split.
+
     \b
     Examples:
       dts retry 01JC5W3N8Q0000000000000000
@@ -263,7 +266,7 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
 
     \b
     Exit codes: 0 it waits to run · 3 not found · 4 it or its clean-up has not ended, or it succeeded · 5 no server
-      With several ids, the highest code.
+      With several ids, 1 if some are left because the queue is full, and otherwise the highest code.
     """
     _leave_to_workflow(ctx, task_ids, as_json=as_json)
     reasons: dict[str, str] = {}
@@ -362,4 +365,10 @@ def _each(
         texts = zip(task_ids, (meanings[answer][1] for answer in answers), strict=True)
         rows = [(task_id, (reasons or {}).get(task_id, text)) for task_id, text in texts]
         print_table(("task id", "answer"), rows)
+    if left := sum(answer == "FULL" for answer in answers):
+        print_note(
+            f"Not retried: {left} of {len(answers)} tasks, because too many would wait (DTS_PENDING_BOUND). Repeat "
+            "this when fewer wait. `dts workflow retry ID` retries one workflow of any size."
+        )
+        ctx.exit(ExitCode.FAILED)
     ctx.exit(max(meanings[answer][0] for answer in answers))

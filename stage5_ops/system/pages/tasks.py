@@ -158,11 +158,11 @@ def cancel_tasks(visit: PageRequest) -> Response:
 def retry_tasks(visit: PageRequest) -> Response:
     """Run the selected runs again."""
     service = visit.context.service
-    act = _action(
-        lambda ids: service.retry(ids, visit.by), lambda workflow_id: service.retry_workflow(workflow_id, visit.by)
-    )
+    alone = len(_selected()) == 1 and not request.form.get("all")
+    retry_workflow = service.retry_workflow if alone else service.retry_workflow_if_room
+    act = _action(lambda ids: service.retry(ids, visit.by), lambda workflow_id: retry_workflow(workflow_id, visit.by))
     # A filter names no run, even if it finds only one (docs/security.md).
-    with acting_as(admin=visit.may("admin") and len(_selected()) == 1 and not request.form.get("all")):
+    with acting_as(admin=visit.may("admin") and alone):
         return _each(visit, act, "retry")
 
 
