@@ -19,6 +19,7 @@ from common.domain.schedules.schedule import Schedule
 from dts_tools.crontab.commands import command_in
 from dts_tools.crontab.ids import free_id, name_of, program_of
 from dts_tools.crontab.parsing import CrontabEntry
+from dts_tools.crontab.run_limit import new_limit, with_limit
 from dts_tools.crontab.stage5_fields import AS_IN_CRON, with_fields_of
 
 SOURCE = "crontab"
@@ -41,6 +42,15 @@ class ImportOptions:
     """Whether new schedules get them, if `keep_users` is None."""
     new_wait: bool = False
     """Whether new schedules get `onAgentLost: wait` and the other fields of AS_IN_CRON."""
+    max_runs: int | None = None
+    """How many runs of a line may overlap; 0 for any number. With None, stored schedules keep their limits."""
+    slots: int = 0
+    """The slots of the smallest agent for these lines; 0 if unknown. By default, a new line may use half of them."""
+
+    @property
+    def run_limit(self) -> int:
+        """How many runs of a new line may overlap; 0 for any number."""
+        return max(1, self.slots // 2) if self.max_runs is None else self.max_runs
 
 
 @dataclass(frozen=True)
@@ -249,8 +259,11 @@ class _Planner:
     def _step(self, line: _Job, schedule_id: str) -> ImportStep:
         entry, schedule = self._lines[line]
         stored = self._stored.get(schedule_id)
+        limits = new_limit(schedule_id, self._options.run_limit)
+        if stored and self._options.max_runs is None:
+            limits = stored["limits"]
         try:
-            schedule = _for_stage_5(schedule, entry.user, stored, self._options)
+            schedule = _for_stage_5(with_limit(schedule, limits), entry.user, stored, self._options)
         except InvalidSchedule as error:
             return ImportStep(entry.line, schedule_id, schedule, "refuse", str(error))
         action, message = self._action(schedule, stored) if stored else ("create", "")

@@ -74,6 +74,16 @@ local function under_way(runs)
   return left
 end
 
+-- Returns whether the schedule's task has a limit whose key begins with `dts.schedule.`, and that has no free place.
+local function at_own_limit(one)
+  local task = one.runs[1] and decoded(fields(space .. 'schedule:' .. one.id, 'spec')[1]).task
+  for key, most in pairs(type(task) == 'table' and task.limits or {}) do
+    if string.find(key, '^dts%.schedule%.') and redis.call('SCARD', space .. 'limit:' .. key) >= most then
+      return true
+    end
+  end
+end
+
 -- Handles a time that is due: adds it to the waiting ones, or skips it according to the overlap policy.
 local function admit(one, time, how)
   if exists(run_of(one.id, time)) or string.find(one.ran_early, time, 1, true) then
@@ -100,6 +110,10 @@ local function admit(one, time, how)
     note(one, 'skipped', time, one.runs[1]
       and because('the run before it has not ended: ' .. one.runs[1], 'run.overlaps', one.runs[1])
       or because('other runs wait already', 'run.others-wait'))
+    return
+  elseif how == 'due' and one.overlap == 'allow' and at_own_limit(one) then
+    note(one, 'skipped', time, because('it has as many runs as its limit allows; the oldest is ' .. one.runs[1],
+      'run.at-limit', one.runs[1]))
     return
   elseif #one.waiting >= MOST_WAITING then
     note(one, 'skipped', time, because(MOST_WAITING .. ' runs wait already', 'run.many-wait', MOST_WAITING))

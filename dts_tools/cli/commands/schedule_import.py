@@ -56,6 +56,12 @@ _PREVIEWS = {
     help="Whether jobs run as their users.  [default: new ones do, if an agent has joined or lists users]",
 )
 @label_option
+@click.option(
+    "--max-runs",
+    type=click.IntRange(0, 1_000_000),
+    metavar="N",
+    help="How many runs of a line may overlap; 0 for any number.  [default: for new lines, half of an agent's slots]",
+)
 @click.option("--prefix", default="", metavar="TEXT", help="Put this before the id of each schedule.")
 @click.option("--source", metavar="NAME", help="A name for this crontab, by which later imports find its schedules.")
 @click.option("--replace", is_flag=True, help="Also change existing schedules that differ.")
@@ -76,8 +82,8 @@ def import_crontab(
 ) -> None:
     """Convert each line of CRONTAB to a schedule that does the same. `-` is standard input.
 
-    As in cron, a run starts even if the previous one still runs (`overlap: allow`), and missed runs are not made up for
-    (`catchUp: none`). To change this, edit the output of --dry-run and apply it.
+    As in cron, a run starts even if the previous one still runs (`overlap: allow`), up to --max-runs. Missed runs are
+    not made up for (`catchUp: none`). To change this, edit the output of --dry-run and apply it.
 
     Repeating an import changes nothing. With --replace, an edited line changes its schedule, which keeps its id. A
     comment `# dts-id: NAME` above a line sets the id. `dts docs crontab` has the details.
@@ -113,11 +119,13 @@ def import_crontab(
     else:
         with open_connection(ctx, redis_url) as place:
             stored = all_schedules(place.tasks)
-            plan = plan_import(entries, stored, for_agents(options, place.tasks.agents(), storing=True))
+            options = for_agents(options, place.tasks.agents(), storing=True)
+            plan = plan_import(entries, stored, options)
             _note_lines(entries, plan)
             _apply(place.tasks, plan, {one["scheduleId"]: one for one in stored}, as_json=as_json)
             warn_without_receiver(place)
     _note_leftovers(plan, options)
+    _note_limit(plan, options)
     note_users(entries, plan)
     note_passwords(ctx, passwords, given["secrets"])
     if zones := dict.fromkeys(step.schedule.timezone for step in plan.steps):
@@ -138,7 +146,15 @@ def _options(given: dict[str, Any]) -> "ImportOptions":
         raise click.UsageError("give the crontab a name with --source NAME. --prune deletes only its schedules")
     if not re.fullmatch(ID, f"{prefix}a"):
         raise click.UsageError("--prefix takes up to 62 letters, digits, '.', '_' and '-'; a letter or digit first")
-    return ImportOptions(prefix, source, dict(given["labels"]), given["replace"], given["prune"], given["keep_users"])
+    return ImportOptions(
+        prefix,
+        source,
+        dict(given["labels"]),
+        given["replace"],
+        given["prune"],
+        given["keep_users"],
+        max_runs=given["max_runs"],
+    )
 
 
 def _entries(file: Any, zone: str, *, system: bool | None) -> list["CrontabEntry"]:
@@ -221,6 +237,20 @@ def _apply(tasks: "Tasks", plan: "ImportPlan", stored: dict[str, dict[str, Any]]
         # Delete first, so that a job with a new id never runs twice.
         delete_all(tasks, deleted, report)
         put_lines(tasks, [one for one in steps if one.action not in kept], report)
+
+
+def _note_limit(plan: "ImportPlan", options: "ImportOptions") -> None:
+    if not (runs := options.run_limit) or all(step.action != "create" for step in plan.steps):
+        return
+    print_note(
+        f"Each new line has a limit of {runs} run{'s' * (runs > 1)} at once, and skips its times at that limit. "
+        "To change it, repeat this with --replace --max-runs N."
+    )
+    if 0 < options.slots <= runs:
+        print_note(
+            f"warning: an agent has DTS_SLOTS={options.slots}, so one line that hangs there stops the others. "
+            f"Give it at least {runs + 1} slots"
+        )
 
 
 def _note_leftovers(plan: "ImportPlan", options: "ImportOptions") -> None:

@@ -19,7 +19,9 @@ def for_agents(
 ) -> "ImportOptions":
     """Return the options with the defaults that suit these agents. `storing`: without agents, `put_lines` decides."""
     from common.domain.versions import WAIT
+    from dts_tools.crontab.run_limit import fewest_slots
 
+    options = replace(options, slots=fewest_slots(agents, options.labels or {}))
     live = [one for one in agents if one["state"] != "gone"]
     # The API of an earlier release lists no `users`, and does not know that its agents lack `wait`.
     wait = bool(live or storing) and all("users" in one and WAIT not in one["lacks"] for one in live)

@@ -168,3 +168,23 @@ def test_add_can_be_repeated_with_a_secret_header(dts: Dts) -> None:
     notify = ("--notify", "https://example.com/hook", "--notify-header", "Authorization: Bearer abc")
     results = [dts("schedule", "add", "a", "--every", "1h30m", "--timeout", "5m", *notify, "true") for _ in range(2)]
     assert [answers(result) for result in results] == [{"a": "created"}, {"a": "unchanged"}]
+
+
+@pytest.mark.parametrize(("slots", "runs"), [(1, 1), (2, 1), (4, 2), (9, 4)])
+def test_a_new_line_may_use_half_the_slots_of_its_machine(dts: Dts, slots: int, runs: int) -> None:
+    for agent, count in (("db1", slots), ("small", 1)):
+        Leases(dts.place.redis, dts.place.store.keys).take(agent, "boot", 600, {"slots": count})
+    notes = imported(dts, "* * * * * /opt/sync", "--label", "dts.agent=db1").stderr
+    assert stored(dts)["sync"]["task"]["limits"] == {"dts.schedule.sync": runs}
+    assert f"a limit of {runs} run" in notes
+    assert ("stops the others" in notes) == (slots == 1)
+
+
+def test_a_stored_line_gets_another_limit_only_on_request(dts: Dts) -> None:
+    name = "n" * 63
+    line = f"# dts-id: {name}\n* * * * * /opt/sync"
+    for runs in (0, 3):
+        imported(dts, line, "--replace", "--max-runs", str(runs))
+        again = imported(dts, line, "--replace")
+        assert (answers(again), "limit" in again.stderr) == ({name: "unchanged"}, False)
+        assert sum(stored(dts)[name]["task"].get("limits", {}).values()) == runs

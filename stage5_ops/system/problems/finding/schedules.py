@@ -1,4 +1,4 @@
-"""ScheduleCheck: finds the schedules that can't fire, or that skip their times because of one run. Internal."""
+"""ScheduleCheck: finds the schedules that can't fire, or that skip their times because of unended runs. Internal."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -57,7 +57,16 @@ class ScheduleCheck:
         if (survey.halt or suspect.run in survey.explained) and not survey.reported(Kind.SCHEDULE_STUCK, suspect.id):
             return
         run, created = RunRef.parse(suspect.run), minute(suspect.created_at)
-        if not suspect.started:
+        if suspect.at_limit:
+            # A reported problem stays while new runs replace ended ones, so that it is not sent again for each.
+            fills_agent = any(
+                found.kind is Kind.AGENT_FULL and found.page == run.page for found in survey.found.values()
+            )
+            if (suspect.at_limit != "now" or fills_agent) and not survey.reported(Kind.SCHEDULE_STUCK, suspect.id):
+                return
+            text = "The schedule {} skips times, because its runs have reached its limit. The oldest is from {}."
+            summary = phrase("found.at-limit", text, suspect.id, created)
+        elif not suspect.started:
             text = "The schedule {} skips its times, because its run of {} has not started."
             summary = phrase("found.never-started", text, suspect.id, created)
         elif self._has_skipped_for_a_day(suspect, survey.now):
@@ -66,12 +75,16 @@ class ScheduleCheck:
         else:
             return
         text = "`{}` shows the run. To give it up, so that the schedule goes on: `{}`."
+        advice = phrase("found.stuck-do", text, run.show_command, cancel_command(run))
+        if suspect.at_limit:
+            text = "{} If new runs hang too, correct the command, or run `dts schedule pause {}`."
+            advice = phrase("found.at-limit-do", text, advice, suspect.id)
         survey.explained.update((suspect.run, f"schedule:{suspect.id}"))
         yield Problem(
             Kind.SCHEDULE_STUCK,
             suspect.id,
             summary,
-            phrase("found.stuck-do", text, run.show_command, cancel_command(run)),
+            advice,
             page=run.page,
             runs=(run,),
             schedules=(suspect.id,),

@@ -68,6 +68,8 @@ class Suspect(NamedTuple):
     created_at: str = ""
     job: str = ""
     started: str = ""
+    at_limit: str = ""
+    """With `overlap: allow`, whether it skips times because of its limit "now", or has done so "lately"."""
 
     def is_paused(self, now: float) -> bool:
         return self.paused != "false" and (self.paused == "true" or to_seconds_or_zero(self.paused.strip('"')) > now)

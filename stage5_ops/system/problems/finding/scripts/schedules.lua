@@ -38,6 +38,13 @@ local function open_run(run)
   return open and 'workflow', workflow[2], workflow[3], started
 end
 
+-- Returns 'now' if a schedule has skipped its newest time because of its limit, and 'lately' for one of those before.
+local function skips_at_limit(history)
+  if string.find(table.concat(redis.pcall('LRANGE', history, -20, -1)), '"run.at-limit"', 1, true) then
+    return skips(history) and 'now' or 'lately'
+  end
+end
+
 local function overdue(since)
   return now - (tonumber(since) or now) > tonumber(ARGV[3])
 end
@@ -45,7 +52,7 @@ end
 for at = 4, #ARGV do
   local id = ARGV[at]
   local schedule = fields(KEYS[8] .. id, 'trouble', 'troubleId', 'paused', 'runs', 'overlap', 'looksAt', 'waiting',
-    'waitsSince')
+    'waitsSince', 'skipped')
   local run = string.match(schedule[4] or '', '%S+')
   if (schedule[1] or '') ~= '' then
     found[#found + 1] = { id, schedule[3] or '', schedule[1], schedule[2] or '' }
@@ -56,6 +63,16 @@ for at = 4, #ARGV do
     if kind then
       found[#found + 1] = { id, schedule[3] or '', '', '', kind .. ':' .. run, created or '', job or '',
         started and '1' or '' }
+    end
+  elseif run and schedule[5] == 'allow' and schedule[9] then
+    local at_limit = skips_at_limit(KEYS[8] .. id .. ':history')
+    for oldest in string.gmatch(at_limit and schedule[4] or '', '%S+') do
+      local kind, created = open_run(oldest)
+      if kind then
+        found[#found + 1] = { id, schedule[3] or '', '', '', kind .. ':' .. oldest, created or '', '', '1',
+          oldest == run and at_limit or 'lately' }
+        break
+      end
     end
   end
 end

@@ -1,6 +1,7 @@
 """Problems of agents, and of the runs and schedules that wait for them."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
@@ -124,6 +125,27 @@ def test_a_schedule_is_stuck_when_its_run_never_started_or_it_has_skipped_for_a_
     assert f"`dts cancel {run.id}`" in system.only("schedule-stuck:sync").advice
     system.end(task, Result(Status.SUCCESS))
     assert system.problems() == []
+
+
+def test_a_schedule_at_its_limit_skips_times_and_is_one_problem_while_its_runs_hang(system: Watched) -> None:
+    system.add_schedule("sync", overlap="allow", task={"content": "sleep 3000", "limits": {"dts.schedule.sync": 2}})
+    system.fire("sync")
+    system.fire("sync")
+    first, second = system.start([task.task_id for task in system.store.ready()], "db1", "b")
+    assert system.problems() == []
+    system.fire("sync")
+    assert system.store.counts()[Status.PENDING] == 0
+    problem = system.only("schedule-stuck:sync")
+    assert f"`dts cancel {first.task_id}`" in problem.advice
+    system.end(first, Result(Status.SUCCESS))
+    system.fire("sync")
+    (third,) = system.start([task.task_id for task in system.store.ready()], "db1", "b")
+    assert system.problems() == []
+    reported = [replace(problem, since=PAST)]
+    assert [found.id for found in system.finder.find(reported)] == [problem.id]
+    for task in (second, third):
+        system.end(task, Result(Status.SUCCESS))
+    assert not system.finder.find(reported)
 
 
 def test_a_paused_schedule_is_not_stuck(system: Watched) -> None:
