@@ -41,6 +41,8 @@ MEMBER_FIELDS = (
     "errorIds",
 )
 """The fields of its tasks that a workflow shows."""
+ALL_FIELDS = 256 * 1_048_576
+"""The most characters in the tasks of a new workflow. Redis serves nobody else while one script creates them."""
 OUTLINES_AT_ONCE = 1000
 
 
@@ -166,10 +168,17 @@ class WorkflowOperations(TaskWriter):
         noted = [*NOTIFIES, "workflow"] if workflow.notify or self._limits.notified else []
         of_members = fields_of_members(workflow, workflow_id, each)
         of_steps = step_fields(workflow, each)
+        size = 0
         for member in members:
             fields = [*encode_submission(member), "workflow", workflow_id, *noted]
             fields += of_members.get(member.task_id or "", ())
             fields += of_steps.get(name_of(member.task_id or "", workflow_id).partition(".")[0], ())
+            if (size := size + sum(map(len, fields))) > ALL_FIELDS:
+                english = (
+                    "its tasks need more than 256 MiB, because each shard or machine has a copy of its step. "
+                    "Pass large scripts and constants as `files`, or let a step return them"
+                )
+                raise InvalidWorkflow(phrase("copies-large", english))
             args += [member.task_id, member.digest(), len(fields), *fields]
         return args
 

@@ -80,7 +80,7 @@ class Sharing:
             return {}
         data = "".join(texts).encode()
         name = name or hashlib.sha256(data).hexdigest()[:32]
-        put_shared(self._store, step.workflow_id, name, texts)
+        put_shared(self._store, step, name, texts)
         marks = {SHARED: name, "sharedBytes": str(len(data)), "stage5": "1"}
         return {PARAM_FILES: "", **fields, **dict(zip(PARTS, kept, strict=True)), **marks}
 

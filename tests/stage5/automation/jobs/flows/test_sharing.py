@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from common.domain.attempt import Attempt
+from common.domain.errors import InvalidWorkflow
 from common.domain.result import Reason, failure, success
 from common.domain.stage5.trust import SHARED, kinds_refused
 from common.domain.status import Status
@@ -151,3 +152,17 @@ def test_an_approver_sees_the_value_also_after_many_other_tasks_with_it(flows: F
     flows.finish(f"{run_id}.make", LARGE)
     (shown,) = RequestReader(flows.store).details(flows.task(f"{run_id}.b.0"))["tasks"]
     assert (shown["count"], shown["kwargs"]) == (16, {"data": LARGE})
+
+
+def test_other_work_does_not_wait_for_all_tasks_with_a_large_value(flows: Flows) -> None:
+    flows.submit({"make": MAKE, "use": USE | {"shards": 10}})
+    flows.finish("w.make", LARGE)
+    flows.backend.submit("x-later")
+    assert "x-later" in [task.task_id for task in flows.store.ready(2)]
+
+
+@pytest.mark.long
+def test_a_large_script_for_many_shards_is_refused_before_it_reaches_redis(flows: Flows) -> None:
+    with pytest.raises(InvalidWorkflow, match="more than 256 MiB"):
+        flows.submit({"use": {"content": LARGE, "shards": 900}})
+    assert copies(flows) == 0
