@@ -69,8 +69,9 @@ def _full(
     survey: Survey, subject: str, agents: Sequence[AgentLoad], tasks: Sequence[Waiting], since: float
 ) -> Problem | None:
     holders = read_holders(survey.store, agents, survey.now)
+    one_of_each = {waiting.run: waiting.task.task_id for waiting in (*holders.tasks, *tasks)}
     # The long items of one run wait for their turns, and hold up nobody else.
-    if not holders.tasks or len({waiting.run for waiting in (*holders.tasks, *tasks)}) == 1:
+    if not holders.tasks or SurveyStore(survey.store).in_one_run(list(one_of_each.values())):
         return None
     oldest = holders.tasks[0]
     text = (

@@ -122,6 +122,10 @@ class SurveyStore:
         with redis_errors():
             return int(self._redis.scard(self._keys.limit(limit_key)))
 
+    def in_one_run(self, task_ids: Sequence[str]) -> bool:
+        """Return whether one workflow, with its child runs, has all these tasks."""
+        return bool(self._scripts.call("one_run", "", [], task_ids))
+
     def held_ids(self, agent: str) -> list[str]:
         """Return the oldest tasks of an agent."""
         with redis_errors():

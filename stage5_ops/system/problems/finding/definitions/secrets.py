@@ -94,6 +94,9 @@ def _problem(name: str, record: Record, users: Sequence[_User]) -> Problem:
     advice: str = phrase("found.secret-do", text, command, names)
     if "" in denied:
         advice = sentences(advice, phrase("found.any-task", "With --any-task, operators can read the secret."))
+    elif len(record.jobs) + len(denied) > MAX_PATTERNS:
+        text = "A secret can't list so many jobs, so check which other jobs the patterns with * allow."
+        advice = sentences(advice, phrase("found.wider", text))
     return Problem(
         ProblemKind.SECRET_UNUSABLE,
         name,
