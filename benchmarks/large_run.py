@@ -1,4 +1,4 @@
-"""Measures a workflow of two steps on `dts server`: alone, and while a large run is created and cancelled.
+"""Measures a workflow of two steps on `dts server`: alone, and while a large run is created, cancelled and archived.
 
 The large run's tasks ask for a label that no agent has. So they all wait in the queue, and the slots stay free.
 """
@@ -23,7 +23,7 @@ SMALL: dict[str, Any] = {
     "second": {"content": "true", "params": {"number": {"task": "first"}}},
 }
 WAITING = {"content": "true", "labels": {"machine": "missing"}}
-ITEMS, PAUSE, ALONE = 1000, 0.2, 8.0
+ITEMS, PAUSE, ALONE = 1000, 0.5, 8.0
 """The items of each inner step; the seconds between two small workflows, and for how long they run alone."""
 
 
@@ -83,6 +83,8 @@ def main(tasks: int, shape: str) -> None:
         measure(client, "create", lambda: waiting() >= tasks - tasks % ITEMS, alone)
         cancel = colleague.submit(client.cancel_workflow, run_id)
         measure(client, "cancel", lambda: cancel.done() and bool(cancel.result()) and not waiting(), alone)
+        end = time.monotonic() + ALONE
+        measure(client, "archive", lambda: time.monotonic() > end, alone)
         assert client.wait_for_workflow(run_id, 60)["status"] == Status.CANCELLED
 
 

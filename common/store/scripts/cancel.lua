@@ -18,7 +18,7 @@ local function cancel(task, history, id)
   elseif final[status] then
     return 'TERMINAL'
   elseif found[7] == 'open' then
-    for _, item in ipairs(stage5.items_to_cancel(id, items)) do
+    for _, item in ipairs(found[3] and {} or stage5.items_to_cancel(id, items)) do
       items = items + 1
       cancel(space .. 'task:' .. item, space .. 'task:' .. item .. ':history', item)
     end

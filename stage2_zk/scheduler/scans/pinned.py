@@ -42,7 +42,8 @@ class PinnedTaskScan(Service):
         """Since when each agent has been away."""
 
     def step(self) -> float:
-        pinned = [(task, name) for task in self._store.unplaceable() if (name := task.spec.labels.get(AGENT_LABEL))]
+        waiting = self._store.unplaceable()
+        pinned = [(task, name) for task in waiting if (name := task.spec.labels.get(AGENT_LABEL))]
         live, now = {one.agent for one in self._agents()}, self._clock.monotonic()
         self._gone = {name: self._gone.get(name, now) for _, name in pinned if name not in live}
         late = [(task, name) for task, name in pinned if now - self._gone.get(name, now) >= self._grace_period]
@@ -51,4 +52,5 @@ class PinnedTaskScan(Service):
             answers = self._store.abandon(abandoned, self._term.leader, self._term.epoch)
             self._term.check(answers)
             log.warning("%d tasks failed: the only agents that could run them are lost", answers.count(Answer.OK))
-        return EVERY
+        # Reading a thousand tasks each second would slow the leader's other work.
+        return EVERY if late else EVERY * (1 + len(waiting) // 200)

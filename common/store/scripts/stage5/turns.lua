@@ -69,6 +69,15 @@ local function ready_by_lanes(pending, limit)
   return ids
 end
 
+-- Returns whether one of the next due steps is in a large run, and is being cancelled.
+local function large_cancel_goes_on()
+  for _, id in ipairs(redis.call('ZRANGE', space .. 'steps:due', 0, 9)) do
+    if lane_of(id) > 0 and fields(space .. 'task:' .. id, 'cancelRequested')[1] then
+      return true
+    end
+  end
+end
+
 -- Returns after how many ms to check a task that a hint will wake. Such checks are only for repairs. Large runs get about
 -- 500 of them a second, or they would keep `promote` from all other tasks.
 local function repair_after(id, usual)

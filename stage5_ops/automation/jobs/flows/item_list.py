@@ -57,6 +57,7 @@ class ItemList:
     def __init__(self, store: TaskStore, step: Step, values: Values, params: Mapping[str, Any]) -> None:
         """`params` are those that all items have in common."""
         self._store, self._step, self._params = store, step, params
+        self._common = params
         self._binder, self._items = Binder(step), _read_list(step, values)
         references = {name: reference_in(value) for name, value in step.plan.params.items()}
         renamed = {name: reference for name, reference in references.items() if reference and reference.param == ITEM}
@@ -111,9 +112,9 @@ class ItemList:
 
     def _check_budget(self) -> None:
         """Fail before the first item if the list with its child runs is known to exceed the budget."""
-        params = {name: {"from": name} for name in self._params}
+        params = {name: {"from": name} for name in self._common}
         params |= {name: reference.document() for name, reference in self._references.items()}
-        size = RunSize(stored_jobs(self._store)).of_items(self._items, self._step.plan.job, params, self._params)
+        size = RunSize(stored_jobs(self._store)).of_items(self._items, self._step.plan.job, params, self._common)
         check_budget(size, self._store.run_budget)
 
     def _item(self, number: int) -> Item:

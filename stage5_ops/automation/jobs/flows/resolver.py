@@ -4,6 +4,7 @@ import logging
 import threading
 from collections.abc import Collection, Mapping
 
+from common.clock import Clock, SystemClock
 from common.domain.errors import Rejected, Unavailable
 from common.domain.formatting import compact_json
 from common.domain.phrases import phrase
@@ -28,6 +29,13 @@ from stage5_ops.base.store.tasks import StoredTask
 log = logging.getLogger("dts.steps")
 
 BATCH = 20
+GIVE_WAY = 3
+"""While other work is active, large runs pause GIVE_WAY times as long as their last turn took.
+
+A small task needs dozens of requests to Redis. Without the pause, each of them would wait for a whole batch.
+"""
+LONGEST_PAUSE, LOOK_AGAIN = 0.5, 0.01
+"""The most seconds of such a pause, and the seconds between two looks for other steps during it."""
 
 
 class StepResolver(Service):
@@ -46,6 +54,9 @@ class StepResolver(Service):
         """It sends no command until STEPS is among the `used` features. Without a bell, `step` never blocks."""
         self._store, self._steps, self._kinds = store, StepStore(store, by), kinds
         self._bell, self._used, self._busy = bell, used, True
+        self.clock: Clock = SystemClock()
+        self._large_from = 0.0
+        """The monotonic time until which large runs pause."""
         self.wakeup: threading.Event = threading.Event()
         self.interrupt = interrupt_of(bell)
 
@@ -53,12 +64,16 @@ class StepResolver(Service):
         if STEPS not in self._used:
             return UNTIL_WOKEN
         if self._busy or not self._bell or self._bell.wait(LONG_WAIT):
-            self._busy = self.resolve_due()
+            pausing = self.clock.monotonic() < self._large_from
+            self._busy = self.resolve_due(only_small=pausing)
+            if pausing:
+                return LOOK_AGAIN
         return 0 if self._busy or self._bell else LONG_WAIT
 
-    def resolve_due(self) -> bool:
+    def resolve_due(self, *, only_small: bool = False) -> bool:
         """Decide on some of the steps that are due. Returns whether there may be more."""
-        steps, more = self._steps.take(BATCH)
+        began = self.clock.monotonic()
+        steps, more, in_the_way = self._steps.take(BATCH, only_small=only_small)
         values = Values(self._store)
         for step in steps:
             try:
@@ -68,6 +83,9 @@ class StepResolver(Service):
                 outcome = Wait(str(error), interrupted=True)
             failpoint("step-decided")
             self._steps.commit(step, outcome)
+        if in_the_way:
+            now = self.clock.monotonic()
+            self._large_from = now + min(LONGEST_PAUSE, GIVE_WAY * (now - began))
         return more or bool(steps)
 
     def decide(self, step: Step, values: Values) -> Resolved | End | Wait:

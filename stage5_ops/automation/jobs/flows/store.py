@@ -32,6 +32,16 @@ class ItemProgress(NamedTuple):
     goes_on: bool
 
 
+class Turn(NamedTuple):
+    """The answer of take_steps.lua."""
+
+    steps: list[Step]
+    more: bool
+    """Whether other steps are due."""
+    in_the_way: bool
+    """Whether it is the turn of a large run, and other work is active."""
+
+
 class StepStore:
     """Thread-safe; raises Unavailable. Repeating a call is safe."""
 
@@ -40,13 +50,14 @@ class StepStore:
         self._store, self._due, self._taken = store, store.keys.namespace + DUE, store.keys.namespace + TAKEN
         self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
 
-    def take(self, limit: int) -> tuple[list[Step], bool]:
-        """Return steps to decide on, and whether there are more. Without a `commit`, a step is due again after 5 s."""
-        left, ids = self._scripts.call("take_steps", self._by, [self._due, self._keys.delayed, self._taken], [limit])
+    def take(self, limit: int, *, only_small: bool = False) -> Turn:
+        """Return steps to decide on. Without a `commit`, a step is due again after 5 s."""
+        keys = [self._due, self._keys.delayed, self._taken]
+        left, ids, in_the_way = self._scripts.call("take_steps", self._by, keys, [limit, int(only_small)])
         hashes = read_hashes(self._redis, [self._keys.task(task_id) for task_id in ids]) if ids else []
         # A step may have been cancelled or retried between the two requests.
         steps = [Step(task_id, fields) for task_id, fields in zip(ids, hashes, strict=True)]
-        return [step for step in steps if _is_due(step.stored)], bool(left)
+        return Turn([step for step in steps if _is_due(step.stored)], bool(left), bool(in_the_way))
 
     def read(self, task_id: str) -> Step | None:
         """Return a step that is PENDING; None for any other task."""

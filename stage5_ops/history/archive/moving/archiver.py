@@ -89,7 +89,8 @@ class Archiver(WatchedService):
             return 2 * EVERY
         rest = max(0.0, min(EVERY, min(one.due for one in duties) - self._clock.monotonic()))
         if not rest or any(duty.failures for duty in duties):
-            return rest
+            # Archiving a task takes several times as long as cancelling it, so a backlog waits for a large cancel.
+            return EVERY if lock.large_cancel else rest
         # Without a backlog or an error, duties that are due at nearly the same time share one renewal of the lock.
         return self._scan if self.may_rest else self._write.every
 

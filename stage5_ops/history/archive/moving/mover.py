@@ -56,6 +56,8 @@ class Lock(NamedTuple):
     counted: bool
     """If not, it must do nothing but `count`."""
     on_hold: bool
+    large_cancel: bool
+    """Whether the waiting tasks of a large run are being cancelled."""
 
 
 class Mover:

@@ -1,6 +1,7 @@
 -- lock: makes the caller the task-manager that archives, for a time. Two at once would be safe, but do all work twice.
 -- ARGV    4 for how many ms; 0 gives the lock back
--- Returns {'OK', 1 if archive:counts can be trusted, 1 if the system is on hold}; {'CONFLICT'}: another one has it
+-- Returns {'OK', 1 if archive:counts can be trusted, 1 if the system is on hold, 1 if a large run is being cancelled};
+--         {'CONFLICT'}: another one has it
 if not bound() then
   return
 end
@@ -8,4 +9,4 @@ if not set_lock(archive .. 'lock', by, ARGV[4]) then
   return { 'CONFLICT' }
 end
 local counted, deleting = unpack(fields(archive .. 'state', 'counted', 'deleting'), 1, 2)
-return { 'OK', counted and not deleting and 1 or 0, on_hold() and 1 or 0 }
+return { 'OK', counted and not deleting and 1 or 0, on_hold() and 1 or 0, large_cancel_goes_on() and 1 or 0 }

@@ -2,8 +2,8 @@
 -- If the caller dies, `promote` brings them back after LOOK_AGAIN.
 -- KEYS    8 steps:due  9 queue:delayed  10 steps:taken
 --         The ids come from the store, so the script builds the keys of the tasks.
--- ARGV    3 the most steps to take
--- Returns {how many are left, the ids}
+-- ARGV    3 the most steps to take  4 '1' to pass over the steps of large runs
+-- Returns {how many are left, the ids, 1 if a large run has had this turn while other work is active, else 0}
 local stopped = on_hold()
 
 -- Opens a server step unless something keeps it waiting. These are the checks of `assign`. Returns whether it is open.
@@ -25,15 +25,38 @@ local function open_step(id, task)
   return true
 end
 
+-- Removes the next step from the queue, and returns it. Each run has a step near the front, because they take turns.
+local function next_step()
+  local only_small = ARGV[4] == '1'
+  for _, id in ipairs(redis.call('ZRANGE', KEYS[8], 0, only_small and 9 or 0)) do
+    if not only_small or lane_of(id) == 0 then
+      redis.call('ZREM', KEYS[8], id)
+      return id
+    end
+  end
+end
+
+-- Returns whether a task outside of large runs has just been created, or has just succeeded.
+local function others_are_active()
+  for key, within in pairs({ [space .. 'tasks:all'] = 200, [index.SUCCESS] = 100 }) do
+    for _, id in ipairs(redis.call('ZREVRANGEBYSCORE', key, now, now - within, 'LIMIT', 0, 5)) do
+      if lane_of(id) == 0 then
+        return true
+      end
+    end
+  end
+end
+
 -- Steps that become due meanwhile wait for this turn, so it is short: it has at most one server step, and drops or skips
 -- at most BATCH tasks of cancelled runs.
-local BATCH = 100
-local taken = {}
+local BATCH = 50
+local taken, large = {}, false
 for _ = 1, BATCH do
-  local id = redis.call('ZPOPMIN', KEYS[8])[1]
+  local id = next_step()
   if not id then
     break
   end
+  large = large or lane_of(id) > 0
   redis.call('SET', KEYS[10], now_text, 'PX', 600000)
   local task = space .. 'task:' .. id
   local status, waits, phase, cancelled, plan =
@@ -51,4 +74,4 @@ for _ = 1, BATCH do
     end
   end
 end
-return { redis.call('ZCARD', KEYS[8]), taken }
+return { redis.call('ZCARD', KEYS[8]), taken, large and others_are_active() and 1 or 0 }

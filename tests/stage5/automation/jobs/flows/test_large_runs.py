@@ -7,10 +7,15 @@ import pytest
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
 from common.store.attempts import Assignment
+from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.flows import item_list
 from stage5_ops.automation.jobs.flows.keys import DUE
 from stage5_ops.automation.jobs.flows.store import StepStore
 from stage5_ops.automation.jobs.flows.values import Values
+from stage5_ops.history.archive.moving.archiver import EVERY, Archiver
+from stage5_ops.history.archive.moving.mover import Mover
+from stage5_ops.history.archive.opening import Archive
+from tests.stage2.conftest import StoppedClock
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows, set_limits
 from tests.stage5.automation.jobs.flows.test_history_check import violations
 from tests.stage5.console.conftest import BOOT
@@ -43,6 +48,41 @@ def test_a_turn_checks_or_creates_one_batch_of_items(flows: Flows, monkeypatch: 
         flows.turns(1)
         made.append(flows.count() - 1)
     assert made == [0, 0, 0, 2, 4, 5]
+
+
+def test_a_large_run_pauses_while_other_work_is_active(flows: Flows) -> None:
+    flows.resolver.clock = clock = StoppedClock()
+    flows.submit({"each": items(1500, atOnce=1)})
+    while flows.count() == 1:
+        flows.turns(1)
+
+    def has_paused() -> bool:
+        flows.service.submit_all([Submission(content="true")], BOB)
+        return flows.resolver.step() > 0
+
+    until(has_paused)
+    clock.ahead -= 1
+    flows.submit(SMALL, "small")
+    count = flows.count()
+    flows.resolver.step()
+    assert (bool(flows.redis.zscore(flows.keys.pending, "small.a")), flows.count()) == (True, count)
+    clock.ahead += 2
+    flows.resolver.step()
+    assert flows.count() > count
+
+
+@pytest.mark.long
+def test_the_backlog_of_the_archive_waits_for_a_large_cancel(flows: Flows, local_archive: Archive) -> None:
+    mover = Mover(flows.store, local_archive, "m1")
+    mover.settle()
+    archiver = Archiver(mover, StoppedClock())
+    flows.submit({"each": items(1001)})
+    flows.settle()
+    flows.store.cancel_workflow("w", ANN)
+    flows.turns(10)
+    assert archiver.step() == EVERY
+    flows.settle()
+    assert archiver.step() == 0
 
 
 def test_a_long_queue_of_steps_that_moves_is_no_problem(flows: Flows) -> None:
@@ -118,7 +158,7 @@ def test_a_manager_that_took_a_step_before_the_cancel_creates_nothing(flows: Flo
     flows.submit({"go": {"job": "inner"}})
     steps = StepStore(flows.store, "manager-2")
     while True:
-        (taken,), _ = steps.take(1)
+        (taken,) = steps.take(1).steps
         if taken.task_id.endswith(".last") and taken.stored.phase == "open":
             break
         steps.commit(taken, flows.resolver.decide(taken, Values(flows.store)))

@@ -101,7 +101,7 @@ def test_no_agent_gets_a_step_without_its_values(flows: Flows) -> None:
 def test_another_manager_takes_over_from_one_that_stalls(flows: Flows) -> None:
     unresolved(flows)
     stalled = StepStore(flows.store, "manager-2")
-    (step,), _ = stalled.take(5)
+    (step,) = stalled.take(5).steps
     outcome = flows.resolver.decide(step, Values(flows.store))
     flows.let_time_pass()
     assert flows.ready() == ["w.install"]
@@ -111,7 +111,7 @@ def test_another_manager_takes_over_from_one_that_stalls(flows: Flows) -> None:
 def test_a_manager_that_stalls_over_a_retry_stores_no_old_value(flows: Flows) -> None:
     unresolved(flows)
     stalled = StepStore(flows.store, "manager-2")
-    (step,), _ = stalled.take(5)
+    (step,) = stalled.take(5).steps
     outcome = flows.resolver.decide(step, Values(flows.store))
     assert flows.store.retry(["w.first"], ANN) == [Answer.STALE_STATE]
     flows.store.cancel(["w.install"], ANN)
