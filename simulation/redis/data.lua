@@ -672,6 +672,9 @@ return function()
   function commands.ZRANGEBYSCORE(key, first, last, ...)
     return commands.ZRANGE(key, first, last, 'BYSCORE', ...)
   end
+  function commands.ZCOUNT(key, first, last)
+    return #commands.ZRANGEBYSCORE(key, first, last)
+  end
   function commands.ZREVRANGE(key, first, last)
     return commands.ZRANGE(key, first, last, 'REV')
   end

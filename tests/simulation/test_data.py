@@ -45,6 +45,7 @@ COMMANDS: dict[str, tuple[Any, ...]] = {
     "ZCARD": (KEYS,),
     "ZRANGE": (KEYS, RANKS, RANKS, ("WITHSCORES",)),
     "ZRANGEBYSCORE": (KEYS, LIMITS, LIMITS, ("LIMIT",), ("0", "1"), ("1", "2")),
+    "ZCOUNT": (KEYS, LIMITS, LIMITS),
     "ZPOPMIN": (KEYS, ("1", "2")),
     "ZREMRANGEBYSCORE": (KEYS, LIMITS, LIMITS),
     "GET": (KEYS,),

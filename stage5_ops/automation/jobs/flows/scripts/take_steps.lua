@@ -39,7 +39,7 @@ end
 -- Returns whether a task outside of large runs has just been created, or has just succeeded.
 local function others_are_active()
   for key, within in pairs({ [space .. 'tasks:all'] = 200, [index.SUCCESS] = 100 }) do
-    for _, id in ipairs(redis.call('ZREVRANGEBYSCORE', key, now, now - within, 'LIMIT', 0, 5)) do
+    for _, id in ipairs(redis.call('ZRANGE', key, now, now - within, 'BYSCORE', 'REV', 'LIMIT', 0, 5)) do
       if lane_of(id) == 0 then
         return true
       end
