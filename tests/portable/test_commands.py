@@ -57,7 +57,7 @@ WITH_A_SERVER = {
     "workflow cancel unknown": 3,
     "late": 0,
     "status": 0,
-    "silence no-leader --for 1h": 3,
+    "silence agent-lost:nobody --for 1h": 3,
     "notify list": 0,
     "notify test": 1,
     "apply job.yaml": 0,
