@@ -3,6 +3,7 @@
 import json
 import logging
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 
 from common.domain.errors import CorruptTask
 from common.domain.notify import Notify
@@ -21,7 +22,7 @@ log = logging.getLogger("dts.notifications")
 
 _OF_STEP = (
     *(StoredTask.status, StoredTask.workflow_id, StoredTask.child_id, StoredTask.cancel_requested),
-    StoredTask.item_of,
+    *(StoredTask.item_of, StoredTask.is_stub),
 )
 
 
@@ -46,6 +47,9 @@ def outer_receivers(store: TaskStore, child: StoredWorkflow, defaults: Sequence[
     if not child.parent:
         return
     (step,) = read_tasks(store, [child.parent], *_OF_STEP, strict=False)
+    if step.is_stub or not step.status:
+        yield from _archived_receivers(store, child.parent, defaults)
+        return
     cancelled = step.status == Status.CANCELLED or (step.cancel_requested and step.status != Status.FAILED)
     if cancelled or step.child_id != child.workflow_id:
         return
@@ -55,3 +59,12 @@ def outer_receivers(store: TaskStore, child: StoredWorkflow, defaults: Sequence[
     if read_tasks(store, [step.item_of or child.parent], StoredTask.notifies, strict=False)[0].notifies:
         yield from parse_receivers(json.loads(outer.spec_json or "{}").get("notify")) or defaults
     yield from outer_receivers(store, outer, defaults)
+
+
+def _archived_receivers(store: TaskStore, step_id: str, defaults: Sequence[Notify]) -> Iterator[Notify]:
+    """Like `outer_receivers`, for a step that has left Redis. If it can't be read, both runs send a message."""
+    with suppress(ArchiveUnavailable, CorruptTask):
+        step = store.get(step_id)
+        if step and step.status is Status.FAILED and (outer := store.workflows([step.workflow])[0]):
+            yield from parse_receivers(json.loads(outer.spec_json or "{}").get("notify")) or defaults
+            yield from outer_receivers(store, outer, defaults)

@@ -115,3 +115,10 @@ def test_the_message_of_a_run_has_the_cause_from_its_archived_child_run(office: 
     office.settle()
     assert not office.store.redis.hexists(f"task:{child}.install", "result")
     assert [body["data"]["lastLine"] for _, body in messages(office)] == [LINE]
+
+
+def test_a_failed_child_run_is_one_message_although_its_outer_run_was_archived_first(office: Nesting) -> None:
+    _, child = nested(office, OPS, OPS)
+    fail(office, f"{child}.install")
+    office.settle()
+    assert len(messages(office)) == 1
