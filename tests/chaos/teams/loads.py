@@ -52,6 +52,9 @@ class TeamLoad:
 
     def stop(self) -> None:
         """Call it when all faults are healed, and before the load stops."""
+        # First end all requests. A part that waits for its runs would otherwise compete with new runs of the others.
+        for part in self._parts:
+            part.join()
         for part in self._parts:
             part.stop()
 
