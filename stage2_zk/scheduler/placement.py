@@ -213,6 +213,8 @@ class PrefetchCredits:
         """For each agent: tasks per second, the time of the measurement, and how many tasks it had then."""
         self._ended: WeakKeyDictionary[Candidate, float] = WeakKeyDictionary()
         """When each agent last finished a task, as far as is known."""
+        self._changed: WeakKeyDictionary[Candidate, tuple[float, int]] = WeakKeyDictionary()
+        """When each agent last had no task or lost one, and how many of its tasks are known to be long."""
 
     def gave(self, candidate: Candidate) -> None:
         """Note that the agent got one more task, which `candidate.held` includes."""
@@ -234,13 +236,23 @@ class PrefetchCredits:
         if passed >= SHORTEST:
             # An agent that had few tasks seems slower than it is. So a higher rate replaces the old one at once, and a
             # lower rate only slowly.
-            rate = max(0.5 ** (passed / FORGET) * rate, max(0, before - held) / passed)
+            short = self._short_ends(candidate, before, held, now)
+            rate = max(0.5 ** (passed / FORGET) * rate, short / passed)
             self._rates[candidate] = rate, now, held
-            if held < before:
+            if short:
                 self._ended[candidate] = now
         if now - self._ended.get(candidate, -math.inf) > STALLED:
             return 0
         return min(LARGEST, math.ceil(rate * AHEAD)) if rate >= 1 / AHEAD else 0
+
+    def _short_ends(self, candidate: Candidate, before: int, held: int, now: float) -> int:
+        """Return how many short tasks have ended. Long tasks that end together would look like a high rate."""
+        changed, long = self._changed.get(candidate, (now, 0))
+        if now - changed > STALLED:
+            long = min(before, candidate.slots)
+        ended = max(0, before - held)
+        self._changed[candidate] = now if ended or not held else changed, max(0, long - ended)
+        return max(0, ended - long)
 
 
 def explain_choice(

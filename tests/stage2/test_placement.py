@@ -155,3 +155,12 @@ def test_an_agent_that_stops_finishing_tasks_gets_no_more_in_advance_after_a_qua
     assert given.window(agent, 4, now=100.02) == 21, "four ends at once look like 200 a second"
     assert given.window(agent, 4, now=100.2) > 0
     assert given.window(agent, 4, now=100.3) == 0
+
+
+def test_long_tasks_that_end_together_earn_no_tasks_in_advance() -> None:
+    given, agent = PrefetchCredits(), Candidate("agent-1", "b", 4)
+    seen = [(100.0, 4), (108.0, 4), (108.02, 2), (108.04, 0)]
+    assert [given.window(agent, held, now) for now, held in seen] == [0, 0, 0, 0]
+    for _ in range(4):
+        given.gave(agent)
+    assert given.window(agent, 0, now=108.06) > 0, "these four were short"

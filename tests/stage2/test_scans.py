@@ -234,6 +234,7 @@ def test_only_an_agent_in_a_crash_loop_gets_no_tasks_for_a_while(harness: Leader
 @pytest.fixture
 def rebalance(harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch) -> RebalanceScan:
     monkeypatch.setattr(rebalance_module, "MAX_WAIT", -1.0)
+    monkeypatch.setattr(rebalance_module, "MAX_WAIT_ALONE", 60.0)
     return RebalanceScan(harness.store, harness.term, agents=harness.live.agents)
 
 
@@ -246,6 +247,15 @@ def crowded(harness: LeaderHarness, **more: object) -> list[str]:
     harness.store.assign([Assignment(task_id, "agent-1", "b") for task_id in waiting], "scheduler-1", EPOCH)
     harness.store.dispatched([Attempt(task_id, 1) for task_id in waiting], "scheduler-1", EPOCH)
     return waiting
+
+
+def test_a_task_that_waits_long_at_the_only_agent_returns_to_the_queue(
+    harness: LeaderHarness, rebalance: RebalanceScan
+) -> None:
+    old, _ = crowded(harness)
+    harness.redis.zincrby("tasks:DISPATCHED", -61_000, old)
+    rebalance.step()
+    assert [task.task_id for task in harness.store.ready()] == [old]
 
 
 def test_tasks_that_wait_at_a_full_agent_move_to_another_by_priority(

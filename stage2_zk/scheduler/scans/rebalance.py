@@ -20,10 +20,12 @@ EVERY = 0.2
 """Seconds between two checks."""
 MAX_WAIT = 0.4
 """How many seconds a task may wait at a full agent. Agents get work for a tenth of a second in advance."""
+MAX_WAIT_ALONE = 5.0
+"""The same for a task that fits no other agent. In the queue, it has a reason for waiting, and its priority counts."""
 
 
 class RebalanceScan(Service):
-    """Takes back tasks that wait at a full agent, if they fit another agent.
+    """Takes back tasks that wait at a full agent: soon if they fit another agent, and otherwise later.
 
     Fast agents get a few tasks in advance. If an agent's running tasks then take long, its other tasks would have to
     wait.
@@ -55,7 +57,9 @@ class RebalanceScan(Service):
             others = [one for one in live.values() if one.agent not in full and not one.shut]
             narrowed = self._narrow(late)
             late = [narrowed[task.task_id][0] if task.task_id in narrowed else task for task in late]
-            self._take_back([task for task in late if task.agent in full and _fits_one(task, others)])
+            overdue = {task.task_id for task in self._store.lingering(Status.DISPATCHED, MAX_WAIT_ALONE, BATCH)}
+            waiting = [task for task in late if task.agent in full]
+            self._take_back([task for task in waiting if task.task_id in overdue or _fits_one(task, others)])
         return EVERY
 
     def _is_full(self, agent: Candidate) -> bool:
