@@ -257,11 +257,22 @@ _NEEDED = (
     *("taskId", "name", "type", "content", "status", "attempt", "createdAt", "updatedAt"),
     *("timeout", "retries", "retryDelay", "outputLimit", "onAgentLost"),
 )
+
+
+def _read_values(text: str) -> object:
+    """Parse JSON that can have megabytes. pydantic's parser is faster, but refuses lone surrogates and deep nesting."""
+    try:
+        return from_json(text)
+    except (ValueError, TypeError):
+        return json.loads(text)
+
+
 _KINDS: dict[str, Callable[[str], object]] = {
     **dict.fromkeys(("attempt", "failures", "lost", "retries", "outputLimit", "priority", "maxLost", "jobNumber"), int),
     **dict.fromkeys(("memory", "processes", "exitCode", "outputBytes", "backgroundEnded", "jobRevision"), int),
     **dict.fromkeys(("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter"), float),
-    **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify", "returned"), json.loads),
+    **dict.fromkeys(("args", "env", "labels", "tags", "needs", "limits", "notify", "returned"), json.loads),
+    "kwargs": _read_values,
     **dict.fromkeys(("secrets", "secretFiles", "reuse", "sandbox", "retryOn", "exception"), json.loads),
     **dict.fromkeys(("jobParams", "approval"), json.loads),
     "status": Status,

@@ -28,9 +28,9 @@ class Binder:
 
     def __init__(self, step: Step, shared: Mapping[str, str] | None = None) -> None:
         """`shared` has the fields with which all these tasks get their common values (sharing.py)."""
-        # A retried shard may have shared its earlier values.
+        # A retried task may have shared its earlier values.
         self._shared = shared or ({SHARED: "", "sharedBytes": "0"} if step.fields.get(SHARED) else {})
-        step = replace(step, fields={**step.fields, **shared}) if shared else step
+        step = replace(step, fields={**step.fields, **self._shared}) if self._shared else step
         self._task = task = step.task
         self._stored = step.fields
         self._job = Job.parse(step.plan.named) if step.plan.named else None

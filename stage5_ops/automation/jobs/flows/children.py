@@ -22,8 +22,9 @@ from common.service.workflows import retry_failed
 from common.store.fields import Field
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
-from stage5_ops.automation.jobs.flows.run_values import read_run_values, sources_of
+from stage5_ops.automation.jobs.flows.run_values import RunValues, TooLarge, read_run_values, sources_of
 from stage5_ops.automation.jobs.flows.steps import End, Step, Wait
+from stage5_ops.automation.jobs.flows.usage import drop_value, read_plans
 from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.resolver import SCHEDULED
 from stage5_ops.automation.jobs.starting import Cause, JobStarter, Start
@@ -71,12 +72,25 @@ class ChildRuns:
             failed = listed([task.name for task in tasks if task.status is Status.FAILED])
             show = RunRef("workflow", child_id).show_command
             return End(status, phrase("nested.failed", "failed in its child run: {}. See `{}`", failed, show))
-        results = read_run_values(self._store, sources_of(child), child.created_at)
         # If the step runs again after this, it needs a new child run.
         fields = {StoredTask.child_succeeded.name: child_id}
+        results = self._results(child, {task.name for task in tasks if task.status is Status.SUCCESS})
+        if results is None:
+            return End(status, drop_value(self._store, step), fields=fields)
         if not results.trusted:
             fields[StoredTask.trusted.name] = ""
         return End(status, returned=compact_json(results.values), fields=fields)
+
+    def _results(self, child: StoredWorkflow, succeeded: set[str]) -> RunValues | None:
+        """Return the values of a child run; None if they are too large, or if one of its steps has dropped its own."""
+        try:
+            results = read_run_values(self._store, sources_of(child), child.created_at)
+        except TooLarge:
+            return None
+        plans = read_plans(self._store, child.workflow_id)
+        return (
+            None if any(plans[name][0].job for name in (succeeded & plans.keys()) - results.values.keys()) else results
+        )
 
     def _again(self, step: Step, child: StoredWorkflow) -> Wait:
         """After a retry of the step, go on with its child run, unless that had other values."""

@@ -39,7 +39,7 @@ def delivery_fields(fields: Mapping[str, str], values: Mapping[str, Any]) -> dic
     """
     if not values:
         return {}
-    if (size := len(compact_json(values).encode())) > ALL_PARAMS:
+    if (size := len(compact_json(values).encode()) + int(fields.get("sharedBytes", 0))) > ALL_PARAMS:
         english = "its parameters are {:,} bytes together; at most {:,} are taken. {}"
         raise BadValue(phrase("large-params", english, size, ALL_PARAMS, _ADVICE))
     kwargs = json.loads(fields.get("kwargs") or "{}") | dict(values)

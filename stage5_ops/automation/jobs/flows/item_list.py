@@ -2,7 +2,7 @@
 
 import hashlib
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
@@ -22,6 +22,7 @@ from common.store.fields import names_of
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.flows.binding import Binder
 from stage5_ops.automation.jobs.flows.steps import Step, Wait
+from stage5_ops.automation.jobs.flows.usage import references_of
 from stage5_ops.automation.jobs.flows.values import Values
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.run_size import RunSize
@@ -54,16 +55,18 @@ class Item(NamedTuple):
 class ItemList:
     """Raises Rejected if the items can't run, and Unavailable."""
 
-    def __init__(self, store: TaskStore, step: Step, values: Values, params: Mapping[str, Any]) -> None:
-        """`params` are those that all items have in common."""
-        self._store, self._step, self._params = store, step, params
-        self._common = params
+    def __init__(self, store: TaskStore, step: Step, values: Values, params: Callable[[], Mapping[str, Any]]) -> None:
+        """`params` returns those that all items have in common. They can be large, so most turns don't call it."""
+        self._store, self._step, self._common = store, step, params
         self._binder, self._items = Binder(step), _read_list(step, values)
         references = {name: reference_in(value) for name, value in step.plan.params.items()}
         renamed = {name: reference for name, reference in references.items() if reference and reference.param == ITEM}
         self._references = renamed or {ITEM: Reference.model_validate({"from": ITEM})}
         self._shared = _shared_fields(step)
-        self._digest = hashlib.sha256(json.dumps([self._items, params], sort_keys=True).encode()).hexdigest()[:24]
+        state = step.task_id, step.stored.created_at, step.round, values.version(step, references_of(step.plan))
+        self._digest = values.sharing.remember(
+            state, lambda: hashlib.sha256(json.dumps([self._items, params()], sort_keys=True).encode()).hexdigest()[:24]
+        )
         if step.stored.has_items and step.stored.items_digest != self._digest:
             english = (
                 "forEach: the list or a parameter has changed since the items were created. "
@@ -71,7 +74,8 @@ class ItemList:
             )
             raise InvalidWorkflow(phrase("items-changed", english, step.workflow_id))
         if shared := values.sharing.for_items(step, params, self._references, len(self._items), self._digest):
-            self._binder, self._params = Binder(step, shared), {}
+            self._binder = Binder(step, shared)
+        self._params = {} if shared else params()
 
     def pin(self) -> dict[str, str] | Wait:
         """Check the next batch of new items, so that none runs if one is invalid.
@@ -112,9 +116,9 @@ class ItemList:
 
     def _check_budget(self) -> None:
         """Fail before the first item if the list with its child runs is known to exceed the budget."""
-        params = {name: {"from": name} for name in self._common}
+        params = {name: {"from": name} for name in self._common()}
         params |= {name: reference.document() for name, reference in self._references.items()}
-        size = RunSize(stored_jobs(self._store)).of_items(self._items, self._step.plan.job, params, self._common)
+        size = RunSize(stored_jobs(self._store)).of_items(self._items, self._step.plan.job, params, self._common())
         check_budget(size, self._store.run_budget)
 
     def _item(self, number: int) -> Item:

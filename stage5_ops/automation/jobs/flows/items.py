@@ -14,17 +14,20 @@ from common.process.failpoints import failpoint
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.flows.delivery import read_values
 from stage5_ops.automation.jobs.flows.item_list import ItemList
+from stage5_ops.automation.jobs.flows.sharing import Sharing
 from stage5_ops.automation.jobs.flows.steps import End, Step, Wait
 from stage5_ops.automation.jobs.flows.store import ItemProgress, StepStore
+from stage5_ops.automation.jobs.flows.usage import drop_value
 from stage5_ops.automation.jobs.flows.values import Values
 from stage5_ops.base.store.tasks import StoredTask
 
 
 class ForEach:
-    """Keeps nothing between calls, so any task-manager can continue the work of another."""
+    """Keeps its progress in Redis, so any task-manager can continue the work of another."""
 
     def __init__(self, store: TaskStore, by: str) -> None:
         self._store, self._steps = store, StepStore(store, by)
+        self._sharing = Sharing(store)
 
     def advance(self, step: Step) -> End | Wait:
         count = step.stored.item_count
@@ -48,7 +51,9 @@ class ForEach:
 
     def _expand(self, step: Step, progress: ItemProgress) -> ItemProgress:
         """Create one batch of items. Other runs have their turns before the next one."""
-        batch = ItemList(self._store, step, Values(self._store), step.values).batch(progress.made)
+        batch = ItemList(self._store, step, Values(self._store, self._sharing), lambda: step.values).batch(
+            progress.made
+        )
         failpoint("items-admitted")
         progress = self._steps.add_items(step, progress.made, [item.fields for item in batch])
         failpoint("items-created")
@@ -75,5 +80,15 @@ class ForEach:
             return End(Status.FAILED if after_failure else Status.CANCELLED, why)
         # The child run of an item can have untrusted steps.
         tainted = step.task.trust.trusted and not all(item.trusted for item in items)
-        value = compact_json(read_values(self._store, item_ids))
-        return End(Status.SUCCESS, returned=value, fields={StoredTask.trusted.name: ""} if tainted else {})
+        fields = {StoredTask.trusted.name: ""} if tainted else {}
+        try:
+            values = read_values(self._store, item_ids)
+        except BadValue:
+            if not step.plan.job:
+                # A Python client may wait for this value.
+                raise
+            values = None
+        # An item with a child run lacks a value only if that was too large.
+        if values is None or (step.plan.job and None in values):
+            return End(Status.SUCCESS, drop_value(self._store, step), fields=fields)
+        return End(Status.SUCCESS, returned=compact_json(values), fields=fields)

@@ -3,6 +3,7 @@
 import logging
 import threading
 from collections.abc import Collection, Mapping
+from functools import cache
 
 from common.clock import Clock, SystemClock
 from common.domain.errors import Rejected, Unavailable
@@ -21,6 +22,7 @@ from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal
 from stage5_ops.automation.jobs.flows.binding import Binder
 from stage5_ops.automation.jobs.flows.item_list import ItemList
+from stage5_ops.automation.jobs.flows.sharing import Sharing
 from stage5_ops.automation.jobs.flows.steps import End, Kind, Resolved, Step, Wait
 from stage5_ops.automation.jobs.flows.store import StepStore
 from stage5_ops.automation.jobs.flows.values import Values
@@ -54,6 +56,7 @@ class StepResolver(Service):
         """It sends no command until STEPS is among the `used` features. Without a bell, `step` never blocks."""
         self._store, self._steps, self._kinds = store, StepStore(store, by), kinds
         self._bell, self._used, self._busy = bell, used, True
+        self._sharing = Sharing(store)
         self.clock: Clock = SystemClock()
         self._large_from = 0.0
         """The monotonic time until which large runs pause."""
@@ -74,7 +77,7 @@ class StepResolver(Service):
         """Decide on some of the steps that are due. Returns whether there may be more."""
         began = self.clock.monotonic()
         steps, more, in_the_way = self._steps.take(BATCH, only_small=only_small)
-        values = Values(self._store)
+        values = Values(self._store, self._sharing)
         for step in steps:
             try:
                 outcome = self.decide(step, values)
@@ -105,22 +108,17 @@ class StepResolver(Service):
             return End(Status.FAILED, why, reason=Reason.UNREADABLE)
 
     def _resolve(self, step: Step, values: Values) -> Resolved | Wait:
-        params = step.plan.params
-        late = {name: values.read(step, reference) for name, reference in _late(step).items()}
-        constants = {name: value for name, value in params.items() if not reference_in(value)}
         if step.plan.kind:
-            pinned = {**step.values, **constants, **late}
+            pinned = cache(lambda: {**step.values, **values.params(step, step.plan.params)})
             of_list = ItemList(self._store, step, values, pinned).pin() if step.plan.kind == FOR_EACH else {}
             if isinstance(of_list, Wait):
                 return of_list
-            return Resolved({StoredTask.values_json.name: compact_json(pinned), **of_list})
-        binder = Binder(step)
-        if shared := values.sharing.for_member(step, constants | late):
-            admit(self._store, binder.bind({}), Way.TIME)
-            return Resolved(shared)
-        admit(self._store, binder.bind(late), Way.TIME)
+            return Resolved({StoredTask.values_json.name: compact_json(pinned()), **of_list})
         # The run of a named job has its constants already, with `today` as a date.
-        return Resolved(binder.fields(late if step.plan.named else constants | late))
+        shared, names = ({}, list(_late(step))) if step.plan.named else values.share(step)
+        binder, params = Binder(step, shared), values.params(step, names)
+        admit(self._store, binder.bind(params), Way.TIME)
+        return Resolved(binder.fields(params))
 
 
 def _late(step: Step) -> dict[str, Reference]:

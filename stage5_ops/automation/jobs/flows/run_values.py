@@ -17,6 +17,10 @@ Sources = dict[str, str | list[str]]
 """By the name of a step: the id of its task, or those of its shards or machines."""
 
 
+class TooLarge(InvalidWorkflow):
+    """The values of a run's steps are too large together."""
+
+
 @dataclass(frozen=True, slots=True)
 class RunValues:
     """The values of steps by their names, without those that returned none."""
@@ -49,7 +53,7 @@ def read_run_values(store: TaskStore, sources: Sources, created_at: str) -> RunV
                 trusted &= task.trust.trusted
         if size > LARGEST_RETURN:
             english = "the values of the run's steps have more than 4 MiB together; pass large data as artifacts"
-            raise InvalidWorkflow(phrase("nested.too-large", english))
+            raise TooLarge(phrase("nested.too-large", english))
     values = {
         name: [found.get(task_id) for task_id in source] if isinstance(source, list) else found[source]
         for name, source in sources.items()

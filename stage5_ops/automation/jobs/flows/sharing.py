@@ -1,4 +1,4 @@
-"""Stores a large value once for all shards, machines or items of a step. Internal.
+"""Stores a large value once for all steps, shards, machines or items that get it. Internal.
 
 The values leave Redis with their workflow, and are not archived: a retry resolves the step, which stores them again.
 Steps that name a job share nothing, because the parameters of a job are small.
@@ -6,8 +6,9 @@ Steps that name a job share nothing, because the parameters of a job are small.
 
 import hashlib
 import json
-from collections.abc import Collection, Mapping
-from typing import Any
+from collections import Counter
+from collections.abc import Callable, Collection, Hashable, Mapping
+from typing import Any, TypeVar
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.formatting import compact_json
@@ -17,53 +18,93 @@ from common.domain.versions import PARAM_FILES
 from common.domain.workflows.expansion import name_of
 from common.store.shared_values import PARTS, PLACEHOLDER
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.jobs.flows.delivery import delivery_fields
-from stage5_ops.automation.jobs.flows.sharing_store import put_shared
+from stage5_ops.automation.jobs.flows.sharing_store import has_shared, put_shared
 from stage5_ops.automation.jobs.flows.steps import Step
+from stage5_ops.automation.jobs.flows.usage import read_plans
 from stage5_ops.automation.jobs.values import variable_of
-from stage5_ops.base.store.runs import read_workflows
 
 SMALL, ALL_COPIES = 1024, 1_048_576
 """A value is shared if it has more than SMALL characters of JSON, and its copies would have more than ALL_COPIES."""
+REMEMBERED = 32
+"""How many results are kept between the turns of the resolver."""
+T = TypeVar("T")
 
 
 class Sharing:
-    """Remembers what each step shares, so use it for one batch of steps only. Raises BadValue and Unavailable."""
+    """Remembers what it has stored, so that later turns don't read and encode a large value again.
+
+    It keeps no shared value in memory. Not thread-safe; raises BadValue and Unavailable.
+    """
 
     def __init__(self, store: TaskStore) -> None:
         self._store = store
-        self._groups: dict[tuple[str, str], dict[str, str]] = {}
+        self._known: dict[Hashable, Any] = {}
 
-    def for_member(self, step: Step, params: Mapping[str, Any]) -> dict[str, str]:
-        """Return the fields that give these parameters to a shard or a machine's task; empty if it needs a copy."""
-        name, _, number = name_of(step.task_id, step.workflow_id).partition(".")
-        if step.plan.named or not (number and params):
-            return {}
-        if (group := (step.workflow_id, name)) not in self._groups:
-            (workflow,) = read_workflows(self._store, [step.workflow_id], StoredWorkflow.names)
-            count = sum(member.startswith(f"{name}.") for member in workflow.names)
-            self._groups[group] = self._share(step, delivery_fields({"type": step.stored.type}, params), count)
-        if not (shared := self._groups[group]):
+    def remember(self, key: Hashable, compute: Callable[[], T]) -> T:
+        """Return the earlier result for this key, or compute it."""
+        result: T = self._known.pop(key) if key in self._known else compute()
+        self._known[key] = result
+        if len(self._known) > REMEMBERED:
+            del self._known[next(iter(self._known))]
+        return result
+
+    def common_params(self, step: Step) -> dict[str, int]:
+        """Return the parameters of a step that several tasks of its workflow get, with the number of those tasks."""
+        users = self.remember((step.workflow_id, step.stored.created_at), lambda: self._count_users(step.workflow_id))
+        counts = {name: users[_digest([name, value])] for name, value in step.plan.params.items()}
+        return {name: count for name, count in counts.items() if count > 1}
+
+    def for_task(
+        self, step: Step, common: Mapping[str, int], version: Hashable, read: Callable[[], Mapping[str, Any]]
+    ) -> dict[str, str]:
+        """Return the fields that give a task its `common_params`; empty if it needs a copy.
+
+        `read` returns their values, and `version` changes when these do.
+        """
+        task_type, count = step.stored.type, max(common.values())
+        key = version, task_type, _digest({name: step.plan.params[name] for name in common})
+        shared = self._once(step, key, lambda: self._share(step, delivery_fields({"type": task_type}, read()), count))
+        if not shared:
             return {}
         # After a retry, the task still has its earlier values.
-        own = _without(step, params)
+        own = _without(step, step.plan.params)
         return shared | {part: compact_json(own[part] | json.loads(shared[part])) for part in PARTS}
 
     def for_items(
-        self, step: Step, params: Mapping[str, Any], of_item: Collection[str], count: int, digest: str
+        self, step: Step, read: Callable[[], Mapping[str, Any]], of_item: Collection[str], count: int, digest: str
     ) -> dict[str, str]:
-        """Return the fields that give `params` and the step's own values to an item; empty if it needs a copy.
+        """Return the fields that give an item the step's parameters and own values; empty if it needs a copy.
 
-        `of_item` names the parameters that differ between the items. `digest` is the one that pins the list.
+        `read` returns the parameters, and `of_item` names those that differ between the items. `digest` pins the list.
         """
         if step.plan.named or step.plan.job:
             return {}
-        fields = {part: compact_json(entries) for part, entries in _without(step, of_item).items()}
-        common = {name: value for name, value in params.items() if name not in of_item}
-        fields |= delivery_fields({"type": step.stored.type, **fields}, common)
         # A retry does not write the items again, so it must store their values under the same name.
-        return self._share(step, fields, count, f"{name_of(step.task_id, step.workflow_id)}.{digest}")
+        stored_as = f"{name_of(step.task_id, step.workflow_id)}.{digest}"
+
+        def share() -> dict[str, str]:
+            fields = {part: compact_json(entries) for part, entries in _without(step, of_item).items()}
+            common = {name: value for name, value in read().items() if name not in of_item}
+            return self._share(
+                step, fields | delivery_fields({"type": step.stored.type, **fields}, common), count, stored_as
+            )
+
+        return self._once(step, stored_as, share)
+
+    def _once(self, step: Step, key: Hashable, share: Callable[[], dict[str, str]]) -> dict[str, str]:
+        """Call `share`, unless Redis still has what an earlier call has stored."""
+        key = step.workflow_id, step.stored.created_at, step.round, key
+        if (known := self._known.get(key)) and not has_shared(self._store, step, known[SHARED]):
+            del self._known[key]
+        return self.remember(key, share)
+
+    def _count_users(self, workflow_id: str) -> Counter[str]:
+        users = Counter[str]()
+        for plan, count in read_plans(self._store, workflow_id).values():
+            if not (plan.kind or plan.named):
+                users.update({_digest(param): count for param in plan.params.items()})
+        return users
 
     def _share(self, step: Step, fields: Mapping[str, str], count: int, name: str = "") -> dict[str, str]:
         """Store the large entries of these fields of `count` tasks, and return the fields with placeholders."""
@@ -101,3 +142,7 @@ def _without(step: Step, params: Collection[str]) -> dict[str, dict[str, Any]]:
         "env": {name: text for name, text in spec.env.items() if name not in variables},
         "kwargs": {name: value for name, value in spec.kwargs.items() if name not in params},
     }
+
+
+def _digest(value: object) -> str:
+    return hashlib.sha256(json.dumps(value).encode()).hexdigest()

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.flows.steps import Step
 
 
@@ -13,3 +14,9 @@ def put_shared(store: TaskStore, step: Step, name: str, texts: Sequence[str]) ->
     Scripts(store.redis, store.keys, f"{__package__}.scripts").call(
         "share_values", "", keys, [name, *texts, step.task_id]
     )
+
+
+def has_shared(store: TaskStore, step: Step, name: str) -> bool:
+    """Return whether the step's workflow has values with this name. Raises Unavailable."""
+    with redis_errors():
+        return bool(store.redis.hexists(store.keys.shared_values(step.workflow_id), f"{name}:kwargs"))

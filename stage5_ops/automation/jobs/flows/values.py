@@ -1,34 +1,38 @@
 """Reads the values that a step refers to, under the rule for trusted tasks. Internal."""
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Iterable, Sequence
+from functools import cache, partial
 from typing import Any
 
 from common.domain.errors import InvalidWorkflow, Unavailable
 from common.domain.phrases import phrase
 from common.domain.result import Reason
-from common.domain.stage5.references import BadValue, Reference
+from common.domain.stage5.references import BadValue, Reference, reference_in
 from common.domain.stage5.trust import NOTHING, gives
 from common.domain.status import FINAL, Status
 from common.domain.workflows.expansion import name_of, task_id_of
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.flows.delivery import read_values
-from stage5_ops.automation.jobs.flows.sharing import Sharing
+from stage5_ops.automation.jobs.flows.sharing import SMALL, Sharing
 from stage5_ops.automation.jobs.flows.steps import End, Step
+from stage5_ops.automation.jobs.flows.store import returned_size
+from stage5_ops.automation.jobs.flows.usage import references_of
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
 _OF_SOURCE = (
     *(StoredTask.status, StoredTask.reason, StoredTask.cause, StoredTask.error),
-    *(StoredTask.trusted, StoredTask.is_stub),
+    *(StoredTask.trusted, StoredTask.is_stub, StoredTask.finished_at),
 )
 
 
 class Values:
     """Reads each task once, so create it after reading the steps that it is for. Raises Unavailable."""
 
-    def __init__(self, store: TaskStore) -> None:
-        self._store, self.sharing = store, Sharing(store)
+    def __init__(self, store: TaskStore, sharing: Sharing | None = None) -> None:
+        self._store, self.sharing = store, sharing or Sharing(store)
         self._sources: dict[str, StoredTask] = {}
         self._values: dict[tuple[str, ...], list[Any]] = {}
+        self._size = cache(partial(returned_size, store))
 
     def skip(self, step: Step, reference: Reference) -> End | None:
         """Return the end of a step that refers to a skipped one: it is skipped for the same cause."""
@@ -38,6 +42,34 @@ class Values:
                     Status.CANCELLED, source.error, fields={StoredTask.cause.name: source.cause}, reason=Reason.SKIPPED
                 )
         return None
+
+    def params(self, step: Step, names: Iterable[str]) -> dict[str, Any]:
+        """Return these parameters of a step, except those that come from an item. Raises InvalidWorkflow."""
+        references = {name: reference_in(step.plan.params[name]) for name in names}
+        constants = {name: step.plan.params[name] for name, reference in references.items() if not reference}
+        return constants | {
+            name: self.read(step, source) for name, source in references.items() if source and source.task
+        }
+
+    def share(self, step: Step) -> tuple[dict[str, str], list[str]]:
+        """Return the fields that give a task its shared values, and the names of the parameters that it still needs."""
+        params = step.plan.params
+        size = len(step.stored.plan_json) + sum(
+            self._size(tuple(_ids(step, source))) for source in references_of(step.plan)
+        )
+        if size > SMALL and (common := self.sharing.common_params(step)):
+            sources = [source for name in common if (source := reference_in(params[name])) and source.task]
+            for source in sources:
+                self._check_all(step, _ids(step, source))
+            if shared := self.sharing.for_task(
+                step, common, self.version(step, sources), partial(self.params, step, common)
+            ):
+                return shared, [name for name in params if name not in common]
+        return {}, list(params)
+
+    def version(self, step: Step, references: Iterable[Reference]) -> Hashable:
+        """Return a key that changes when a task behind these references runs again."""
+        return tuple(task.finished_at for reference in references for task in self._read(_ids(step, reference)))
 
     def read(self, step: Step, reference: Reference) -> Any:
         """Return the value that a reference points at. Raises InvalidWorkflow if the step can't have it."""
@@ -53,11 +85,14 @@ class Values:
 
     def of_tasks(self, step: Step, task_ids: Sequence[str]) -> list[Any]:
         """Return the values of tasks; None for one that returned nothing. Raises InvalidWorkflow."""
-        for task_id, source in zip(task_ids, self._read(task_ids), strict=True):
-            _check(step, name_of(task_id, step.workflow_id), source)
+        self._check_all(step, task_ids)
         if (key := tuple(task_ids)) not in self._values:
             self._values[key] = self._returned(step, task_ids)
         return self._values[key]
+
+    def _check_all(self, step: Step, task_ids: Sequence[str]) -> None:
+        for task_id, source in zip(task_ids, self._read(task_ids), strict=True):
+            _check(step, name_of(task_id, step.workflow_id), source)
 
     def _returned(self, step: Step, task_ids: Sequence[str]) -> list[Any]:
         try:

@@ -1,6 +1,7 @@
 """A large value is stored once, and every task still gets it."""
 
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -20,6 +21,9 @@ from dts_tools.doctor.history.checker import CheckSettings
 from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
 from stage3_kafka.agent.store_check import StoreCheck
 from stage5_ops.automation.approvals.requests import RequestReader
+from stage5_ops.automation.approvals.terminal import print_request
+from stage5_ops.automation.jobs.flows import sharing
+from stage5_ops.automation.jobs.flows.sharing_store import put_shared
 from tests.stage5.automation.jobs.flows.stepped import ANN, Flows, workflow
 from tests.stage5.console.conftest import BOOT
 from tests.support.store_invariants import snapshot
@@ -166,3 +170,49 @@ def test_a_large_script_for_many_shards_is_refused_before_it_reaches_redis(flows
     with pytest.raises(InvalidWorkflow, match="more than 256 MiB"):
         flows.submit({"use": {"content": LARGE, "shards": 900}})
     assert copies(flows) == 0
+
+
+@pytest.mark.parametrize("kind", [{}, FUNCTION], ids=["command", "function"])
+def test_plain_steps_share_a_value_and_keep_their_own_parameters(flows: Flows, kind: Any) -> None:
+    steps = {name: {"params": {"data": {"task": "make"}, "own": [name]}, **kind} for name in "abc"}
+    flows.submit({"make": MAKE, **steps})
+    flows.finish("w.make", LARGE)
+    assert copies(flows) == 2
+    for name in steps:
+        assert run(flows, f"w.{name}").spec.kwargs == {"data": LARGE, "own": [name]}
+    assert violations(flows) == []
+
+
+@pytest.mark.parametrize("many", [{"shards": 70}, {"forEach": list(range(210))}], ids=["shards", "items"])
+def test_a_value_is_not_sent_to_redis_again_in_each_turn(flows: Flows, many: Any) -> None:
+    flows.submit({"make": MAKE, "use": USE | many})
+    with patch.object(sharing, "put_shared", wraps=put_shared) as put:
+        flows.finish("w.make", LARGE)
+    # A list is first checked, and then its items are created.
+    assert put.call_count == 1 + ("forEach" in many)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("used", [False, True])
+@pytest.mark.parametrize(("steps", "items"), [("a", [1, 2]), ("ab", [1])])
+def test_large_values_of_child_runs_fail_only_a_run_that_uses_them(
+    flows: Flows, steps: str, items: Any, used: bool
+) -> None:
+    flows.put_flow("inner", dict.fromkeys(steps, MAKE), item={"type": "integer"})
+    flows.put_flow("middle", {"each": {"job": "inner", "forEach": items}})
+    flows.submit({"make": {"job": "middle"}, "use": USE if used else {"needs": "make"}})
+    flows.finish_all("x" * 2_200_000)
+    step = flows.task("w.make")
+    assert step.result
+    assert (step.status, step.result.returned_json) == (Status.FAILED if used else Status.SUCCESS, "")
+    assert ("w.use uses its value" if used else "it has no value") in str(snapshot(flows.redis))
+
+
+def test_the_command_shows_an_approver_the_start_and_size_of_a_large_value(flows: Flows, capsys: Any) -> None:
+    flows.put_flow("load", {"make": MAKE, "use": USE | {"approval": {}, "env": {"OWN": "y" * 11_000}}})
+    run_id = flows.run("load")
+    flows.finish(f"{run_id}.make", LARGE)
+    print_request(RequestReader(flows.store).details(flows.task(f"{run_id}.use")), 0)
+    shown = capsys.readouterr().out
+    assert len(shown) < 13_000
+    assert all(text in shown for text in ("needle", "600,008 characters", "--json", "y" * 11_000))
