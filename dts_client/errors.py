@@ -65,6 +65,9 @@ class CorruptTask(DtsError):
 class Unavailable(DtsError):
     """A server can't be reached. The request had no effect; try again later."""
 
+    of_read = False
+    """Whether the request is known to have been a read, which is safe to repeat. Internal."""
+
 
 class NotConnected(Unavailable):
     """No connection to the API could be made, so the request was not sent."""

@@ -101,7 +101,9 @@ class Http:
             body = body if isinstance(body, bytes) else encoded(body)
             sent["Content-Type"] = "application/json"
         request = Request(method, f"{path}?{urlencode(query)}" if query else path, body, sent)
-        answer: Document = self._with_retries(lambda base: self._send_to(base, request), again=again)
+        answer: Document = self._with_retries(
+            lambda base: self._send_to(base, request), again=again, reads=method == "GET"
+        )
         return answer
 
     @contextmanager
@@ -124,13 +126,14 @@ class Http:
         for pool in self._pools.values():
             pool.close()
 
-    def _with_retries(self, send: Callable[[str], Any], *, again: bool) -> Any:
+    def _with_retries(self, send: Callable[[str], Any], *, again: bool, reads: bool) -> Any:
         unanswered: Unanswered | None = None
         for number in range(TRIES):
             base = self._bases[(self._first + number) % len(self._bases)]
             try:
                 value = send(base)
             except Unavailable as error:
+                error.of_read = reads
                 rest = rest_of(error, REST * 2**number)
                 may_repeat = again or not error.may_have_happened
                 # An earlier try may have had an effect, even if this one had none.
@@ -166,7 +169,7 @@ class Http:
                     _read(answer, base)
                 return answer.body
 
-            yield self._with_retries(send, again=True)
+            yield self._with_retries(send, again=True, reads=True)
 
 
 def encoded(document: Document) -> bytes:

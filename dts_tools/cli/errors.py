@@ -27,6 +27,8 @@ from dts_client.errors import SessionEnded, Untrusted
 from dts_tools.output.console import colour_wanted, many_lines, one_line
 from dts_tools.output.exit_codes import ExitCode
 
+_UNSURE = "The request may have been carried out"
+"""The API's answers end with the same sentence."""
 _OUTCOMES: dict[type[BaseException], tuple[ExitCode, str]] = {
     InvalidTask: (ExitCode.USAGE, ""),
     BadMessage: (ExitCode.USAGE, ""),
@@ -41,7 +43,7 @@ _OUTCOMES: dict[type[BaseException], tuple[ExitCode, str]] = {
     UnsafeServer: (ExitCode.UNREACHABLE, ""),
     Unanswered: (
         ExitCode.UNREACHABLE,
-        "The request may have been carried out. If it starts a task, check with `dts list` before you repeat it.",
+        f"{_UNSURE}. If it starts a task, check with `dts list` before you repeat it.",
     ),
     Untrusted: (ExitCode.UNREACHABLE, ""),
     Unready: (ExitCode.UNREACHABLE, ""),
@@ -88,9 +90,13 @@ class Unreachable(CommandError):
 
 def report_error(error: BaseException) -> ExitCode:
     """Print the error as one paragraph on stderr and return the exit code."""
+    text = str(error).removesuffix(f". {_UNSURE}")
+    if isinstance(error, Unanswered) and error.of_read:
+        print_error(text, "This request only reads; `dts status` shows whether the server has a problem.")
+        return ExitCode.UNREACHABLE
     for kind, (code, advice) in _OUTCOMES.items():
         if isinstance(error, kind):
-            print_error(f"{error}", _ADVICE_AFTER.get(getattr(error, "api_code", ""), advice))
+            print_error(text, _ADVICE_AFTER.get(getattr(error, "api_code", ""), advice))
             return code
     click.echo(_without_secrets("".join(traceback.format_exception(error))), err=True, nl=False)
     print_error("this is a bug in dts", "Please report it with the lines above.")

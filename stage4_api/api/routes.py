@@ -25,7 +25,7 @@ from werkzeug.exceptions import HTTPException
 from werkzeug.http import parse_etags
 
 from common.clock import Clock
-from common.domain.errors import DtsError
+from common.domain.errors import DtsError, Unanswered
 from common.domain.ids import IdGenerator
 from common.domain.notify_urls import hide_urls, receiver_urls
 from common.domain.task import TaskSpec
@@ -36,7 +36,7 @@ from common.service.operations import retry_once as retry_once  # noqa: PLC0414 
 from common.service.tasks import TaskService
 from common.store.reading import Progress
 from stage4_api.api import problems
-from stage4_api.api.problems import CONTENT_TYPE, Problem, ProblemType, problem_from_error, task_not_found
+from stage4_api.api.problems import CONTENT_TYPE, UNANSWERED, Problem, ProblemType, problem_from_error, task_not_found
 from stage4_api.api.task_watcher import HintedWatcher
 
 log = logging.getLogger("dts.api")
@@ -305,6 +305,9 @@ def register_error_handlers(app: Flask) -> None:
 
     @app.errorhandler(DtsError)
     def trouble(error: DtsError) -> Response:
+        if isinstance(error, Unanswered) and request.method == "GET":
+            # A read changes nothing, so it needs no warning that it may have been carried out.
+            return problem_response(Problem(UNANSWERED, str(error)))
         return problem_response(problem_from_error(error))
 
     @app.errorhandler(HTTPException)

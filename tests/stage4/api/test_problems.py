@@ -11,7 +11,9 @@ from common.domain.errors import CorruptTask, Unanswered, Unavailable
 from common.domain.status import Answer as Verdict
 from common.domain.task import Submission, Task
 from common.service.store_service import StoreService
+from dts_client import Client
 from dts_client.status import Submitted
+from dts_tools.cli.errors import report_error
 from tests.stage4.api.conftest import ApiBackend, ApiClient, MakeApi
 
 TASKS = "/api/v1/tasks"
@@ -228,3 +230,16 @@ def test_readiness_is_reported_with_the_reason(make_api: MakeApi) -> None:
     assert make_api()("GET", "/readyz").json == {"status": "ok"}
     answer = make_api(ready=lambda: "no manager can be reached")("GET", "/readyz")
     assert (answer.status, answer.code, answer.json["detail"]) == (503, "NOT_READY", "no manager can be reached")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("method", "warnings"), [("get", 0), ("retry", 1)])
+def test_a_command_warns_once_of_an_unanswered_change_and_never_of_a_read(
+    api: ApiClient, service: FailingService, capsys: pytest.CaptureFixture[str], method: str, warnings: int
+) -> None:
+    task_id = api.submit()
+    service.times = 99
+    with Client(api.server.url) as client, pytest.raises(Unanswered) as raised:
+        getattr(client, method)(task_id)
+    assert report_error(raised.value) == 5
+    assert capsys.readouterr().err.count("may have been carried out") == warnings
