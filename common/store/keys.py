@@ -27,6 +27,7 @@
     reports:applied            hash     agent -> "<boot> <number>" of its newest status update that was stored
     reports:refused            hash     answer -> how many status updates were refused with it
     queue:delayed              zset     ids of the tasks that wait for a time or a retry, by that time (ms)
+    retry:reserved             hash     by workflow, how many tasks a bulk retry is about to add; expires
     bell:pending               list     at most one element, which wakes a waiting agent
     bell:needs                 list     at most one element, which wakes whoever judges tasks that wait for others
     bell:schedules             list     at most one element, which wakes the leader when a schedule has changed

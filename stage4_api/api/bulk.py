@@ -78,7 +78,9 @@ def retry_tasks(context: Context, request: Request) -> Reply:
         # Only a request with task ids counts as an admin's. A filter names no run, even if it matches only one
         # (docs/security.md).
         with acting_as(admin=request.admin and "task_ids" in request.body.model_fields_set):
-            answers = context.service.retry(ids, request.by)
+            # The retry of a single id ignores the bound, so an id that is alone on the last page is named twice.
+            named = [*ids, *ids] if len(ids) == 1 and request.body.cursor else ids
+            answers = context.service.retry(named, request.by)[: len(ids)]
         log_outcomes("retried", request, zip(answers, ids, strict=True))
         return answers
 

@@ -149,7 +149,8 @@ REFUSED: Mapping[tuple[str, Answer], StoreProblem] = {
         NOT_FINAL, "it has not ended yet, or a task that needs it is ready or running"
     ),
     ("retry", Answer.FULL): StoreProblem(
-        QUEUE_FULL, "the task queue has no room for it or its workflow; retry it later"
+        QUEUE_FULL,
+        "the task queue has no room for it or its workflow; retry it later, or retry it or its workflow alone",
     ),
     ("retry", Answer.TERMINAL): StoreProblem(SUCCEEDED, "it succeeded; submit it again to repeat it"),
 }

@@ -173,6 +173,8 @@ local function retry(ids)
     return 'STALE_STATE'
   elseif first and has_room and not has_room(first, #ids + #followers) then
     return 'FULL'
+  elseif first and ARGV[count + 6] then
+    use_reserved_room(first, #ids + #followers)
   end
   for _, id in ipairs(ids) do
     reopen(id)

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -256,7 +257,8 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
     Tasks that were skipped because of them continue. Those that need them with `when: always` or `when: failure` run
     again; while one of these is ready or running, the retry is refused.
 
-    Of several tasks, only as many are retried as fit into the queue. The tasks of one workflow are never split.
+    Of several tasks, only as many are retried as leave a quarter of the queue free.
+    The tasks of one workflow are never split.
 
     \b
     Examples:
@@ -266,19 +268,25 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
 
     \b
     Exit codes: 0 it waits to run · 3 not found · 4 it or its clean-up has not ended, or it succeeded · 5 no server
-      With several ids, 1 if some are left because the queue is full, and otherwise the highest code.
+      With several ids, 1 if some are left because the queue is full, 0 if all were retried now or before,
+      and otherwise the highest code.
     """
     _leave_to_workflow(ctx, task_ids, as_json=as_json)
-    reasons: dict[str, str] = {}
+    reasons, meanings = dict[str, str](), dict(_RETRIED)
 
     def ask(place: "TaskConnection") -> Sequence["Answer"]:
         answers = place.tasks.retry(task_ids, BY)
         early = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer == "STALE_STATE"]
         reasons.update(_held_back(place, early))
         _note_rest(place, [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer.done])
+        if len(task_ids) > 1 and "FULL" not in answers:
+            refused = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if not answer.done]
+            if harmless := _retried_otherwise(place, refused, set(task_ids)):
+                reasons.update(harmless)
+                meanings.update(STALE_STATE=_RETRIED["SAME"], TERMINAL=_RETRIED["SAME"])
         return answers
 
-    _each(ctx, redis_url, task_ids, ask, _RETRIED, as_json=as_json, reasons=reasons)
+    _each(ctx, redis_url, task_ids, ask, meanings, as_json=as_json, reasons=reasons)
 
 
 def _leave_to_workflow(ctx: click.Context, ids: Sequence[str], *, as_json: bool) -> None:
@@ -309,6 +317,26 @@ def _held_back(place: "TaskConnection", task_ids: Sequence[str]) -> dict[str, st
                 show = f": `dts workflow show {task.workflow}`" if task.workflow else ""
                 reasons[task_id] = f"refused: a task that depends on it is ready or running. Retry after its end{show}"
     return reasons
+
+
+def _retried_otherwise(place: "TaskConnection", refused: Sequence[str], named: set[str]) -> dict[str, str]:
+    """Return a text for each refused task if none of them needs a retry of its own, and otherwise nothing."""
+    texts, workflow = {}, cache(place.tasks.workflow)
+    with suppress(DtsError):
+        for task_id in refused:
+            task = place.tasks.get(task_id)
+            if task is None:
+                return {}
+            if task.workflow and (workflow(task.workflow) or {}).get("parent") in named:
+                texts[task_id] = "retried with its outer run"
+            elif task.status not in ("FAILED", "CANCELLED") and any(
+                entry["verb"] == "retry" for entry in place.tasks.history(task_id)
+            ):
+                texts[task_id] = "retried before"
+            else:
+                return {}
+        return texts
+    return {}
 
 
 def _note_rest(place: "TaskConnection", task_ids: Sequence[str]) -> None:
@@ -368,7 +396,8 @@ def _each(
     if left := sum(answer == "FULL" for answer in answers):
         print_note(
             f"Not retried: {left} of {len(answers)} tasks, because too many would wait (DTS_PENDING_BOUND). Repeat "
-            "this when fewer wait. `dts workflow retry ID` retries one workflow of any size."
+            "this for them when fewer wait. A workflow above three quarters of the bound never fits; "
+            "`dts workflow retry ID` retries it."
         )
         ctx.exit(ExitCode.FAILED)
     ctx.exit(max(meanings[answer][0] for answer in answers))

@@ -17,7 +17,8 @@ IDS = IdGenerator(SystemClock())
 
 @pytest.fixture
 def store(redis: Redis) -> TaskStore:
-    return TaskStore(redis, limits=Limits(pending=5))
+    """A bulk retry can fill five places."""
+    return TaskStore(redis, limits=Limits(pending=7))
 
 
 def cancelled(store: TaskStore, name: str, count: int, *, workflow: bool = True) -> list[str]:
@@ -46,11 +47,13 @@ def test_the_decision_on_a_workflow_holds_for_its_tasks_in_the_next_request(stor
     assert store.retry(w[:2], "ann") + store.retry(w[2:], "ann") == [OK] * 4
 
 
-def test_a_workflow_above_the_bound_is_taken_when_no_task_waits(store: TaskStore) -> None:
+def test_a_workflow_above_the_bound_is_retried_only_by_itself(store: TaskStore) -> None:
     large, alone = cancelled(store, "w", 250), cancelled(store, "t", 1, workflow=False)
     assert store.retry(alone + large, "ann") == [OK] + [FULL] * 250
     store.cancel(alone, "ann")
-    assert store.retry(large + alone, "ann") == [OK] * 250 + [FULL]
+    assert store.retry(large + alone, "ann") == [FULL] * 250 + [OK]
+    store.cancel(alone, "ann")
+    assert store.retry_together(large, "ann") == [OK] * 250
     assert store.retry(alone, "ann") == [OK]
 
 
@@ -59,3 +62,8 @@ def test_the_tasks_that_were_skipped_because_of_a_retried_one_count(store: TaskS
     store.submit([Submission.of(content="x", needs=[first]) for _ in range(4)], "ann", IDS)
     store.promote("leader")
     assert store.retry([first, second], "ann") == [OK, FULL]
+
+
+def test_a_request_for_other_tasks_leaves_the_room_of_a_workflow_that_was_begun(store: TaskStore) -> None:
+    w, alone = cancelled(store, "w", 4), cancelled(store, "t", 2, workflow=False)
+    assert [store.retry(ids, "ann") for ids in (w[:2], alone, w[2:])] == [[OK, OK], [OK, FULL], [OK, OK]]

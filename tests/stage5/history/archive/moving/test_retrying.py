@@ -15,6 +15,7 @@ from stage5_ops.automation.jobs.starting import JobStarter, Start
 from stage5_ops.automation.jobs.store import JobStore, Writer
 from stage5_ops.history.archive.moving import mover, restorer, writer
 from stage5_ops.history.archive.moving.mover import Timing
+from tests.stage5.automation.jobs.flows.stepped import set_limits
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, LONG, OUTPUT_LEAVES, STUB_LEAVES, World
 from tests.support.store_invariants import assert_consistent
 
@@ -177,3 +178,14 @@ def test_a_stopped_rollout_goes_on_with_its_failed_task(world: World, timing: Ti
         world.plain.promote("leader")
         assert world.redis.zrange(world.keys.pending, 0, -1) == [task_id]
         world.run(task_id)
+
+
+@STATES
+def test_a_bulk_retry_from_the_archive_leaves_room_and_splits_no_workflow(world: World, timing: Timing) -> None:
+    for name in "vw":
+        world.workflow(name, a={}, b={})
+        for step in "ab":
+            world.run(f"{name}.{step}", LONG, fails=True)
+    world.settle(timing)
+    set_limits(world.store, pending=4)
+    assert world.store.retry(["v.a", "w.a", "w.b", "v.b"], "ann") == ["OK", "FULL", "FULL", "OK"]
