@@ -111,6 +111,9 @@ def dial(address: str, secret: str, service: str, tls: ssl.SSLContext | None = N
         if tls:
             sock = tls.wrap_socket(sock, server_hostname=host)
         client_handshake(sock, secret, service)
+    except TimeoutError as error:
+        sock.close()
+        raise Unavailable(f"{service} at {address} does not answer; it may be frozen or overloaded") from error
     except (OSError, HandshakeFailed) as error:
         sock.close()
         raise Unavailable(f"{address} can't be trusted: {error}") from error

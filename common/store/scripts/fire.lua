@@ -100,6 +100,7 @@ local function admit(one, time, how)
       return
     end
   end
+  stage5.count_replaced(one, how)
   local busy = #one.waiting > 0 or #one.runs > 0
   if how ~= 'late' and busy and one.overlap == 'replace' then
     for _, waits in ipairs(one.waiting) do

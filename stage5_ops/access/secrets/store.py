@@ -2,13 +2,14 @@
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from pydantic.alias_generators import to_camel
 
-from common.domain.errors import Rejected
+from common.domain.errors import Rejected, Unavailable
 from common.domain.status import Answer
 from common.domain.timestamps import from_seconds
 from common.store.scripts import Scripts
@@ -114,7 +115,9 @@ class SecretStore:
             reports = {str(name): json.loads(text) for name, text in self._redis.hgetall(self._keys.managers).items()}
         now = self._store.now()
         for name in [name for name, report in reports.items() if report["until"] < now - 3600]:
-            self.forget_manager(name)
+            # Reading must also work while the store refuses writes.
+            with suppress(Unavailable):
+                self.forget_manager(name)
         return {name: frozenset(report["keys"]) for name, report in reports.items() if report["until"] > now}
 
     def stamp(self) -> str:

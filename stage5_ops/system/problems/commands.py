@@ -17,6 +17,7 @@ from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.base.data_option import data_option, default_path
 
 if TYPE_CHECKING:
+    from dts_client.http import Http
     from dts_tools.cli.connection import TaskConnection
 
 COLUMNS = ("problemId", "since", "silencedUntil", "summary", "advice")
@@ -44,11 +45,10 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     Exit codes: 0 no problems · 1 problems, also silenced ones · 2 the server is too old, or not of stage 5 ·
     4 not allowed · 5 no server
     """
-    from dts_client.problems import PATH
     from dts_tools.cli.problem_notes import NO_RECEIVER
 
     with _open(ctx, redis_url, data) as place:
-        found = place.api.ask("GET", PATH) if place.api else _operations(place).problems().document()
+        found = _ask(place.api) if place.api else _operations(place).problems().document()
         now = place.clock.time()
     problems = found["problems"]
     if as_json:
@@ -116,6 +116,22 @@ def silence(
         print_note(f"{problem_id} is no longer silenced.")
     else:
         print_note(f"Silenced. To undo this, run `dts silence {shlex.quote(problem_id)} --end`.")
+
+
+def _ask(api: "Http") -> Any:
+    """Return the list of problems. If the server can't give it, raise an error that says what to do there."""
+    from dts_client.errors import NotConnected, Unavailable, Unready, Untrusted
+    from dts_client.problems import PATH
+
+    try:
+        return api.ask("GET", PATH)
+    except (NotConnected, Unready, Untrusted):
+        raise
+    except Unavailable as error:
+        raise Unreachable(
+            f"the server can't list its problems: {str(error).rstrip('.')}. If this lasts, run `dts status --data DIR` "
+            "on its machine and read its log. If one of its processes is frozen, restart `dts server`"
+        ) from error
 
 
 def _details(problem: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell | str]]:

@@ -82,7 +82,8 @@ class StoreProblems(Operations):
                     return scan.listed()
         listed = last.listed()
         summary = phrase("scan.none", "No task-manager checks for problems, so this list may be out of date.")
-        advice = phrase("scan.none-do", "Start `dts server`, or a task-manager of stage 5 that is newer than 0.5.0.")
+        text = "Start or restart `dts server`, or a task-manager of stage 5 that is newer than 0.5.0."
+        advice = phrase("scan.none-do", text)
         unchecked = Problem(ProblemKind.CHECK_FAILING, "", summary, advice, since=listed.checked_at, page="/system")
         return replace(listed, problems=[unchecked, *listed.problems])
 

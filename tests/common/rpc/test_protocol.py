@@ -94,6 +94,12 @@ def test_a_client_without_the_secret_is_refused(serve: Serve, caplog: pytest.Log
     until(lambda: "does not know the secret" in caplog.text)
 
 
+def test_a_frozen_server_is_not_called_untrusted(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("common.rpc.protocol.WITHIN", 0.2)
+    with socket.create_server(("127.0.0.1", 0)) as frozen, pytest.raises(Unavailable, match="frozen or overloaded"):
+        RpcConnection(f"127.0.0.1:{frozen.getsockname()[1]}", SECRET, SERVICE, 30)
+
+
 def test_a_client_of_another_service_is_refused(serve: Serve) -> None:
     with pytest.raises(Unavailable, match="can't be trusted"):
         RpcConnection(serve().address, SECRET, "another", 30)

@@ -93,3 +93,29 @@ local function schedulers_of(task)
   end
   return people[1] and people or nil
 end
+
+-- Returns whether a run has a task that has started, or has started items or a child run, and has not ended.
+local function is_at_work(run)
+  local ids = { run }
+  for name in string.gmatch(step_names(space .. 'workflow:' .. run), '%S+') do
+    ids[#ids + 1] = run .. '.' .. name
+  end
+  for _, id in ipairs(ids) do
+    local task = fields(space .. 'task:' .. id, 'status', 'startedAt', 'unresolved')
+    if task[1] and not final[task[1]] and ((task[2] or '') ~= '' or task[3] == 'open') then
+      return true
+    end
+  end
+end
+
+-- Called when a time is due, with the schedule as fire.lua has it. The field `replaced` exists while each run is replaced
+-- by the next, and counts those that were at work. The search for problems reads it.
+local function count_replaced(one, how)
+  if one.overlap ~= 'replace' or one.replacing == '1' then
+    return
+  elseif not one.runs[1] then
+    redis.call('HDEL', space .. 'schedule:' .. one.id, 'replaced')
+  elseif how == 'due' then
+    redis.call('HINCRBY', space .. 'schedule:' .. one.id, 'replaced', is_at_work(one.runs[1]) and 1 or 0)
+  end
+end

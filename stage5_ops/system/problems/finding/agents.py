@@ -2,10 +2,10 @@
 
 import shlex
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cache, partial
 
-from common.domain.phrases import Phrase, phrase
+from common.domain.phrases import phrase
 from common.domain.workflows.expansion import AGENT_LABEL
 from common.store.tasks import TaskStore
 from common.strategies.pool import Requirements, fits
@@ -13,7 +13,7 @@ from stage2_zk.scheduler.placement import rejection_reason
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.finding.fleet import QUARANTINED, Agent, Fleet, FleetReader, State
-from stage5_ops.system.problems.finding.survey import Survey, minute, sentences
+from stage5_ops.system.problems.finding.survey import API_DOWN, Survey, listed, minute, sentences
 from stage5_ops.system.problems.finding.waiting import Waiting, WaitingReader, cancel_command, holding_up
 
 AT_FAULT = {State.LOST: Kind.AGENT_LOST, State.UNREADY: Kind.AGENT_UNREADY}
@@ -40,6 +40,15 @@ class AgentCheck:
                 yield problem
         yield from self._by_cause(survey, tasks)
 
+    def problem_of(self, survey: Survey, agent: Agent) -> Problem | None:
+        """Return the problem for work that needs this agent. For a stopped or drained one, it may be a new problem."""
+        if agent.state in (State.DRAINED, State.STOPPED):
+            new = Problem(Kind.NO_AGENT_FITS, agent.name, *_left_on_purpose(agent), page=f"/agents/{agent.name}")
+            return survey.found.get(new.id, new)
+        if agent.state in AT_FAULT:
+            return survey.found.get(f"{AT_FAULT[agent.state]}:{agent.name}")
+        return survey.found.get(API_DOWN) if agent.name in self.fleet.cut_off else None
+
     def _by_cause(self, survey: Survey, tasks: Sequence[Waiting]) -> Iterator[Problem]:
         nearest, subject_of = cache(self._nearest), cache(partial(_subject, survey))
         by_agent: defaultdict[str, list[Waiting]] = defaultdict(list)
@@ -56,6 +65,7 @@ class AgentCheck:
                 by_agent[agent.name].append(waiting)
         for name, agent in self.fleet.agents.items():
             yield from _problems_of(survey, agent, by_agent.get(name, ()))
+        yield from _api_down(survey, self.fleet.cut_off, by_agent)
         for subject, held in unfit.items():
             yield holding_up(survey, self._no_fit(subject, held[0], nearest(held[0].requirements)), held)
         # One that was only kept from the round before has its runs already.
@@ -69,18 +79,8 @@ class AgentCheck:
 
     def _no_fit(self, subject: str, oldest: Waiting, agent: Agent | None) -> Problem:
         labels = oldest.requirements[1]
-        if agent and agent.state is State.DRAINED and agent.seen_at:
-            text = "Agent {} is drained and not running, and no other agent can do its work."
-            summary = phrase("found.retired", text, agent.name)
-            text = "Add an agent like it, or start it and run `dts agent resume {}`."
-            advice = phrase("found.retired-do", text, agent.name)
-        elif agent and agent.state is State.DRAINED:
-            summary = phrase("found.drained", "Agent {} is drained, and no other agent can do its work.", agent.name)
-            advice = phrase("found.drained-do", "Run `dts agent resume {}`, or add an agent like it.", agent.name)
-        elif agent:
-            text = "Agent {} was stopped, and no other agent can do its work."
-            summary = phrase("found.stopped", text, agent.name)
-            advice = phrase("found.stopped-do", "Start the agent on the machine {}.", agent.host)
+        if agent:
+            summary, advice = _left_on_purpose(agent)
         elif other := nearest_of(self.fleet.with_labels(labels)):
             _, why = rejection_reason(oldest.task, other.abilities)
             summary = phrase("found.unfit", "No agent fits ({}: {}).", other.name, why)
@@ -102,10 +102,37 @@ def nearest_of(agents: Sequence[Agent]) -> Agent | None:
     return max(usable, key=lambda agent: (-agent.state.value, agent.seen_at), default=None)
 
 
-def _add_agent(waiting: Waiting) -> Phrase:
+def _left_on_purpose(agent: Agent) -> tuple[str, str]:
+    if agent.state is State.DRAINED and agent.seen_at:
+        text = "Agent {} is drained and not running, and no other agent can do its work."
+        summary = phrase("found.retired", text, agent.name)
+        text = "Add an agent like it, or start it and run `dts agent resume {}`."
+        advice = phrase("found.retired-do", text, agent.name)
+    elif agent.state is State.DRAINED:
+        summary = phrase("found.drained", "Agent {} is drained, and no other agent can do its work.", agent.name)
+        advice = phrase("found.drained-do", "Run `dts agent resume {}`, or add an agent like it.", agent.name)
+    else:
+        text = "Agent {} was stopped, and no other agent can do its work."
+        summary = phrase("found.stopped", text, agent.name)
+        advice = phrase("found.stopped-do", "Start the agent on the machine {}.", agent.host)
+    return summary, advice
+
+
+def _api_down(survey: Survey, agents: Sequence[str], by_agent: Mapping[str, Sequence[Waiting]]) -> Iterator[Problem]:
+    if not agents:
+        return
+    summary = phrase("found.api", "The API does not answer, so these joined agents are cut off: {}.", listed(agents))
+    text = "Its process may be frozen or stopped. Read the server's log, then restart `dts server` or the task-api."
+    problem = Problem(Kind.SERVER_DOWN, "API", summary, phrase("found.api-do", text), page="/system")
+    yield holding_up(survey, problem, [waiting for name in agents for waiting in by_agent.get(name, ())])
+
+
+def _add_agent(waiting: Waiting) -> str:
     labels = [f"{label}={value}" for label, value in waiting.requirements[1] if label != AGENT_LABEL]
     command = "dts agent token" + "".join(f" --label {shlex.quote(label)}" for label in labels)
-    return phrase("found.add-agent", "Add such a machine; `{}` prints the command for it.", command)
+    add = phrase("found.add-agent", "Add such a machine; `{}` prints the command for it.", command)
+    text = "If the label is mistyped, correct it in the job or schedule instead, and give up the runs that wait."
+    return sentences(add, phrase("found.mistyped", text)) if labels else add
 
 
 def _subject(survey: Survey, requirements: Requirements, agent: str) -> str:

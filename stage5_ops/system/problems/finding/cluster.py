@@ -50,9 +50,9 @@ def archive(survey: Survey) -> Iterator[Problem]:
         summary = phrase("found.archive", "The archive is unavailable: {}.", errors[0])
         text = (
             "Remove that cause; the server's log has details. "
-            "Tasks continue, and ended ones wait in the store until then (now {})."
+            "Tasks continue, and ended ones wait in the store until then."
         )
-        advice = phrase("found.archive-do", text, state["waiting"])
+        advice = phrase("found.archive-do", text)
         yield Problem(ProblemKind.ARCHIVE_FAILING, "", summary, advice, page="/system")
         yield from survey.reported(ProblemKind.ARCHIVE_BEHIND)
     elif state["seconds"] > (CAUGHT_UP if survey.earlier(ProblemKind.ARCHIVE_BEHIND) else BEHIND):

@@ -1,6 +1,6 @@
 """Fleet: the state of each agent, and which tasks it can run, or could before it went away. Internal."""
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from functools import cached_property
@@ -20,6 +20,8 @@ from stage5_ops.system.problems.finding.store import AgentRow, SurveyStore
 
 RETURNS_WITHIN = 60.0
 """How many seconds a joined agent has to come back after an outage of the server."""
+API_GAP = 20.0
+"""The API is down if it has not served the joined agents for so many seconds."""
 PROBATION = 120.0
 """For how many seconds the problem of a quarantine outlasts it, because the next one often follows."""
 QUARANTINED = phrase("found.quarantined", "it is in quarantine, because it keeps crashing or starts no tasks")
@@ -59,6 +61,8 @@ class Fleet:
     """All agents, sorted by name."""
 
     agents: Mapping[str, Agent]
+    cut_off: Sequence[str] = ()
+    """The joined agents that have no lease, because the API is down."""
 
     def with_labels(self, labels: Iterable[tuple[str, str]]) -> list[Agent]:
         """Return the agents that have all these labels."""
@@ -90,9 +94,14 @@ class FleetReader:
         """`problems` has the ids of the known problems."""
         rows, drained, quarantined = self._store.agents()
         self._decoded = {row: self._decoded.get(row) or (_agent(*row), now) for row in rows}
+        cut_off = [row for row in rows if row.expected and self._decoded[row][0].state is State.UNKNOWN]
+        if cut_off and not 0 < self._store.api_served_at() < now - API_GAP:
+            cut_off = []
+        # Their time to come back begins when the API is back.
+        self._decoded |= {row: (self._decoded[row][0], now) for row in cut_off}
         agents = {}
         for agent, since in self._decoded.values():
-            # The leader gives no agent up while the API is down.
+            # Only a leader gives agents up, and there may be none.
             overdue = agent.state is State.UNKNOWN and agent.seen_at and abs(now - since) > RETURNS_WITHIN
             agents[agent.name] = replace(agent, state=State.LOST) if overdue else agent
         for name, until in quarantined.items():
@@ -103,7 +112,7 @@ class FleetReader:
         for name in agents.keys() & drained:
             if agents[name].state is not State.REVOKED:
                 agents[name] = replace(agents[name], state=State.DRAINED)
-        return Fleet(agents)
+        return Fleet(agents, [row.name for row in cut_off])
 
 
 def _agent(name: str, lease: str, seen: str, expected: str) -> Agent:

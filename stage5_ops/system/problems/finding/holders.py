@@ -46,6 +46,16 @@ def slot_holders(store: TaskStore, task_id: str) -> str:
     return read_holders(store, loads, now).text if all(load.full for load in loads) else ""
 
 
+def stalled_limit(store: TaskStore, key: str, now: float, seconds: float) -> Holders | None:
+    """Return the holders of a limit, unless one of them has started within so many seconds."""
+    ids = SurveyStore(store).limit_holder_ids(key)
+    tasks = sorted(map(Waiting.of, store.summaries(ids) if ids else ()), key=_began)
+    if not tasks or now - _began(tasks[-1]) < seconds:
+        return None
+    text = "the limit {}, which is held by {}, the oldest for {}"
+    return Holders(tasks, phrase("found.limit-held", text, key, _counted(tasks), _duration(now - _began(tasks[0]))))
+
+
 def _began(held: Waiting) -> float:
     return to_seconds_or_zero(held.task.started_at or held.task.updated_at)
 

@@ -1,7 +1,8 @@
 """ScheduleCheck: finds the schedules that can't fire, or that skip their times because of unended runs. Internal."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
+from functools import cache
 
 from common.domain.errors import Rejected
 from common.domain.formatting import json_object
@@ -14,13 +15,16 @@ from common.store.tasks import TaskStore
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.base.runs import RunRef
-from stage5_ops.system.problems.finding.agents import AT_FAULT, AgentCheck, nearest_of
+from stage5_ops.system.problems.finding.agents import AgentCheck, nearest_of
+from stage5_ops.system.problems.finding.holders import Holders, stalled_limit
 from stage5_ops.system.problems.finding.store import SurveyStore, Suspect
 from stage5_ops.system.problems.finding.survey import DAY, Survey, listed, minute, sentences
 from stage5_ops.system.problems.finding.waiting import cancel_command
 
 OVERDUE = 120
 """After how many seconds the leader should have started or skipped a time."""
+REPLACED = 3
+"""So many replaced runs in a row are a problem."""
 
 
 class ScheduleCheck:
@@ -37,9 +41,10 @@ class ScheduleCheck:
         suspects = [suspect for suspect in self._suspects.values() if not suspect.is_paused(survey.now)]
         runs = {suspect.run for suspect in suspects}
         self._first_skips = {run: at for run, at in self._first_skips.items() if run in runs}
+        stalled = cache(lambda limit: stalled_limit(self._store, limit, survey.now, survey.settings.problem_after))
         for suspect in suspects:
             if suspect.run:
-                yield from self._stuck(survey, suspect)
+                yield from self._stuck(survey, suspect, stalled)
         yield from self._broken(survey, [suspect for suspect in suspects if suspect.trouble])
         yield from _overdue(survey, sorted(suspect.id for suspect in suspects if not (suspect.run or suspect.trouble)))
 
@@ -53,32 +58,31 @@ class ScheduleCheck:
         suspects |= {suspect.id: suspect for suspect in self._records.suspects(ids, OVERDUE)}
         self._next_checks, self._suspects = next_checks, suspects
 
-    def _stuck(self, survey: Survey, suspect: Suspect) -> Iterator[Problem]:
-        if (survey.halt or suspect.run in survey.explained) and not survey.reported(Kind.SCHEDULE_STUCK, suspect.id):
+    def _stuck(self, survey: Survey, suspect: Suspect, stalled: Callable[[str], Holders | None]) -> Iterator[Problem]:
+        reported = survey.reported(Kind.SCHEDULE_STUCK, suspect.id)
+        if (survey.halt or suspect.run in survey.explained) and not reported:
             return
-        run, created = RunRef.parse(suspect.run), minute(suspect.created_at)
+        run, limit = RunRef.parse(suspect.run), suspect.waits_for.partition("limit:")[2]
         if suspect.at_limit:
             # A reported problem stays while new runs replace ended ones, so that it is not sent again for each.
             fills_agent = any(
                 found.kind is Kind.AGENT_FULL and found.page == run.page for found in survey.found.values()
             )
-            if (suspect.at_limit != "now" or fills_agent) and not survey.reported(Kind.SCHEDULE_STUCK, suspect.id):
+            if (suspect.at_limit != "now" or fills_agent) and not reported:
                 return
-            text = "The schedule {} skips times, because its runs have reached its limit. The oldest is from {}."
-            summary = phrase("found.at-limit", text, suspect.id, created)
-        elif not suspect.started:
-            text = "The schedule {} skips its times, because its run of {} has not started."
-            summary = phrase("found.never-started", text, suspect.id, created)
-        elif self._has_skipped_for_a_day(suspect, survey.now):
+            summary, advice = _at_own_limit(suspect, run)
+        elif limit and (holders := stalled(limit)) and all(held.run != run for held in holders.tasks):
+            # The problem of the lost agent says how to release such holders.
+            if all(held.task.unreachable_since for held in holders.tasks) and not reported:
+                return
+            summary, advice = _behind_limit(suspect, holders)
+        elif int(suspect.replaced or 0) >= REPLACED:
+            summary, advice = _always_replaced(suspect, run)
+        elif suspect.waits_for != "approval" and self._has_skipped_for_a_day(suspect, survey.now):
             text = "The schedule {} has skipped its times for over a day, because its run of {} has not ended."
-            summary = phrase("found.hangs", text, suspect.id, created)
+            summary, advice = phrase("found.hangs", text, suspect.id, minute(suspect.created_at)), _give_up(run)
         else:
             return
-        text = "`{}` shows the run. To give it up, so that the schedule goes on: `{}`."
-        advice = phrase("found.stuck-do", text, run.show_command, cancel_command(run))
-        if suspect.at_limit:
-            text = "{} If new runs hang too, correct the command, or run `dts schedule pause {}`."
-            advice = phrase("found.at-limit-do", text, advice, suspect.id)
         survey.explained.update((suspect.run, f"schedule:{suspect.id}"))
         yield Problem(
             Kind.SCHEDULE_STUCK,
@@ -105,11 +109,13 @@ class ScheduleCheck:
             else:
                 # The history is full of skipped times, so they follow each other closely.
                 first = created
+            if first == now:
+                return False
             self._first_skips[suspect.run] = first
         return now - self._first_skips[suspect.run] >= DAY
 
     def _broken(self, survey: Survey, suspects: list[Suspect]) -> Iterator[Problem]:
-        held: dict[str, dict[str, tuple[str, ...]]] = {}
+        held: dict[str, tuple[Problem, dict[str, tuple[str, ...]]]] = {}
         for suspect, stored in zip(suspects, self._store.schedules([suspect.id for suspect in suspects]), strict=True):
             if not stored:
                 continue
@@ -117,15 +123,14 @@ class ScheduleCheck:
             job = json_object(stored.spec_json).get("job")
             jobs = (str(job),) if job else ()
             survey.explained.add(f"schedule:{name}")
-            if (cause := self._cause(stored, why)) in survey.found and not survey.reported(Kind.SCHEDULE_BROKEN, name):
-                held.setdefault(cause, {})[name] = jobs
+            if (cause := self._cause(survey, stored, why)) and not survey.reported(Kind.SCHEDULE_BROKEN, name):
+                held.setdefault(cause.id, (cause, {}))[1][name] = jobs
                 continue
             summary = phrase("found.broken", "The schedule {} can't start its runs: {}.", name, why)
             text = "Fix that, and it goes on by itself. `dts schedule show {}` shows its definition."
             advice, page = phrase("found.broken-do", text, name), f"/schedules/{name}"
             yield Problem(Kind.SCHEDULE_BROKEN, name, summary, advice, page=page, schedules=(name,), jobs=jobs)
-        for cause, schedules in held.items():
-            problem = survey.found[cause]
+        for problem, schedules in held.values():
             if names := sorted(schedules.keys() - problem.schedules):
                 waiting = phrase("found.schedules-wait", "Schedules that wait for it: {}.", listed(names))
                 yield replace(
@@ -135,19 +140,48 @@ class ScheduleCheck:
                     jobs=tuple(sorted(set(problem.jobs).union(*schedules.values()))),
                 )
 
-    def _cause(self, stored: StoredSchedule, why: str) -> str:
-        """If a step with `onEach` has no agent because one is lost or unready, return the id of that problem."""
+    def _cause(self, survey: Survey, stored: StoredSchedule, why: str) -> Problem | None:
+        """If a step with `onEach` has no agent because one takes no tasks, return the problem of that agent."""
         if not (no_agent := find_phrase(why, "trouble.no-agent")):
-            return ""
+            return None
         try:
             run = scheduled_run(self._store, stored.schedule, stored.due, stored.due.state.waiting[0])
         except (Rejected, ValueError, IndexError):
-            return ""
+            return None
         step = run.tasks.get(no_agent.values[0]) if isinstance(run, Workflow) else None
         if not step:
-            return ""
+            return None
         agent = nearest_of(self._agents.fleet.with_labels(step.labels.items()))
-        return f"{AT_FAULT[agent.state]}:{agent.name}" if agent and agent.state in AT_FAULT else ""
+        return self._agents.problem_of(survey, agent) if agent else None
+
+
+def _give_up(run: RunRef) -> str:
+    text = "`{}` shows the run. To give it up, so that the schedule goes on: `{}`."
+    return phrase("found.stuck-do", text, run.show_command, cancel_command(run))
+
+
+def _at_own_limit(suspect: Suspect, run: RunRef) -> tuple[str, str]:
+    text = "The schedule {} skips times, because its runs have reached its limit. The oldest is from {}."
+    summary = phrase("found.at-limit", text, suspect.id, minute(suspect.created_at))
+    text = "{} If new runs hang too, correct the command, or run `dts schedule pause {}`."
+    return summary, phrase("found.at-limit-do", text, _give_up(run), suspect.id)
+
+
+def _behind_limit(suspect: Suspect, holders: Holders) -> tuple[str, str]:
+    text = "The schedule {} can't keep its times, because its run waits for {}."
+    summary, oldest = phrase("found.behind-limit", text, suspect.id, holders.text), holders.tasks[0]
+    text = "`dts logs {}` shows what the oldest does. If it hangs, end it with `{}`, and give it a shorter `timeout`."
+    return summary, phrase("found.behind-limit-do", text, oldest.task.task_id, cancel_command(oldest.run))
+
+
+def _always_replaced(suspect: Suspect, run: RunRef) -> tuple[str, str]:
+    text = "No run of the schedule {} ends: {} runs in a row were replaced by the next one."
+    summary = phrase("found.replaced", text, suspect.id, suspect.replaced)
+    text = (
+        "`{}` shows the current run. If it hangs, correct the command; if it needs more time, use `overlap: skip`. "
+        "If it is meant to run until it is replaced, run `dts silence schedule-stuck:{} --for 365d`."
+    )
+    return summary, phrase("found.replaced-do", text, run.show_command, suspect.id)
 
 
 def _overdue(survey: Survey, names: list[str]) -> Iterator[Problem]:

@@ -67,9 +67,12 @@ class Suspect(NamedTuple):
     run: str = ""
     created_at: str = ""
     job: str = ""
-    started: str = ""
+    waits_for: str = ""
+    """If no task of the run is with an agent: "approval", or "limit:" and the key of a limit without a free place."""
     at_limit: str = ""
     """With `overlap: allow`, whether it skips times because of its limit "now", or has done so "lately"."""
+    replaced: str = ""
+    """With `overlap: replace`, how many runs in a row had started, and were then replaced."""
 
     def is_paused(self, now: float) -> bool:
         return self.paused != "false" and (self.paused == "true" or to_seconds_or_zero(self.paused.strip('"')) > now)
@@ -121,6 +124,16 @@ class SurveyStore:
         """Return how many tasks hold a place under a limit."""
         with redis_errors():
             return int(self._redis.scard(self._keys.limit(limit_key)))
+
+    def limit_holder_ids(self, limit_key: str) -> list[str]:
+        """Return the tasks that hold a place under a limit."""
+        with redis_errors():
+            return list(map(str, self._redis.smembers(self._keys.limit(limit_key))))
+
+    def api_served_at(self) -> float:
+        """Return when an API process last served the joined agents, in seconds since 1970; 0 if none ever has."""
+        with redis_errors():
+            return float(self._redis.hget(GatewayKeys(self._keys).gateway, "until") or 0) / 1000
 
     def in_one_run(self, task_ids: Sequence[str]) -> bool:
         """Return whether one workflow, with its child runs, has all these tasks."""

@@ -12,6 +12,8 @@ from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.problems import Problem, ProblemKind
 
 DAY = 86_400.0
+API_DOWN = "server-down:API"
+"""The id of a problem that stops only the joined agents."""
 NAMED = 3
 """How many names a sentence lists."""
 
@@ -38,7 +40,7 @@ class Survey:
     def halt(self) -> Problem | None:
         """The problem because of which no run starts. Only for the checks after those of the cluster."""
         kinds = ProblemKind.ON_HOLD, ProblemKind.SERVER_DOWN, ProblemKind.NO_LEADER
-        return next((problem for problem in self.found.values() if problem.kind in kinds), None)
+        return next((found for found in self.found.values() if found.kind in kinds and found.id != API_DOWN), None)
 
     @cached_property
     def _by_subject(self) -> Mapping[tuple[ProblemKind, str], Problem]:

@@ -75,14 +75,15 @@ def test_a_step_that_does_not_return_is_reported(resources: Resources) -> None:
 def test_each_service_of_a_server_and_of_a_joined_agent_is_reported_when_it_fails(tmp_path: Path) -> None:
     (switches := tmp_path / "switches").mkdir()
     shutil.copy(breakable.__file__, tmp_path / "sitecustomize.py")
-    settings = QUICK | {"PYTHONPATH": str(tmp_path)}
+    settings = QUICK | {"PYTHONPATH": str(tmp_path), "DTS_JOINED_LEASE": "20"}
     with receiving() as receiver, Site(tmp_path, settings | {"DTS_NOTIFY_URL": receiver.url}) as site:
         site.server.env["DTS_NOTIFY_NETWORKS"] = "127.0.0.1"
         agent = site.agent("web1", settings)
         site.server.wrapper = agent.wrapper = ["env"]
         site.start().wait_for(agent.join(site.url, site.token()))
         until(lambda: all((switches / name).exists() for name in ("scheduler.assigner", "agent.readiness")), within=60)
-        # These carry the reports, so their failures are found by their effects. A lease that ends is `agent-lost`.
+        # These carry the reports, so their failures are found by their effects.
+        # The reporter has no effect of its own: it only works while another service fails.
         carriers = ("problems", "notifications", "lease", FailureReporter.name)
         table = [switch for switch in switches.iterdir() if switch.suffix[1:] not in carriers]
         assert len(table) > 50
@@ -113,6 +114,7 @@ def test_each_service_of_a_server_and_of_a_joined_agent_is_reported_when_it_fail
         for name, text in {"notifications": "No task-manager sends", "problems": "No task-manager checks"}.items():
             until(all_resolved, within=90, every=0.3)
             break_in_turn([switches / f"manager.{name}"], sent, text)
+        break_in_turn([switches / "agent.lease"], sent, "agent-lost:web1")
 
 
 @pytest.mark.long

@@ -57,3 +57,16 @@ def test_the_console_silences_a_healthy_agent_and_shows_the_disks(own_site: Site
         return str(path) in chrome.page_source
 
     until(lambda: shows("/agents/db1", agent.data) and shows("/system", own_site.server.data), within=60)
+
+
+@pytest.mark.long
+def test_status_says_what_to_do_about_a_frozen_task_manager(tmp_path: Path) -> None:
+    with Site(tmp_path, {"DTS_RPC_TIMEOUT": "6"}) as site:
+        manager = site.start().server.part("dts-manager")
+        manager.suspend()
+        try:
+            shown = site.dts("status")
+        finally:
+            manager.resume()
+    assert shown.returncode == 5
+    assert "If one of its processes is frozen, restart `dts server`" in shown.stderr

@@ -2,10 +2,11 @@
 
 from collections.abc import Sequence
 
+from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.problems.finding.definitions import mistakes
 from stage5_ops.system.problems.finding.definitions.outlines import Outline, read_outlines
-from stage5_ops.system.problems.finding.definitions.secrets import unusable_secrets
+from stage5_ops.system.problems.finding.definitions.secrets import lost_keys, unusable_secrets
 from stage5_ops.system.problems.finding.store import SurveyStore
 from stage5_ops.system.problems.finding.survey import DAY, Survey
 
@@ -18,6 +19,7 @@ class DefinitionCheck:
     def __init__(self) -> None:
         self._versions: set[str] = set()
         self._day = 0.0
+        self._keys: dict[str, frozenset[str]] = {}
         self._outlines: dict[str, Outline] = {}
         """By their versions."""
         self._found: Sequence[Problem] = ()
@@ -25,15 +27,17 @@ class DefinitionCheck:
     def find(self, survey: Survey) -> Sequence[Problem]:
         # The day counts, because calendars are checked for a year from today.
         versions, day = SurveyStore(survey.store).versions(), survey.now // DAY
-        if (versions, day) != (self._versions, self._day):
+        keys = SecretStore(survey.store).managers()
+        if (versions, day, keys) != (self._versions, self._day, self._keys):
             outlines = self._read(survey, versions)
             self._found = [
+                *lost_keys(survey, keys),
                 *unusable_secrets(survey, outlines),
                 *mistakes.withheld_results(survey, outlines),
                 *mistakes.empty_parameters(survey, outlines),
                 *mistakes.skipped_days(survey, outlines),
             ]
-            self._versions, self._day = versions, day
+            self._versions, self._day, self._keys = versions, day, keys
         return self._found
 
     def _read(self, survey: Survey, versions: set[str]) -> list[Outline]:

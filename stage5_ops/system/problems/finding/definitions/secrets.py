@@ -1,6 +1,6 @@
 """Finds the secrets that jobs, schedules, hooks or receivers name, but can't use. Internal."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from common.domain.notify import secret_of
@@ -33,6 +33,23 @@ class _User(NamedTuple):
             return not record.labels
         own = {label: value for label, value in self.use.labels.items() if isinstance(value, str)}
         return all(own.get(label, value) == value for label, value in record.labels.items())
+
+
+def lost_keys(survey: Survey, keys: Mapping[str, frozenset[str]]) -> Iterator[Problem]:
+    """Yield one problem for all secrets that a task-manager can't decrypt. `keys` has the key ids of each manager."""
+    if not keys:
+        yield from survey.earlier(ProblemKind.SECRET_UNUSABLE)
+        return
+    needed = {secret.name: secret.record.key for secret in SecretStore(survey.store).all() if secret.record.key}
+    if managers := sorted(manager for manager, held in keys.items() if not held.issuperset(needed.values())):
+        names = [name for name, key in needed.items() if any(key not in held for held in keys.values())]
+        text = "The key file of {} can't decrypt these secrets, so the runs, hooks or messages that need them fail: {}."
+        summary = phrase("found.lost-key", text, listed(managers), listed(names))
+        text = (
+            "Put back a copy of the key file. Without a copy, make a new file and set the secrets again: "
+            "`dts docs secrets#if-the-key-file-is-lost-or-wrong`."
+        )
+        yield Problem(ProblemKind.SECRET_UNUSABLE, "", summary, phrase("found.lost-key-do", text), page="/secrets")
 
 
 def unusable_secrets(survey: Survey, outlines: Sequence[Outline]) -> Iterator[Problem]:

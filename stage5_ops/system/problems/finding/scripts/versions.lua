@@ -14,8 +14,9 @@ for _, id in ipairs(redis.call('ZRANGE', KEYS[10], 0, -1)) do
 end
 local secrets = redis.call('HGETALL', KEYS[12])
 for at = 1, #secrets, 2 do
-  -- The rights come after the encrypted value, which can be large.
+  -- The key's id comes before the encrypted value, which can be large, and the rights come after it.
   local record = secrets[at + 1]
-  lines[#lines + 1] = 'secret ' .. secrets[at] .. ' ' .. string.sub(record, string.find(record, '"jobs"', 1, true) or 1)
+  lines[#lines + 1] = 'secret ' .. secrets[at] .. ' ' .. string.sub(record, 1, 40)
+    .. string.sub(record, string.find(record, '"jobs"', 1, true) or 1)
 end
 return table.concat(lines, '\n')

@@ -72,7 +72,10 @@ class Watched(Outage):
         run = turn, scheduled_run(self.store, stored.schedule, stored.due, turn)
         decision = Decision(self._time, self._time + 60, self._time + 60, due=[turn])
         change = ScheduleChange(name, stored.due.revisions, stored.schedule.overlap, stored.due.next, decision, run=run)
-        self.store.act_on_schedules([change], "leader")
+        (done,) = self.store.act_on_schedules([change], "leader")
+        if done.cancel:
+            self.store.cancel_runs(done.cancel, "leader")
+            self.store.act_on_schedules([ScheduleChange(name, stored.due.revisions, "replace", run=run)], "leader")
         self.store.promote("leader")
 
 

@@ -141,3 +141,15 @@ def test_definitions_are_not_read_again_when_a_schedule_fires(system: System, mo
     assert system.problems() == []
     system.put_jobs(new={"task": PLAIN})
     assert system.problems() == ["check-failing:definitions"]
+
+
+@pytest.mark.parametrize("repair", ["put back", "set again"])
+def test_a_lost_key_is_a_problem_until_the_secrets_can_be_read(system: System, tmp_path: Path, repair: str) -> None:
+    assert system.problems() == []
+    add_keyring(system.store, key_file(tmp_path / "new"))
+    assert "The key file of m1 can't decrypt these secrets" in system.only("secret-unusable").summary
+    if repair == "put back":
+        add_keyring(system.store, tmp_path / "keys")
+    else:
+        system.put_secret(anyTask=True)
+    assert system.problems() == []

@@ -15,6 +15,7 @@ from stage5_ops.agents.presence.store import Presence
 from stage5_ops.automation.late_runs.model import LateRun
 from stage5_ops.base.agent_api.protocol import STOPPING
 from stage5_ops.system.problems.finding.survey import DAY
+from stage5_ops.system.problems.store import silencing_ids
 from tests.stage5.agents.unreachable.waiting import PAST
 from tests.stage5.system.problems.finding.conftest import Watched
 
@@ -75,6 +76,7 @@ def test_a_lost_agent_is_not_blamed_for_runs_that_it_could_not_take(system: Watc
     lost, unfit = system.finder.find()
     assert (lost.id, lost.runs, unfit.id) == ("agent-lost:db1", (), "no-agent-fits:has=gpu")
     assert "`dts agent token --label has=gpu`" in unfit.advice
+    assert "If the label is mistyped" in unfit.advice
     assert "gone for good, run `dts agent drain db1`" in lost.advice
     system.service.drain("db1", "test")
     system.only(unfit.id)
@@ -102,6 +104,23 @@ def test_a_joined_agent_gets_a_minute_to_return_after_an_outage(system: Watched)
     assert system.finder.find(known) == known
 
 
+def test_joined_agents_are_not_lost_while_no_api_serves_them(system: Watched) -> None:
+    presence = Presence(system.redis, system.keys)
+    system.boot("b", "far", joined="1", labels='{"has": "tape"}')
+    presence.renew("far", "b", 60)
+    presence.reachable()
+    system.cut_off("far")
+    (waiting,) = system.submit(labels={"has": "tape"})
+    system.submit()
+    assert system.problems() == []
+    system.ahead = 100
+    assert [run.id for run in system.only("server-down:API").runs] == [waiting]
+    system.redis.hincrby("joined:gateway", "until", 200_000)
+    assert system.problems() == []
+    system.ahead = 200
+    system.only("agent-lost:far")
+
+
 def test_a_pause_between_two_quarantines_is_no_repair(system: Watched) -> None:
     system.store.quarantine("db1", 60, "leader")
     system.only("agent-unready:db1")
@@ -111,18 +130,17 @@ def test_a_pause_between_two_quarantines_is_no_repair(system: Watched) -> None:
     assert system.problems() == []
 
 
-def test_a_schedule_is_stuck_when_its_run_never_started_or_it_has_skipped_for_a_day(system: Watched) -> None:
+def test_a_schedule_is_stuck_when_it_has_skipped_for_a_day(system: Watched) -> None:
     system.add_schedule("sync", task={"content": "true"})
     system.fire("sync")
     assert system.problems() == []
     system.fire("sync")
-    (run,) = system.only("schedule-stuck:sync").runs
-    (task,) = system.start([run.id], "db1", "b")
-    system.redis.hset(system.keys.task(run.id), "createdAt", PAST)
+    (task,) = system.start([task.task_id for task in system.store.ready()], "db1", "b")
+    system.redis.hset(system.keys.task(task.task_id), "createdAt", PAST)
     system.ahead = DAY - 600
     assert system.problems() == []
     system.ahead = DAY + 1
-    assert f"`dts cancel {run.id}`" in system.only("schedule-stuck:sync").advice
+    assert f"`dts cancel {task.task_id}`" in system.only("schedule-stuck:sync").advice
     system.end(task, Result(Status.SUCCESS))
     assert system.problems() == []
 
@@ -153,6 +171,7 @@ def test_a_paused_schedule_is_not_stuck(system: Watched) -> None:
     system.fire("sync")
     system.fire("sync")
     system.add_schedule("sync", task={"content": "changed"})
+    system.ahead = DAY + 1
     system.only("schedule-stuck:sync")
     system.add_schedule("sync", task={"content": "changed"}, paused=True)
     assert system.problems() == []
@@ -164,8 +183,20 @@ def test_a_schedule_for_each_machine_belongs_to_the_lost_one_or_is_broken(system
     system.add_schedule("all", workflow={"tasks": {"clean": {**TAPE, "onEach": True}}})
     system.fire("all")
     assert system.only("agent-lost:nas").schedules == ("all",)
-    system.store.drain("nas", "test")
+    system.machine("nas", has="disk")
     assert "no agent can run it" in system.only("schedule-broken:all").summary
+
+
+@pytest.mark.parametrize("drained", [False, True])
+def test_the_silence_for_a_reboot_covers_a_schedule_for_each_machine(system: Watched, drained: bool) -> None:
+    system.machine("nas", has="tape")
+    if drained:
+        system.store.drain("nas", "test")
+    system.leases.release("nas", "b")
+    system.add_schedule("all", workflow={"tasks": {"clean": {**TAPE, "onEach": True}}})
+    system.fire("all")
+    problem = system.only("no-agent-fits:nas")
+    assert (problem.schedules, "agent-lost:nas" in silencing_ids(problem.id)) == (("all",), True)
 
 
 def test_without_a_leader_the_waiting_runs_are_part_of_that_problem(system: Watched) -> None:
