@@ -1,6 +1,7 @@
 """`dts status` and `dts silence`. Internal."""
 
 import shlex
+import threading
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
@@ -21,6 +22,12 @@ if TYPE_CHECKING:
     from dts_tools.cli.connection import TaskConnection
 
 COLUMNS = ("problemId", "since", "silencedUntil", "summary", "advice")
+SLOW = 15.0
+"""After so many seconds without an answer, `dts status` prints advice. A request to a frozen API takes minutes."""
+NO_ANSWER = (
+    "If this lasts, run `dts status --data DIR` on its machine and read its log. "
+    "If one of its processes is frozen, restart `dts server`."
+)
 
 
 @click.command(short_help="Show what is wrong, and what to do.")
@@ -123,15 +130,16 @@ def _ask(api: "Http") -> Any:
     from dts_client.errors import NotConnected, Unavailable, Unready, Untrusted
     from dts_client.problems import PATH
 
+    note = threading.Timer(SLOW, print_note, [f"The server has not answered yet. {NO_ANSWER}"])
+    note.start()
     try:
         return api.ask("GET", PATH)
     except (NotConnected, Unready, Untrusted):
         raise
     except Unavailable as error:
-        raise Unreachable(
-            f"the server can't list its problems: {str(error).rstrip('.')}. If this lasts, run `dts status --data DIR` "
-            "on its machine and read its log. If one of its processes is frozen, restart `dts server`"
-        ) from error
+        raise Unreachable(f"the server can't list its problems: {str(error).rstrip('.')}. {NO_ANSWER}") from error
+    finally:
+        note.cancel()
 
 
 def _details(problem: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell | str]]:

@@ -75,7 +75,7 @@ def test_a_step_that_does_not_return_is_reported(resources: Resources) -> None:
 def test_each_service_of_a_server_and_of_a_joined_agent_is_reported_when_it_fails(tmp_path: Path) -> None:
     (switches := tmp_path / "switches").mkdir()
     shutil.copy(breakable.__file__, tmp_path / "sitecustomize.py")
-    settings = QUICK | {"PYTHONPATH": str(tmp_path), "DTS_JOINED_LEASE": "20"}
+    settings = QUICK | {"PYTHONPATH": str(tmp_path)}
     with receiving() as receiver, Site(tmp_path, settings | {"DTS_NOTIFY_URL": receiver.url}) as site:
         site.server.env["DTS_NOTIFY_NETWORKS"] = "127.0.0.1"
         agent = site.agent("web1", settings)
@@ -114,7 +114,18 @@ def test_each_service_of_a_server_and_of_a_joined_agent_is_reported_when_it_fail
         for name, text in {"notifications": "No task-manager sends", "problems": "No task-manager checks"}.items():
             until(all_resolved, within=90, every=0.3)
             break_in_turn([switches / f"manager.{name}"], sent, text)
-        break_in_turn([switches / "agent.lease"], sent, "agent-lost:web1")
+
+
+@pytest.mark.long
+def test_an_agent_that_restarts_quickly_because_its_lease_service_fails_is_a_problem(tmp_path: Path) -> None:
+    (tmp_path / "switches").mkdir()
+    (tmp_path / "switches/agent.lease").write_text("broken")
+    shutil.copy(breakable.__file__, tmp_path / "sitecustomize.py")
+    with Site(tmp_path, {"DTS_JOINED_LEASE": "6"}) as site, site.start().client() as client:
+        agent = site.agent("web1", {"PYTHONPATH": str(tmp_path)})
+        agent.wrapper = ["env"]
+        agent.join(site.url, site.token())
+        until(lambda: "agent-unready:web1" in str(client.problems()), within=120, every=0.5)
 
 
 @pytest.mark.long

@@ -69,4 +69,4 @@ def test_status_says_what_to_do_about_a_frozen_task_manager(tmp_path: Path) -> N
         finally:
             manager.resume()
     assert shown.returncode == 5
-    assert "If one of its processes is frozen, restart `dts server`" in shown.stderr
+    assert "If one of its processes is frozen, restart `dts server`" in shown.stderr.splitlines()[-1]
