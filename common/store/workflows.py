@@ -1,8 +1,9 @@
 """The operations on workflows."""
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 from typing import Any, NamedTuple
 
 from common.domain.batches import batches
@@ -302,14 +303,22 @@ class WorkflowOperations(TaskWriter):
 def decode_members(kept: StoredWorkflow, hashes: Sequence[Mapping[str, str]]) -> list[WorkflowTaskState]:
     """Read the MEMBER_FIELDS of a workflow's tasks. Tasks without a status are left out. Raises CorruptTask."""
     pairs = zip(kept.names, hashes, strict=True)
-    return [_task_state(name, kept.workflow_id, fields) for name, fields in pairs if fields.get("status")]
+    workflow_id = kept.workflow_id
+
+    @cache  # Shards have the same needs, which can be hundreds.
+    def names_in(needs: str) -> list[str]:
+        return [name_of(str(need), workflow_id) for need in json.loads(needs or "[]")]
+
+    return [_task_state(name, workflow_id, fields, names_in) for name, fields in pairs if fields.get("status")]
 
 
-def _task_state(name: str, workflow_id: str, fields: Mapping[str, str]) -> WorkflowTaskState:
+def _task_state(
+    name: str, workflow_id: str, fields: Mapping[str, str], names_in: Callable[[str], list[str]]
+) -> WorkflowTaskState:
     """Read the state of one task. Raises CorruptTask if another program has written invalid values to its fields."""
     known = {key: fields.get(key) or "" for key in MEMBER_FIELDS}
     try:
-        needs = [name_of(str(need), workflow_id) for need in json.loads(known["needs"] or "[]")]
+        needs = names_in(known["needs"])
         status, attempt = Status(known["status"]), int(known["attempt"] or 0)
         approval = decode_approval(known["approval"], status) if known["approval"] else None
         state = approval["state"] if approval else ""

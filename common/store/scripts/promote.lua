@@ -38,4 +38,4 @@ for _, id in ipairs(due) do
     ready(KEYS[9], KEYS[10], id, found[1])
   end
 end
-return redis.call('EXISTS', KEYS[13]) == 1 and limit or #due
+return (needs_read >= MOST_NEEDS or redis.call('EXISTS', KEYS[13]) == 1) and limit or #due

@@ -101,6 +101,33 @@ local function all_ended(needs)
   return causes
 end
 
+-- Returns the `needs` in a field of that name, with the answers of `all_ended` about them. Shards have the same field, so
+-- they share one verdict. Returns nothing once this call has read MOST_NEEDS tasks, because Redis serves nobody meanwhile.
+local MOST_NEEDS = 2000
+local verdicts, needs_read = {}, 0
+local function verdict_on(text)
+  local verdict = verdicts[text]
+  if needs_read >= MOST_NEEDS then
+    return
+  elseif not verdict or verdict.goes_on and ended_as(verdict.goes_on) then
+    verdict = { needs = decoded(text) }
+    verdict.causes, verdict.goes_on, verdict.again = all_ended(verdict.needs)
+    verdicts[text], needs_read = verdict, needs_read + #verdict.needs
+  end
+  return verdict
+end
+
+-- Removes a task from the `needed` sets of its needed tasks. Of many needed tasks, only a few have such a set.
+local function leave_needs(id, verdict)
+  local sets = {}
+  for _, need in ipairs(verdict.with_sets or verdict.needs) do
+    local set = KEYS[11] .. need .. ':needed'
+    redis.call('SREM', set, id)
+    sets[#sets + 1] = (#verdict.needs <= MANY or redis.call('EXISTS', set) == 1) and need or nil
+  end
+  verdict.with_sets, needs_read = sets, needs_read + #sets
+end
+
 -- Makes a task ready, or skips it, if all its needed tasks have ended. `hint` is the task whose end led to this call. A
 -- task waits for one needed task at a time, so hints about other tasks are ignored.
 local repaired_groups = {}
@@ -125,14 +152,19 @@ local function judge(id, hint)
       return
     end
   end
-  local needs = decoded(found[3])
-  local causes, goes_on, again = all_ended(needs)
+  local verdict = verdict_on(found[3] or '[]')
+  if not verdict then
+    redis.call('ZADD', KEYS[8], now, id)
+    return
+  end
+  local causes, goes_on, again = verdict.causes, verdict.goes_on, verdict.again
   if found[12] and fields(KEYS[11] .. found[12], 'cancelRequested')[1] then
-    causes.cancel = found[12]
+    causes = { cancel = found[12] }
   end
   local runs = causes and RUNS[found[4] or 'success'](causes)
   if runs then
-    goes_on, again = stage5.fetch_needs(id, needs, found[7]), LOOK_AGAIN
+    goes_on, again = stage5.fetch_needs(id, verdict.needs, found[7]), LOOK_AGAIN
+    needs_read = needs_read + ((goes_on or not found[7]) and #verdict.needs or 0)
   end
   if goes_on then
     if goes_on ~= found[2] then
@@ -143,14 +175,15 @@ local function judge(id, hint)
     return
   end
   if runs and found[10] then
+    causes = {}
     runs, causes.failure = stage5.take_group_place(task, id, found[10], repaired_groups)
     if not (runs or causes.failure) then
       return
     end
   end
   -- A task outside of a workflow stays in these sets, because a retry has no other way to find it.
-  for _, need in ipairs(found[7] and needs or {}) do
-    redis.call('SREM', KEYS[11] .. need .. ':needed', id)
+  if found[7] then
+    leave_needs(id, verdict)
   end
   redis.call('HDEL', task, 'waitsFor')
   redis.call('ZREM', KEYS[8], id)
@@ -172,7 +205,7 @@ end
 -- Judges the tasks that wait for the tasks in tasks:ended. A task that is skipped here leaves a hint of its own.
 local function follow_hints(limit)
   local looks = 0
-  while looks < limit do
+  while looks < limit and needs_read < MOST_NEEDS do
     local ended = redis.call('LPOP', KEYS[13])
     if not ended then
       return

@@ -1,12 +1,12 @@
 -- Trusted tasks, and the results that they get (common/domain/stage5/trust.py).
 
--- Returns whether one of the tasks in a field `needs` is not trusted.
+-- Returns whether one of the tasks in a field `needs` is not trusted. Shards have the same field, so it is checked once.
+local untrusted_needs = {}
 local function needs_untrusted(needs)
-  for _, need in ipairs(decoded(needs)) do
-    if not fields(space .. 'task:' .. need, 'trusted')[1] then
-      return true
-    end
+  for _, need in ipairs(untrusted_needs[needs] == nil and decoded(needs) or {}) do
+    untrusted_needs[needs] = untrusted_needs[needs] or not fields(space .. 'task:' .. need, 'trusted')[1]
   end
+  return untrusted_needs[needs]
 end
 
 -- Called with a new task outside of workflows that needs others. It gets their results, so it is trusted only if they are.
