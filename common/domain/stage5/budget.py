@@ -4,6 +4,14 @@ from common.domain.errors import InvalidWorkflow
 from common.domain.phrases import id_of, phrase
 from common.domain.status import Answer
 
+CLEAN_UP_RESERVE = 10_000
+"""As in common/store/scripts/stage5/budget.lua."""
+
+
+def with_reserve(budget: int) -> int:
+    """Return the limit for steps with `when: always`, and for the steps inside them."""
+    return budget + min(budget, CLEAN_UP_RESERVE)
+
 
 def check_budget(count: int, budget: int) -> None:
     """Raise InvalidWorkflow if a run that is known to have `count` tasks exceeds the budget."""

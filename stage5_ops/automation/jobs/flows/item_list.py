@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from common.domain.errors import InvalidWorkflow, Rejected
 from common.domain.formatting import compact_json
 from common.domain.phrases import phrase
-from common.domain.stage5.budget import check_budget
+from common.domain.stage5.budget import check_budget, with_reserve
 from common.domain.stage5.parameter_values import as_text
 from common.domain.stage5.references import ITEM, BadValue, Reference, reference_in
 from common.domain.stage5.steps import JOB, StepPlan
@@ -20,13 +20,15 @@ from common.service.admission import admit
 from common.store.codec import encode_submission
 from common.store.fields import names_of
 from common.store.tasks import TaskStore
+from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.jobs.flows.binding import Binder
 from stage5_ops.automation.jobs.flows.steps import Step, Wait
 from stage5_ops.automation.jobs.flows.usage import references_of
 from stage5_ops.automation.jobs.flows.values import Values
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.run_size import RunSize
-from stage5_ops.base.store.tasks import StoredTask
+from stage5_ops.base.store.runs import read_workflows
+from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
 BATCH, BATCH_SIZE = 100, 1_048_576
 """The most items that one turn checks or creates, and about how many characters they have."""
@@ -119,7 +121,18 @@ class ItemList:
         params = {name: {"from": name} for name in self._common()}
         params |= {name: reference.document() for name, reference in self._references.items()}
         size = RunSize(stored_jobs(self._store)).of_items(self._items, self._step.plan.job, params, self._common())
-        check_budget(size, self._store.run_budget)
+        if size > (budget := self._store.run_budget):
+            check_budget(size, with_reserve(budget) if self._cleans_up() else budget)
+
+    def _cleans_up(self) -> bool:
+        """Return whether this step, or a step around its run, has `when: always`."""
+        step = self._step.stored
+        while step.when != "always":
+            (run,) = read_workflows(self._store, [step.workflow_id], StoredWorkflow.parent, strict=False)
+            if not run.parent:
+                return False
+            (step,) = read_tasks(self._store, [run.parent], StoredTask.when, StoredTask.workflow_id, strict=False)
+        return True
 
     def _item(self, number: int) -> Item:
         value, job = self._items[number], self._step.plan.job

@@ -164,3 +164,14 @@ def test_retries_do_not_count_even_if_they_start_new_child_runs(flows: Flows) ->
         flows.service.retry_workflow("w", ANN)
     flows.finish_all()
     assert (flows.store.workflow_status("w"), flows.count()) == (Status.SUCCESS, 18)
+
+
+@pytest.mark.parametrize("nested", [False, True], ids=["itself", "around it"])
+@pytest.mark.parametrize(("count", "status"), [(12, Status.SUCCESS), (21, Status.FAILED)])
+def test_the_list_of_a_clean_up_may_use_the_reserve(flows: Flows, nested: bool, count: int, status: Status) -> None:
+    flows.put_flow("tidy", {"list": RETURNS, "each": LATE})
+    set_limits(flows.store, run_budget=10)
+    step = {"job": "tidy"} if nested else LATE
+    flows.submit({"list": RETURNS, "clean": {**step, "needs": ["list"], "when": "always"}})
+    flows.finish_all(THOUSAND[:count])
+    assert flows.store.workflow_status("w") is status
