@@ -58,7 +58,7 @@ ON_DEMAND = ("stage5/approvals", "stage5/ends", "stage5/groups", "stage5/items")
 """Shared files that few tasks need. Their many functions are created only in a call that uses them."""
 FOR_PLUGINS = ("write_schedule", "retention", "create_task")
 """The shared files that the scripts of plug-ins can use, in addition to FOR_ALL and their own shared.lua."""
-CALLED = {"exchange": ["report", "claim"], "report_and_start": ["report", "start"]}
+CALLED = {"exchange": ["report", "claim"], "report_and_start": ["report", "start"], "take_steps": ["cancel"]}
 """For each script that calls other whole scripts as functions, the names of those scripts."""
 
 _FINAL = ",".join(sorted(FINAL))
@@ -84,7 +84,7 @@ def source(name: str, folder: str = __name__) -> str:
     ten times as fast.
     """
     text, own = _read(name, folder), folder == __name__
-    for called in CALLED.get(name, ()) if own else ():
+    for called in CALLED.get(name, ()):
         # Leave out the header of the called script, so that the whole text has only one header.
         text = f"local function {called}(KEYS, ARGV)\n{_HEADER.sub('', _read(called))}end\n\n{text}"
     if not own and files(folder).joinpath("shared.lua").is_file():

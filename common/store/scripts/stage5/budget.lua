@@ -20,7 +20,11 @@ end
 
 -- Returns how many tasks an outermost run has, with the items that its steps are about to create.
 local function task_count(nesting)
-  return tonumber(fields(nesting.key, 'taskCount')[1] or '') or select(2, string.gsub(step_names(nesting.key), '%S+', ''))
+  local counted = tonumber(fields(nesting.key, 'taskCount')[1] or '')
+  if not (counted or nesting.steps) then
+    nesting.steps = select(2, string.gsub(step_names(nesting.key), '%S+', ''))
+  end
+  return counted or nesting.steps
 end
 
 -- Records that a step adds `count` tasks to its outermost run. They replace those that it has added before, so repeated

@@ -89,15 +89,20 @@ end
 
 -- Returns whether a cancel is on its way to this task, from a step around it. Task-managers pass a cancel inwards, one
 -- child run at a time. It does not reach a step with `when: always`, or anything inside such a step.
-local function cancel_comes(id)
+-- A script that changes nothing can pass a table `known`, which keeps the answers for the steps around tasks.
+local function cancel_comes(id, known)
   local nesting = nesting_of(id)
   if not nesting then
     return false
   end
   local step, when = unpack(fields(space .. 'task:' .. id, 'itemOf', 'when'), 1, 2)
   local outer = step or when ~= 'always' and nesting.parent
-  local phase, cancelled = unpack(outer and fields(space .. 'task:' .. outer, 'unresolved', 'cancelRequested') or {}, 1, 2)
-  return phase == 'open' and (cancelled == '1' or cancel_comes(outer))
+  known = known or {}
+  if outer and known[outer] == nil then
+    local phase, cancelled = unpack(fields(space .. 'task:' .. outer, 'unresolved', 'cancelRequested'), 1, 2)
+    known[outer] = phase == 'open' and (cancelled == '1' or cancel_comes(outer, known))
+  end
+  return outer and known[outer] or false
 end
 
 -- Returns `cancel_comes` for a task that was taken from a queue, and then sets the task aside.

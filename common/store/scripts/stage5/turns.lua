@@ -12,16 +12,17 @@ local function turn_of_step(id)
   return own and own + 2 or (redis.call('ZRANGE', due, 0, 0, 'WITHSCORES')[2] or now) + 1
 end
 
--- A run is large if it has more tasks than one workflow may have, or if they share a large value. Its ready tasks wait in
+-- A run is large if it has more than LARGE tasks, or if they share a large value. Its ready tasks wait in
 -- a lane of queue:pending: their scores are their turns plus a multiple of LANE.
 -- Two large runs may share a lane. All other tasks are in lane 0.
-local LARGE, LANE, LANES = 1000, 1e13, 887
+local LARGE, LANE, LANES = 100, 1e13, 887
 
--- Returns the number of a task's lane.
+-- Returns the number of a task's lane. Stage 1 has no lanes, so a run gets one only with a sign of stage 5: steps have
+-- added tasks to it, it has a job, or the store has an archive.
 local function lane_of(id)
   local nesting = nesting_of(id)
-  local size = nesting and not nesting.lane and fields(nesting.key, 'taskCount', 'sharesValues')
-  if size and (size[2] or (tonumber(size[1] or 0) or 0) > LARGE) then
+  local size = nesting and not nesting.lane and fields(nesting.key, 'taskCount', 'sharesValues', 'job')
+  if size and (size[2] or (size[1] or size[3] or has_archive()) and task_count(nesting) > LARGE) then
     nesting.lane = 0
     for at = 1, #nesting.run do
       nesting.lane = (nesting.lane * 31 + string.byte(nesting.run, at)) % LANES + 1

@@ -37,7 +37,7 @@ class Turn(NamedTuple):
 
     steps: list[Step]
     more: bool
-    """Whether other steps are due."""
+    """Whether other steps may be due."""
     in_the_way: bool
     """Whether it is the turn of a large run, and other work is active."""
 
@@ -53,7 +53,8 @@ class StepStore:
     def take(self, limit: int, *, only_small: bool = False) -> Turn:
         """Return steps to decide on. Without a `commit`, a step is due again after 5 s."""
         keys = [self._due, self._keys.delayed, self._taken]
-        left, ids, in_the_way = self._scripts.call("take_steps", self._by, keys, [limit, int(only_small)])
+        args = (limit, int(only_small), self._keys.control_prefix)
+        left, ids, in_the_way = self._scripts.call("take_steps", self._by, keys, args)
         hashes = read_hashes(self._redis, [self._keys.task(task_id) for task_id in ids]) if ids else []
         # A step may have been cancelled or retried between the two requests.
         steps = [Step(task_id, fields) for task_id, fields in zip(ids, hashes, strict=True)]

@@ -1,9 +1,10 @@
--- take_steps: takes steps that a task-manager has to look at, and opens the server steps that may start.
+-- take_steps: takes steps that a task-manager has to look at, and opens the server steps that may start. It also
+-- passes cancels on to items and child runs.
 -- If the caller dies, `promote` brings them back after LOOK_AGAIN.
 -- KEYS    8 steps:due  9 queue:delayed  10 steps:taken
 --         The ids come from the store, so the script builds the keys of the tasks.
--- ARGV    3 the most steps to take  4 '1' to pass over the steps of large runs
--- Returns {how many are left, the ids, 1 if a large run has had this turn while other work is active, else 0}
+-- ARGV    3 the most steps to take  4 '1' to pass over the steps of large runs  5 as ARGV[3] of cancel.lua
+-- Returns {0 if there was nothing to do, the ids, 1 if a large run has had this turn while other work is active, else 0}
 local stopped = on_hold()
 
 -- Opens a server step unless something keeps it waiting. These are the checks of `assign`. Returns whether it is open.
@@ -47,16 +48,87 @@ local function others_are_active()
   end
 end
 
--- Steps that become due meanwhile wait for this turn, so it is short: it has at most one server step, and drops or skips
--- at most BATCH tasks of cancelled runs.
-local BATCH = 50
+-- Steps that become due meanwhile wait for this turn, so it is short: it has at most one server step, and drops, skips or
+-- cancels about BATCH tasks of cancelled runs.
+local BATCH, OPEN_AGAIN = 50, 30000
+local work = 0
+
+-- Cancels tasks in the name of whoever has cancelled the step with this hash.
+local function cancel_for(step, ids)
+  local keys, own = { unpack(KEYS, 1, 7) }, by_json
+  keys[8], keys[9], keys[10], keys[11] = space .. 'queue:pending', KEYS[9], space .. 'agent:', space .. 'tasks:cancelling'
+  for at, id in ipairs(ids) do
+    keys[10 + 2 * at], keys[11 + 2 * at] = space .. 'task:' .. id, space .. 'task:' .. id .. ':history'
+  end
+  for _, text in ipairs(redis.call('LRANGE', step .. ':history', 0, -1)) do
+    local event = decoded(text)
+    by_json = event.verb == 'cancel' and cjson.encode(event.by) or by_json
+  end
+  cancel(keys, { ARGV[1], by, ARGV[5], unpack(ids) })
+  by_json = own
+end
+
+-- Returns which of a child run's tasks to cancel in this turn, and whether more are left. Those with an agent never wait.
+local function next_to_cancel(ids)
+  local waits, done = redis.call('ZMSCORE', index.PENDING, unpack(ids)), redis.call('ZMSCORE', index.CANCELLED, unpack(ids))
+  local chosen, size, more = {}, 0, false
+  for at, id in ipairs(ids) do
+    if waits[at] and size >= 2 * BATCH then
+      more = true
+    elseif not done[at] then
+      local status, when, requested, items =
+        unpack(fields(space .. 'task:' .. id, 'status', 'when', 'cancelRequested', 'itemsMade'), 1, 4)
+      if index[status] and not final[status] and when ~= 'always' and requested ~= '1' then
+        chosen[#chosen + 1], size = id, size + 1 + (tonumber(items or 0) or 0)
+      end
+    end
+  end
+  work = work + size
+  return chosen, more
+end
+
+-- Passes the cancel of a step on to its child run, or ends the step if that run is CANCELLED. Returns false for the rare
+-- cases that children.py decides: the run is gone, has ended otherwise, or waits for an approval.
+local function cancel_child(id, task)
+  local child, round = unpack(fields(task, 'child', 'childRound'), 1, 2)
+  local key, ids = space .. 'workflow:' .. (child or ''), {}
+  local parent, stub = unpack(fields(key, 'parent', 'stub'), 1, 2)
+  if parent ~= id or stub or not (round and step_is(task, 'open', round)) then
+    return false
+  end
+  for name in string.gmatch(step_names(key), '%S+') do
+    ids[#ids + 1] = child .. '.' .. name
+  end
+  work = work + #ids / 10
+  local ended = workflow_end(child)
+  if ended == 'CANCELLED' then
+    end_step(id, task, ended, ended, '')
+    return true
+  elseif ended then
+    return false
+  end
+  for _, asks in ipairs(redis.call('ZMSCORE', space .. 'approvals:waiting', unpack(ids))) do
+    if asks then
+      return false
+    end
+  end
+  local chosen, more = next_to_cancel(ids)
+  cancel_for(task, chosen)
+  redis.call('HSET', key, 'cancelled', 1)
+  redis.call('ZADD', KEYS[9], now + OPEN_AGAIN, id)
+  if more then
+    queue_step(id)
+  end
+  return true
+end
+
 local taken, large = {}, false
-for _ = 1, BATCH do
+while work < BATCH do
   local id = next_step()
   if not id then
     break
   end
-  large = large or lane_of(id) > 0
+  large, work = large or lane_of(id) > 0, work + 1
   redis.call('SET', KEYS[10], now_text, 'PX', 600000)
   local task = space .. 'task:' .. id
   local status, waits, phase, cancelled, plan =
@@ -66,7 +138,12 @@ for _ = 1, BATCH do
     if cancelled and skip_waiting_items(id, 'CANCELLED', settle, BATCH) then
       queue_step(id)
       break
-    elseif (cancelled or not stopped) and (phase ~= 'ready' or open_step(id, task)) then
+    end
+    local for_manager = not stopped
+    if cancelled then
+      for_manager = not cancel_child(id, task)
+    end
+    if for_manager and (phase ~= 'ready' or open_step(id, task)) then
       taken[#taken + 1] = id
       if #taken == tonumber(ARGV[3]) or string.find(plan or '', '^{"kind"') then
         break
@@ -74,4 +151,4 @@ for _ = 1, BATCH do
     end
   end
 end
-return { redis.call('ZCARD', KEYS[8]), taken, large and others_are_active() and 1 or 0 }
+return { work > 0 and 1 or redis.call('ZCARD', KEYS[8]), taken, large and others_are_active() and 1 or 0 }

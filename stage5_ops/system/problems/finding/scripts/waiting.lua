@@ -2,17 +2,19 @@
 -- KEYS    8 queue:pending  9 queue:delayed  10 tasks:unplaceable  11 tasks:unreachable  12 the prefix of task hashes
 -- ARGV    3 the most tasks to read of each list  4 for how many ms the leader sets a task aside at most
 -- Returns a JSON object: id -> a text that changes with the task
-local found, most = {}, tonumber(ARGV[3])
+local found, cancels, most = {}, {}, tonumber(ARGV[3])
 if redis.call('EXISTS', index.PENDING, KEYS[11]) == 0 then
   return '{}'
 end
 
--- Adds those tasks that have the status, and a value in the field. Damaged ones are added, too.
+-- Adds those tasks that have the status, and a value in the field. Damaged ones are added, too. A task that a cancel
+-- is about to reach waits for no agent.
 local function add(ids, status, field)
   for _, id in ipairs(ids) do
     if not found[id] then
       local task = fields(KEYS[12] .. id, 'status', 'updatedAt', field, 'unresolved')
-      if task[1] == status and not task[4] and (task[3] or '') ~= '' or task[1] and not index[task[1]] then
+      local waits = task[1] == status and not task[4] and (task[3] or '') ~= ''
+      if waits and not (status == 'PENDING' and cancel_comes(id, cancels)) or task[1] and not index[task[1]] then
         found[id] = task[1] .. (task[2] or '')
       end
     end

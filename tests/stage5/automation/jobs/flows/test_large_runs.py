@@ -1,5 +1,6 @@
 """A large run slows only itself, and its cancel comes first."""
 
+from collections import Counter
 from typing import Any
 
 import pytest
@@ -20,6 +21,7 @@ from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows, set_limi
 from tests.stage5.automation.jobs.flows.test_history_check import violations
 from tests.stage5.console.conftest import BOOT
 from tests.stage5.system.problems.finding.conftest import Watched
+from tests.stage5.system.problems.finding.test_stalls import later
 
 SMALL = {"a": {"params": {"sizes": [1]}}}
 """A workflow whose step needs one turn of a task-manager."""
@@ -192,3 +194,83 @@ def test_many_items_are_cancelled_in_batches_and_none_starts_meanwhile(flows: Fl
     assert (flows.ready(), flows.store.workflow_status("w"), violations(flows)) == ([], Status.CANCELLED, [])
     flows.service.retry_workflow("w", ANN)
     assert len(flows.ready()) == 250
+
+
+def commands_of_promotes(flows: Flows) -> list[int]:
+    """Call `promote` until nothing is left, and return how many commands each call ran in the test's database."""
+    database, counts = flows.redis.get_connection_kwargs()["db"], Counter[int]()
+    with flows.redis.monitor() as monitor:
+        while flows.store.promote("leader"):
+            pass
+        flows.redis.echo("done")
+        call = 0
+        for seen in monitor.listen():
+            if seen["db"] == database:
+                if seen["command"] == "ECHO done":
+                    break
+                call += seen["client_type"] != "lua"
+                counts[call] += 1
+    return list(counts.values())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("same_needs", [True, False])
+def test_no_script_is_long_when_many_tasks_need_many(flows: Flows, same_needs: bool) -> None:
+    steps: Any = {"a": {"shards": 150}}
+    for number in range(150):
+        own = f"own{0 if same_needs else number}"
+        steps |= {own: {}, f"b{number}": {"needs": [own, "a"], "when": "always"}}
+    flows.submit(steps)
+    flows.store.cancel_workflow("w", ANN)
+    counts = commands_of_promotes(flows)
+    assert (sum(counts) if same_needs else max(counts)) < 20_000
+    assert flows.redis.zcard(flows.keys.pending) == 150
+    assert flows.redis.keys("*:needed") == []
+
+
+def test_one_turn_cancels_many_small_child_runs(flows: Flows) -> None:
+    flows.submit({"go": {"job": flows.put_doubling_jobs(5)}})
+    innermost, *_ = flows.ready()
+    flows.store.cancel_workflow("w", BOB)
+    flows.turns(5)
+    assert (flows.store.workflow_status("w"), violations(flows)) == (Status.CANCELLED, [])
+    assert flows.store.history(innermost)[-1]["by"] == BOB
+
+
+def test_a_large_child_run_is_cancelled_in_batches_and_its_running_tasks_first(flows: Flows) -> None:
+    flows.put_flow("inner", {"a": {"shards": 150}, "b": {"needs": ["a"]}, "z": {}})
+    flows.submit({"go": {"job": "inner"}})
+    running = flows.backend.run(flows.ready()[-1])
+    flows.store.cancel_workflow("w", ANN)
+    flows.turns(1)
+    assert (flows.task(running.task_id).cancel_requested, flows.redis.zcard(flows.keys.pending)) == (True, 50)
+    assert (flows.ready(), flows.store.workflow_status("w")) == ([], Status.RUNNING)
+    flows.backend.ends(running)
+    assert (flows.ready(), flows.store.workflow_status("w"), violations(flows)) == ([], Status.CANCELLED, [])
+    flows.service.retry_workflow("w", ANN)
+    assert len(flows.ready()) == 150
+
+
+def test_tasks_that_wait_for_their_cancel_are_no_stalled_queue(flows: Flows) -> None:
+    flows.put_flow("inner", {"a": {}})
+    flows.submit({"go": {"job": "inner"}})
+    flows.settle()
+    system = Watched(flows.redis)
+    system.machine("web1")
+    assert "queue-stalled" in later(system, 400)
+    flows.store.cancel_workflow("w", ANN)
+    assert "queue-stalled" not in later(system, 400)
+
+
+@pytest.mark.parametrize("shape", ["items", "shards of a job", "shards"])
+def test_a_run_of_over_a_hundred_tasks_has_a_lane(flows: Flows, shape: str, local_archive: Archive) -> None:
+    if shape == "shards":
+        Mover(flows.store, local_archive, "m1").settle()
+    if shape == "shards of a job":
+        flows.put_flow("many", {"a": {"shards": 101}})
+        flows.run("many")
+    else:
+        flows.submit({"a": items(100) if shape == "items" else {"shards": 101}})
+    flows.settle()
+    flows.service.submit_all([Submission(task_id="z", content="true")], BOB)
+    assert "z" in [task.task_id for task in flows.store.ready(2)]
