@@ -1,28 +1,48 @@
-"""For `dts doctor`: which jobs and schedules are not trusted. Internal."""
+"""For `dts doctor`: which jobs and schedules are not trusted, or may not do what they used to. Internal."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 
+from common.domain.errors import Rejected
 from common.domain.formatting import json_object
+from common.domain.schedules.schedule import Schedule
 from common.domain.versions import JOBS
 from common.process.settings import Settings
+from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
-from dts_tools.doctor.verdicts import CheckResult, ok
+from dts_tools.doctor.verdicts import CheckResult, ok, warn
 from stage5_ops.automation.jobs.inputs import listed
+from stage5_ops.automation.jobs.mistakes import mistakes_in
+from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.protection import current_job
-from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.jobs.store import JobStore, StoredJob
 
 SECTION = "jobs"
+CHANGED_RULES: tuple[Callable[[TaskStore, Job | Schedule], Iterable[str]], ...] = (
+    lambda _, definition: [mistake.message for mistake in mistakes_in(definition)],
+)
+"""Each function says what this release would refuse, warn of or treat differently in a stored definition.
+
+These are no problems and send no messages, because the definition may be right.
+"""
 
 
 def checks(store: TaskStore, _settings: Settings) -> Iterator[CheckResult]:
-    """Yield their names, which an admin needs before choosing DTS_UNTRUSTED. Raises Unavailable."""
-    if JOBS not in store.used_features():
-        return
+    """An admin needs the names of the untrusted ones before choosing DTS_UNTRUSTED. Raises Unavailable."""
     jobs = (current_job(store, job_id) for job_id in JobStore(store).ids())
-    untrusted = [f"job {job.job_id}" for job in jobs if job and not job.trusted]
-    untrusted += [
-        f"schedule {stored.schedule_id}"
-        for stored in store.schedules(sorted(store.schedule_ids()))
-        if stored and not (stored.trusted or json_object(stored.spec_json).get("job"))
-    ]
-    yield ok("trust", f"not stored by an admin: {listed(untrusted)}" if untrusted else "all were stored by admins")
+    by_name: dict[str, StoredJob | StoredSchedule] = {f"job {job.job_id}": job for job in jobs if job}
+    by_name |= {f"schedule {one.schedule_id}": one for one in store.schedules(sorted(store.schedule_ids())) if one}
+    for name, stored in by_name.items():
+        # Another check reports a damaged definition.
+        with suppress(Rejected):
+            definition = stored.job if isinstance(stored, StoredJob) else stored.schedule
+            for rule in CHANGED_RULES:
+                for finding in rule(store, definition):
+                    yield warn(name, finding, "if that is not what you mean, correct it and store it again")
+    if JOBS in store.used_features():
+        untrusted = [name for name, stored in by_name.items() if not (stored.trusted or _only_starts_a_job(stored))]
+        yield ok("trust", f"not stored by an admin: {listed(untrusted)}" if untrusted else "all were stored by admins")
+
+
+def _only_starts_a_job(stored: StoredJob | StoredSchedule) -> bool:
+    return isinstance(stored, StoredSchedule) and bool(json_object(stored.spec_json).get("job"))

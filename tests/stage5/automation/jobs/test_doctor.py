@@ -28,3 +28,11 @@ def test_an_operators_workflows_are_named_until_an_admin_stores_them(redis: Redi
         "trust": "not stored by an admin: job weekly, schedule nightly",
     }
     assert put(admin=True) == {"trust": "all were stored by admins"}
+
+
+def test_a_likely_mistake_in_a_stored_job_is_named(redis: Redis) -> None:
+    store = Store(redis)
+    store.jobs.put_job("greet", Job.of({"params": {"name": {}}, "task": {"content": "echo $PARAM_NAM"}}), ANN)
+    (found,) = [result for result in checks(store.store, Settings()) if result.verdict == "warn"]
+    assert found.name == "job greet"
+    assert found.seen.endswith("did you mean PARAM_NAME?")
