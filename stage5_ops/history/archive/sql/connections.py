@@ -151,7 +151,7 @@ def _open_sqlite(path: Path, timeout: float) -> sqlite3.Connection:
     if problem := sqlite_problem():
         raise sqlite3.NotSupportedError(f"{problem}; {NEWER_SQLITE}")
     _create_private(path)
-    connection = sqlite3.connect(path, timeout, isolation_level=None, check_same_thread=False)
+    connection = sqlite3.connect(path, timeout=timeout, isolation_level=None, check_same_thread=False)
     deadline = time.monotonic() + timeout
     while True:
         try:
