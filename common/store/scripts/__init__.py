@@ -64,6 +64,8 @@ CALLED = {"exchange": ["report", "claim"], "report_and_start": ["report", "start
 _FINAL = ",".join(sorted(FINAL))
 
 _DEFINED = re.compile(r"^local (?:function )?(\w+(?:, \w+)*)", re.MULTILINE)
+_BETWEEN_PARTS = re.compile(r"\n\n+(?=(?:--.*\n+)*local )")
+"""A blank line before a definition that is not indented. Other blank lines are inside a definition."""
 _HEADER = re.compile(r"\A(--.*\n)+")
 _COMMENT_OR_STRING = re.compile(r"""--.*|'(?:\\.|[^'\\\n])*'|"(?:\\.|[^"\\\n])*\"""")
 
@@ -112,7 +114,7 @@ def _needed(names: frozenset[str], parts: Sequence[_Part]) -> list[_Part]:
 
 @cache
 def _parts(name: str, folder: str = __name__) -> list[_Part]:
-    parts = [_part(text) for text in _read(name, folder).strip().split("\n\n")]
+    parts = [_part(text) for text in _BETWEEN_PARTS.split(_read(name, folder).strip())]
     if name in ON_DEMAND:
         return [_wrapped(function, _needed(part.defines, parts)) for part in parts for function in part.defines]
     return parts

@@ -40,3 +40,12 @@ def test_the_core_marks_each_call_for_stage_5() -> None:
 def test_a_script_without_history_has_no_functions_for_it() -> None:
     assert not FUNCTION.findall(source("resign"))
     assert "entry" in FUNCTION.findall(source("report"))
+
+
+def test_a_blank_line_does_not_cut_a_shared_function(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    whole = "local function twice(n)\n\n  local sum = n + n\n\n-- a comment\n  return sum\n\nend"
+    (folder := tmp_path / "spaced_scripts").mkdir()
+    (folder / "shared.lua").write_text(f"{whole}\n\n\n-- Not needed.\nlocal function unused()\nend\n")
+    (folder / "double.lua").write_text("return twice(2)")
+    monkeypatch.syspath_prepend(tmp_path)
+    assert source("double", "spaced_scripts") == f"{whole}\n\nreturn twice(2)"
