@@ -16,6 +16,7 @@ _BACKGROUND = re.compile(r"(?<![&<>|])&(?![&>])")
 _DAEMON = re.compile(r"\b(?:setsid|daemonize|start-stop-daemon|screen +-\w*d|tmux +new)")
 _SECOND_JOB = re.compile(r"[0-9*] +[0-9*][-0-9*/,]* +[0-9*][-0-9*/,]* +\* +[0-9*][-0-9*/,]* +\S")
 _TYPOGRAPHIC = re.compile("[\xa0\u200b\u2060\ufeff]|(?<!\\S)[\u2013\u2014\u2018\u201c\u201e]")
+_CONDITION = re.compile(r"(?:^|&&)\s*(?:! +)?(?:\S*/)?(?:\[\[?|test|\(\(|grep -q\w*|mountpoint|pgrep|pidof)[ $].*&&")
 _PERCENT = "cron ends a command at the first % and passes the rest as its input"
 
 
@@ -70,6 +71,9 @@ def notes_on(command: str, shell: str) -> Iterator[str]:
         )
     elif _DAEMON.search(code):
         yield f"it seems to start a daemon, but {ended}. Start it with `systemd-run`"
+    last = code.rstrip("; ").rpartition(";")[2]
+    if _CONDITION.search(last) and "||" not in last:
+        yield "whenever the condition before `&&` is false, the run fails. Write `if CONDITION; then COMMAND; fi`"
     if _TYPOGRAPHIC.search(code):
         yield "the command has typographic quotes, dashes or blanks, which a shell takes for letters. Retype them"
 

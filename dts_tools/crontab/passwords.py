@@ -28,7 +28,7 @@ class Passwords:
 
     def __init__(self, entries: Iterable[CrontabEntry], prefix: str, also: Collection[str] = ()) -> None:
         """`prefix` starts the names of the secrets. The variables in `also` count whatever their names are."""
-        self._prefix, self._also = re.sub(r"[^a-z0-9]+", "-", prefix.lower()).strip("-")[:30] or "cron", also
+        self.prefix, self._also = re.sub(r"[^a-z0-9]+", "-", prefix.lower()).strip("-")[:30] or "cron", also
         self._found: dict[tuple[str, str], Password] = {}
         for entry in entries:
             if entry.schedule:
@@ -47,7 +47,7 @@ class Passwords:
 
     def _note(self, variable: str, value: str, *, line: int) -> str:
         if (variable, value) not in self._found:
-            name = f"{self._prefix}-{variable.lower().replace('_', '-')[:60]}"
+            name = f"{self.prefix}-{variable.lower().replace('_', '-')[:60]}"
             earlier = sum(one.secret.partition(".")[0] == name for one in self._found.values())
             self._found[variable, value] = Password(variable, f"{name}.{earlier + 1}" if earlier else name)
         self._found[variable, value].lines.append(line)

@@ -76,7 +76,8 @@ end
 
 -- Returns whether the schedule's task has a limit whose key begins with `dts.schedule.`, and that has no free place.
 local function at_own_limit(one)
-  local task = one.runs[1] and decoded(fields(space .. 'schedule:' .. one.id, 'spec')[1]).task
+  local spec = one.runs[1] and decoded(fields(space .. 'schedule:' .. one.id, 'spec')[1]) or {}
+  local task = type(spec.job) == 'string' and decoded(fields(space .. 'job:' .. spec.job, 'spec')[1]).task or spec.task
   for key, most in pairs(type(task) == 'table' and task.limits or {}) do
     if string.find(key, '^dts%.schedule%.') and redis.call('SCARD', space .. 'limit:' .. key) >= most then
       return true

@@ -74,6 +74,7 @@ _PREVIEWS = {
     help="Take this variable from a secret instead of storing its value (repeatable).",
 )
 @click.option("--dry-run", is_flag=True, help="Print the schedules as YAML for `apply`; nothing is changed.")
+@click.option("--jobs", is_flag=True, help="With --dry-run: print a job for each line, and a schedule that runs it.")
 @json_option
 @tasks_option
 @click.pass_context
@@ -102,6 +103,8 @@ def import_crontab(
     from dts_tools.crontab.passwords import Passwords
     from dts_tools.crontab.plan import plan_import
 
+    if given["jobs"] and not dry_run:
+        raise click.UsageError("--jobs only prints: add `--dry-run > FILE`, then run `dts apply FILE --take-over`")
     options = _options(given)
     zone = given["timezone"] or _local_zone()
     entries = _entries(crontab, zone, system=given["system"])
@@ -115,7 +118,12 @@ def import_crontab(
                 options = for_agents(options, place.tasks.agents())
         plan = plan_import(entries, stored or [], options)
         _note_lines(entries, plan)
-        _preview(printable(plan, passwords, given["secrets"]), as_json=as_json, compared=stored is not None)
+        _preview(
+            printable(plan, passwords, given["secrets"]),
+            as_json=as_json,
+            as_jobs=given["jobs"],
+            compared=stored is not None,
+        )
     else:
         with open_connection(ctx, redis_url) as place:
             stored = all_schedules(place.tasks)
@@ -127,7 +135,7 @@ def import_crontab(
     _note_leftovers(plan, options)
     _note_limit(plan, options)
     note_users(entries, plan)
-    note_passwords(ctx, passwords, given["secrets"])
+    note_passwords(ctx, plan, passwords, given["secrets"])
     if zones := dict.fromkeys(step.schedule.timezone for step in plan.steps):
         print_note(f"Times are in the time zone {' or '.join(zones)}.")
     jobs = sum(entry.runs for entry in entries)
@@ -201,14 +209,19 @@ def _note_lines(entries: Sequence["CrontabEntry"], plan: "ImportPlan") -> None:
                 print_note(f"line {entry.line}: {message}")
 
 
-def _preview(plan: "ImportPlan", *, as_json: bool, compared: bool) -> None:
-    from common.domain.schedules.files import schedules_to_yaml
+def _preview(plan: "ImportPlan", *, as_json: bool, as_jobs: bool, compared: bool) -> None:
+    from common.domain.yaml_files import yaml_text
+    from dts_tools.crontab.jobs import job_and_schedule
 
     steps = [step for step in plan.steps if step.action != "refuse"]
+    by_kind = {"schedules": [{"scheduleId": step.schedule_id, **step.schedule.document()} for step in steps]}
+    if as_jobs:
+        pairs = [job_and_schedule(step.schedule_id, step.schedule) for step in steps]
+        by_kind = {"jobs": [job for job, _ in pairs], "schedules": [schedule for _, schedule in pairs]}
     if as_json:
-        print_json({"schedules": [{"scheduleId": step.schedule_id, **step.schedule.document()} for step in steps]})
+        print_json(by_kind)
     else:
-        click.echo(schedules_to_yaml((step.schedule_id, step.schedule) for step in steps), nl=False)
+        click.echo(yaml_text([document for documents in by_kind.values() for document in documents]), nl=False)
     if not compared:
         print_note("If this crontab was imported before, its schedules may have other ids than these.")
         return

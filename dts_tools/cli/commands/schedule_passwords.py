@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 import click
 
-from dts_tools.cli.commands.schedule_storing import join_names
 from dts_tools.output.console import on_terminal, print_note
 
 if TYPE_CHECKING:
@@ -43,24 +42,28 @@ def printable(plan: "ImportPlan", passwords: "Passwords", chosen: Sequence[str])
     return replace(plan, steps=steps)
 
 
-def note_passwords(ctx: click.Context, passwords: "Passwords", chosen: Sequence[str]) -> None:
+def note_passwords(ctx: click.Context, plan: "ImportPlan", passwords: "Passwords", chosen: Sequence[str]) -> None:
     """Name the passwords that stay in the schedules, and print the commands that turn them into secrets."""
-    left = [one for one in passwords.found if one.variable not in chosen]
+    ids = {step.line: step.schedule_id for step in plan.steps if step.action != "refuse"}
+    left = [one for one in passwords.found if one.variable not in chosen and ids.keys() & one.lines]
     if not left:
         return
     names = list(dict.fromkeys(one.variable for one in left))
     print_note(f"warning: every viewer can read these values, which look like passwords: {', '.join(names)}.")
-    print_note("To turn them into secrets, run this as an admin of a `dts server`. Each `set` asks for the value:")
-    for one in left:
-        jobs = f"the job{'s in lines' if one.lines[1:] else ' in line'} {join_names(list(map(str, one.lines)), 5)}"
-        print_note(f"  dts secret set {one.secret} --any-task    # {one.variable} of {jobs}")
     print_note(
-        f"  {shlex.join([*_command(ctx), *(word for name in (*chosen, *names) for word in ('--secret', name))])}"
+        "Only a job can have a secret for itself. To turn the lines into jobs and the passwords into secrets, run this "
+        "as an admin of a `dts server`. Each `set` asks for the value:"
     )
+    for one in left:
+        jobs = " ".join(f"--job {ids[line]}" for line in one.lines if line in ids)
+        print_note(f"  dts secret set {one.secret} {jobs}    # {one.variable}")
+    again = shlex.join([*_command(ctx), *(word for name in (*chosen, *names) for word in ("--secret", name))])
+    print_note(f"  {again} > {passwords.prefix}-jobs.yaml")
+    print_note(f"  dts apply {passwords.prefix}-jobs.yaml --take-over")
 
 
 def _command(ctx: click.Context) -> list[str]:
-    """Return this import again, with --replace and without --dry-run. --redis is left out: it may have a password."""
+    """Return this import again, so that it prints jobs. --redis is left out: it may have a password."""
     given = ctx.params
     name = str(getattr(given["crontab"], "name", "<stdin>"))
     words = ["dts", "schedule", "import", "-" if name == "<stdin>" else name]
@@ -70,4 +73,5 @@ def _command(ctx: click.Context) -> list[str]:
         words += ["--label", f"{key}={value}"]
     words += {True: ["--system"], False: ["--user"]}.get(given["system"], [])
     words += {True: ["--keep-users"], False: ["--drop-users"]}.get(given["keep_users"], [])
-    return [*words, "--replace"]
+    words += [] if given["max_runs"] is None else ["--max-runs", str(given["max_runs"])]
+    return [*words, "--replace", "--dry-run", "--jobs"]

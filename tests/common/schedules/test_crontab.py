@@ -175,6 +175,11 @@ def test_a_line_that_would_do_something_else_is_left_out(line: str, reason: str)
     [
         ("(sleep 1; echo done > f) &", "background"),
         ("/opt/a &> /dev/null", "> FILE 2>&1"),
+        (r'[ "$(date +\%u)" = 3 ] && report', "if CONDITION"),
+        ("cd /srv && test -f ready && ./load", "if CONDITION"),
+        ("mountpoint -q /mnt && backup", "if CONDITION"),
+        ("test -x /opt/a && /opt/a || true", ""),
+        ("if [ -f a ] && [ -f b ]; then load; fi", ""),
         ("setsid /opt/server", "systemd-run"),
         ("date +%F > f", r"write \%"),
         (r"grep 'a\\.b' f", "Debian"),
