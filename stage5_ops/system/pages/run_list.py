@@ -27,7 +27,7 @@ ROUNDS = 6
 REMEMBERED = 20
 """The most workflows that a cursor keeps from appearing again."""
 WAITING = 200
-"""How many waiting tasks to read, to find the workflows that are between two steps."""
+"""How many waiting tasks to read, to find the workflows that are between two steps; also for skipped tasks."""
 
 
 @dataclass(slots=True)
@@ -84,7 +84,7 @@ class RunList:
         for turn in range(ROUNDS):
             try:
                 found = self._service.find(self._query, max(1, limit - len(self._rows)), position)
-                self._add(found.tasks)
+                self._add(self._with_skipped(found.tasks, position, found.next_cursor))
             except Unavailable:
                 if not (turn and self._rows):
                     raise
@@ -97,6 +97,18 @@ class RunList:
         self._add_causes()
         marks = [*self._earlier, *self._unfinished_at(position)][-REMEMBERED:] if position else []
         return list(self._rows.values()), "!".join([position, *marks])
+
+    def _with_skipped(self, tasks: Sequence[Task], start: str, end: str) -> Sequence[Task]:
+        """Add the cancelled steps between two positions, because a workflow succeeds if all its steps are skipped."""
+        query, sign = self._query, 1 if self._query.oldest_first else -1
+        if Status.SUCCESS not in query.statuses or Status.CANCELLED in query.statuses:
+            return tasks
+        steps = [
+            task
+            for task in self._service.find(replace(query, statuses=(Status.CANCELLED,)), WAITING, start).tasks
+            if task.workflow and (not end or sign * _ms(task.updated_at) <= sign * entry_of(end).score)
+        ]
+        return sorted([*tasks, *steps], key=lambda task: sign * _ms(task.updated_at))
 
     def _add(self, tasks: Sequence[Task]) -> None:
         if unread := sorted({task.workflow for task in tasks if task.workflow} - self._workflows.keys()):

@@ -8,8 +8,11 @@ import pytest
 
 from common.domain.result import Reason, failure
 from common.domain.workflows.workflow import Workflow
+from tests.stage5.automation.jobs.flows import nesting
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 from tests.stage5.console.test_tasks import listed
+
+office = nesting.office
 
 
 def submit(backend: ConsoleBackend, workflow_id: str, steps: str = "ab") -> None:
@@ -56,3 +59,19 @@ def test_workflows_are_cancelled_and_retried_with_tasks(browser: Browser, backen
     retried = browser.post("/tasks/retry", all="runs", query="status=CANCELLED")
     assert "2 queued for a retry." in browser.followed(retried).text
     assert len(listed(browser.get("/tasks?status=PENDING").text)) == 3
+
+
+@pytest.mark.parametrize("order", ["oldest", "newest"])
+def test_a_workflow_whose_only_step_was_skipped_is_among_the_successes(office: nesting.Nesting, order: str) -> None:
+    steps = {"tasks": {"only": {"content": "x", "onlyIf": {"from": "go"}}}}
+    office.put("root", "jobs/maybe", params={"go": {"type": "boolean", "default": False}}, workflow=steps)
+    office.finish(office.post("ann", "tasks", taskId="first", content="x"))
+    run = office.start("maybe")
+    office.settle()
+    submit(office.backend, "cancelled")
+    office.store.cancel_workflow("cancelled", "ann")
+    office.finish(office.post("ann", "tasks", taskId="last", content="x"))
+    found = [
+        key for page in pages(office.browser("ann"), f"/runs?status=SUCCESS&limit=1&order={order}") for key in page
+    ]
+    assert found == ["first", f"workflow:{run}", "last"][:: 1 if order == "oldest" else -1]
