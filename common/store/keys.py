@@ -92,6 +92,7 @@ class Keys:
         self.heartbeats = f"{namespace}heartbeats"
         self.applied = f"{namespace}reports:applied"
         self.refused = f"{namespace}reports:refused"
+        self.retry_reserved = f"{namespace}retry:reserved"
         self.pending = f"{namespace}queue:pending"
         self.delayed = f"{namespace}queue:delayed"
         self.known_agents = f"{namespace}agents:known"

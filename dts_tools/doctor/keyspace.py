@@ -107,6 +107,7 @@ class KeySpace:
             **dict.fromkeys([keys.quarantined, keys.evicted, keys.cancelling, keys.expiring, keys.schedules], "zset"),
             keys.unreachable: "zset",
             **dict.fromkeys([keys.unplaceable, keys.workflows], "zset"),
+            keys.retry_reserved: "hash",
             **dict.fromkeys(
                 [keys.heartbeats, keys.applied, keys.refused, keys.schedule_outcomes, keys.seen_agents, keys.figures],
                 "hash",
