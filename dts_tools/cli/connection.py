@@ -11,13 +11,13 @@ import click
 from click.core import ParameterSource
 
 from common.clock import Clock, SystemClock
-from common.domain.errors import BadSetting, Unavailable, Unready
+from common.domain.errors import BadSetting, Unready
 from dts_client.environment import advice_in_task
 from dts_client.errors import NotConnected
 from dts_client.login import Login, with_saved_login
 from dts_tools.cli.api_settings import ENV_FILE, api_login, local_cluster_env, warn_of_settings
 from dts_tools.cli.context_keys import API_URL
-from dts_tools.cli.errors import Unreachable
+from dts_tools.cli.errors import NoServer, Unreachable
 from dts_tools.output.console import print_note
 
 if TYPE_CHECKING:
@@ -236,7 +236,7 @@ def settings_for(redis_url: str | None) -> "Settings":
                 f"this command needs the store itself, and your login is only for the API at {url}. Run it on the "
                 "server, with --redis-url; for `dts server` that is unix://DIR/store/valkey.sock, in its data directory"
             )
-        raise Unavailable(f"no server is set, and no stage runs in {settings.home}{advice_in_task()}")
+        raise NoServer(f"no server is set, and no stage runs in {settings.home}{advice_in_task()}")
     # Take all addresses from the stage, so that the command doesn't mix servers of two systems.
     places: dict[str, Any] = {name: found.get(f"DTS_{name.upper()}", "") for name in PLACES}
     places["namespace"] = settings.namespace or found.get("DTS_NAMESPACE", "")

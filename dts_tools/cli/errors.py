@@ -27,6 +27,12 @@ from dts_client.errors import SessionEnded, Untrusted
 from dts_tools.output.console import colour_wanted, many_lines, one_line
 from dts_tools.output.exit_codes import ExitCode
 
+
+class NoServer(Unavailable):
+    """No option, setting or login names a server, and no stage runs here. Internal."""
+
+
+CHECK_SERVER = "Check that this server runs, and that its address is right."
 _UNSURE = "The request may have been carried out"
 """The API's answers end with the same sentence."""
 _OUTCOMES: dict[type[BaseException], tuple[ExitCode, str]] = {
@@ -47,10 +53,11 @@ _OUTCOMES: dict[type[BaseException], tuple[ExitCode, str]] = {
     ),
     Untrusted: (ExitCode.UNREACHABLE, ""),
     Unready: (ExitCode.UNREACHABLE, ""),
-    Unavailable: (
+    NoServer: (
         ExitCode.UNREACHABLE,
-        "`dts ps` shows what runs here, `dts up 1 -d` starts stage 1. Or run `dts login URL`, or set DTS_REDIS_URL.",
+        "Run `dts login URL`, or set DTS_REDIS_URL. Without a server, `dts up 1 -d` starts stage 1.",
     ),
+    Unavailable: (ExitCode.UNREACHABLE, CHECK_SERVER),
     DtsError: (ExitCode.USAGE, ""),
     OSError: (ExitCode.USAGE, ""),
 }

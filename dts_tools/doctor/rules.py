@@ -143,7 +143,7 @@ RETENTION = Rule(
 AGENTS = Rule(
     "agents",
     "an agent is running",
-    "start one; `dts up 1 -d` starts the whole of stage 1 on this machine",
+    "start one for this system; `dts docs agents` says how",
     verdict=Verdict.WARN,
 )
 LETTERS = Rule(

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import click
 from click.core import ParameterSource
 
+from dts_tools.cli.context_keys import API_URL
 from stage5_ops.base.data_option import directory_of_socket
 
 if TYPE_CHECKING:
@@ -35,3 +36,15 @@ def open_target(
     if not data and (known.redis_url or (not create and "DTS_REDIS_URL" in local_cluster_env(known.home))):
         return redis_target(settings_for(url), " --redis-url URL" if in_command else "")
     return directory_target(data, create=create)
+
+
+def has_server(ctx: click.Context, redis_url: str | None) -> bool:
+    """Return whether an option, a setting, the saved login or `dts up` names a server."""
+    from dts_tools.cli.api_settings import api_login, local_cluster_env
+
+    if ctx.obj or redis_url or api_login(ctx.meta.get(API_URL), redis_url):
+        return True
+    from common.process.settings import Settings
+
+    settings = Settings.load()
+    return bool(settings.redis_url or local_cluster_env(settings.home))

@@ -13,6 +13,7 @@ from click.core import ParameterSource
 
 from common.domain.errors import BadSetting, DtsError, Unavailable
 from common.process.plugins import plugin_modules
+from dts_tools.cli.errors import NoServer
 from dts_tools.cli.options import json_option, server_option
 from dts_tools.output.console import print_note, waiting
 from dts_tools.output.exit_codes import ExitCode
@@ -25,16 +26,13 @@ if TYPE_CHECKING:
     from dts_tools.doctor.store_check import StoreCheckOptions
 
 RECORD = click.Path(exists=True, path_type=Path)
-_WAYS_TO_A_STORE = (
-    "--data DIR checks a `dts server` on this machine, --redis-url names another server, "
-    "`dts up 1 -d` starts stage 1 here"
-)
+_WAYS_TO_A_STORE = "--data DIR checks a `dts server` on this machine, --redis-url names another server"
 
 
 @click.command(short_help="Check this machine, Redis and the stored data.")
 @click.option("--repair", is_flag=True, help="Repair what can be repaired safely, and list the repairs.")
 @click.option("--all", "everything", is_flag=True, help="Read every task with its history, not only a sample.")
-@click.option("--history", is_flag=True, help="Check the histories of all tasks against the invariants I1 to I36.")
+@click.option("--history", is_flag=True, help="Check the histories of all tasks against the invariants.")
 @click.option("--journal", type=RECORD, metavar="PATH", help="With --history: a record written by the tasks.")
 @click.option("--client-log", type=RECORD, metavar="FILE", help="With --history: a client's record of its calls.")
 @click.option("--data", type=RECORD, metavar="DIR", help="Check the data directory of `dts server`, as its owner.")
@@ -167,6 +165,8 @@ def _build_report(
         report.why = "a setting is wrong"
     except Unavailable as error:
         report.why = f"{error}; {_WAYS_TO_A_STORE}"
+        if isinstance(error, NoServer):
+            report.why += ", `dts up 1 -d` starts stage 1 here"
     return report
 
 

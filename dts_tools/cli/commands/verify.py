@@ -7,7 +7,7 @@ import click
 
 from common.domain.errors import Unavailable
 from dts_tools.cli.commands.demo import LANGUAGES, complete_stage, scenario_of
-from dts_tools.cli.errors import print_error
+from dts_tools.cli.errors import CHECK_SERVER, NoServer, print_error
 from dts_tools.cli.options import json_option, server_option
 from dts_tools.output.exit_codes import ExitCode
 
@@ -52,15 +52,16 @@ def verify(
         spec, scenario = scenario_of(stage)
     paper = make_reporter(spec, scenario, lang or language_of(), as_json=as_json)
     prefix = f"verify-{secrets.token_hex(3)}-"
+    advice = f"`dts up {stage} -d` starts this stage here; --redis-url selects another system."
     try:
         with attached(redis_url, prefix) as there:
             why = _obstacle(there, spec)
             if not why:
                 ctx.exit(Verifier(there, scenario, paper, prefix, within).run())
     except Unavailable as error:
-        why = str(error)
+        why, advice = str(error), advice if isinstance(error, NoServer) else CHECK_SERVER
     paper.nothing(why)
-    print_error(f"can't check: {why}", "`dts up 1 -d` starts stage 1 here; --redis-url selects another system.")
+    print_error(f"can't check: {why}", advice)
     ctx.exit(ExitCode.USAGE)
 
 

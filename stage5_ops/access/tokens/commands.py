@@ -16,7 +16,8 @@ from dts_tools.cli.errors import NotFound, Refused, Unreachable
 from dts_tools.cli.options import json_option, tasks_option
 from dts_tools.output.console import print_json, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
-from stage5_ops.base.data_option import data_option
+from stage5_ops.base.data_option import data_option, own_directory
+from stage5_ops.base.target_option import has_server
 
 if TYPE_CHECKING:
     from stage5_ops.access.tokens.places import Place
@@ -238,6 +239,8 @@ def _open_store(ctx: click.Context, redis_url: str | None, data: Path | None) ->
     from dts_tools.cli.connection import current_caller, open_tasks
     from stage5_ops.access.tokens.places import ApiTokens
 
+    if not (data or has_server(ctx, redis_url)):
+        data = own_directory()
     if data:
         from stage5_ops.access.tokens.direct import RedisTokens, service_of_directory
 

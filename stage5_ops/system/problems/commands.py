@@ -16,6 +16,7 @@ from dts_tools.cli.options import SECONDS, json_option, tasks_option
 from dts_tools.output.console import Cell, on_terminal, print_details, print_json, print_line, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.base.data_option import data_option, default_path
+from stage5_ops.base.target_option import has_server
 
 if TYPE_CHECKING:
     from dts_client.http import Http
@@ -170,7 +171,7 @@ def _open(ctx: click.Context, redis_url: str | None, data: Path | None) -> Itera
 
     if data and (ctx.meta.get(API_URL) or ctx.get_parameter_source("redis_url") is ParameterSource.COMMANDLINE):
         raise click.UsageError("--data can't be combined with --api-url or --redis-url: name one server.")
-    if not data and not _has_server(ctx, redis_url):
+    if not data and not has_server(ctx, redis_url):
         data = default_path()
         if not (data / "server.json").exists():
             raise Unreachable("no server is set. Run `dts login URL`, or on the server's machine add --data DIR")
@@ -181,17 +182,6 @@ def _open(ctx: click.Context, redis_url: str | None, data: Path | None) -> Itera
         if refused.code != "NOT_FOUND" or isinstance(refused, Misdirected):
             raise
         raise WrongInput("this API can't list problems: upgrade it to a `dts server` newer than 0.5.0") from None
-
-
-def _has_server(ctx: click.Context, redis_url: str | None) -> bool:
-    from dts_tools.cli.api_settings import api_login, local_cluster_env
-
-    if ctx.obj or redis_url or api_login(ctx.meta.get(API_URL), redis_url):
-        return True
-    from common.process.settings import Settings
-
-    settings = Settings.load()
-    return bool(settings.redis_url or local_cluster_env(settings.home))
 
 
 @contextmanager

@@ -146,7 +146,7 @@ ENDINGS: list[tuple[BaseException, ExitCode, str]] = [
     (CorruptTask("task 'x' can't be read back"), ExitCode.USAGE, "redis-cli"),
     (DuplicateAgent("agent-1 lives"), ExitCode.REFUSED, "agent-1 lives"),
     (UnsafeServer("it evicts"), ExitCode.UNREACHABLE, "it evicts"),
-    (Unavailable("Redis is away"), ExitCode.UNREACHABLE, "`dts up 1 -d` starts stage 1"),
+    (Unavailable("Redis is away"), ExitCode.UNREACHABLE, "Check that this server runs"),
     (Unanswered("Redis is away"), ExitCode.UNREACHABLE, "The request may have been carried out"),
     (PermissionError(13, "Permission denied", "/x"), ExitCode.USAGE, "'/x'"),
     (DtsError("text with \x1b[2J"), ExitCode.USAGE, r"text with \x1b[2J."),

@@ -6,6 +6,10 @@ BUCKET_IN_ENDPOINT = (
     "If the host in DTS_ARCHIVE_S3_ENDPOINT begins with the bucket's name, set DTS_ARCHIVE_S3_ADDRESSING=virtual. "
     "If its path names a bucket, move that path to DTS_ARCHIVE_FILES, right after s3://"
 )
+LINK_IN_FOLDER = (
+    "If a folder in it is a symbolic link, put the real folder in its place. "
+    "To use another disk, move all of it there, and set DTS_ARCHIVE_FILES"
+)
 
 
 class MissingObject(Unready):
@@ -29,4 +33,5 @@ class UnlistedObject(Unready):
 
     @classmethod
     def at(cls, place: str) -> "UnlistedObject":
-        return cls(f"{place} stores files but does not list them, so backups and deletion fail. {BUCKET_IN_ENDPOINT}")
+        advice = BUCKET_IN_ENDPOINT if place.startswith("s3://") else LINK_IN_FOLDER
+        return cls(f"{place} stores files but does not list them, so backups and deletion fail. {advice}")

@@ -218,5 +218,8 @@ def test_a_store_that_lists_nothing_gives_no_backup(
     source: RedisProcess, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(FolderStore, "list", lambda *_: iter(()))
-    assert "does not list them" in dts("backup", file, "--redis-url", source.url, code=5)
+    printed = dts("backup", file, "--redis-url", source.url, code=5)
+    assert "does not list them" in printed
+    assert "symbolic link" in printed
+    assert "DTS_ARCHIVE_S3" not in printed
     assert not file.exists()
