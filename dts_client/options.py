@@ -72,6 +72,43 @@ COUNTERPARTS = {"startAt": "delay", "delay": "start_at", "startBy": "start_withi
 """The fields that set the same thing, as a time or as a duration. Internal."""
 _UNLISTED = ("type", "scriptEncoding")
 """Fields of a task that are of no use as options, but were always accepted."""
+SIMILAR = 0.65
+"""How similar to a field a name must be to count as a typing error. At 0.6, `queue` is like `reuse`. Internal."""
+_IN_OTHER_TOOLS = {
+    "after": "needs dependson upstream",
+    "atOnce": "serial forks parallelism maxparallel concurrency throttle",
+    "content": "command commands cmd run script execstart",
+    "cwd": "dir chdir workdir workingdir workingdirectory",
+    "delay": "countdown deferby",
+    "env": "environment variables vars",
+    "forEach": "loop matrix withitems withparam",
+    "labels": "queue queuename routingkey hosts runson nodeselector",
+    "limits": "concurrency pool mutex lock resourcegroup",
+    "maxRetryDelay": "retrybackoffmax",
+    "needs": "after depends dependson requires runafter upstream",
+    "notify": "mailto email notifications",
+    "onlyIf": "if condition",
+    "overlap": "concurrencypolicy maxinstances",
+    "params": "inputs parameters with",
+    "retries": "retry maxretries backofflimit",
+    "retryDelay": "defaultretrydelay retrydelayseconds",
+    "retryOn": "autoretryfor",
+    "returns": "output outputs register",
+    "startAt": "eta runat runafter deferuntil",
+    "startWithin": "expires startingdeadlineseconds",
+    "stopAfter": "failfast anyerrorsfatal",
+    "tasks": "steps jobs",
+    "timeout": "timelimit softtimelimit jobtimeout executiontimeout activedeadlineseconds",
+    "user": "becomeuser runas runasuser",
+    "when": "triggerrule",
+    "workflow": "steps tasks",
+}
+
+
+def fields_for(word: str) -> list[str]:
+    """Return the fields that do what this word does in Celery, Ansible, Airflow and other tools. Internal."""
+    plain = word.lower().replace("_", "").replace("-", "")
+    return [field for field, words in _IN_OTHER_TOOLS.items() if plain in words.split()]
 
 
 def json_name(name: str) -> str:
@@ -92,7 +129,9 @@ def check_options(options: Mapping[str, object], known: frozenset[str], function
         advice = "`dts docs tasks` lists the fields of a task"
         if name in StepOptions.__optional_keys__:
             advice = f"Write .map(items).options({name}=...)"
-        elif similar := sorted(get_close_matches(name, known)):
+        elif ours := sorted(option for option in known if json_name(option) in fields_for(name)):
+            advice = f"Did you mean {' or '.join(ours)}?"
+        elif not fields_for(name) and (similar := sorted(get_close_matches(name, known, cutoff=SIMILAR))):
             advice = f"Did you mean {' or '.join(similar)}?"
         raise InvalidTask(f"{function}: there is no option {name}. {advice}")
 

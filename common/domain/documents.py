@@ -15,6 +15,7 @@ from common.domain.stage5.approval import ONLY_JOBS
 from common.domain.syntax.values import TOO_DEEP, BadSyntax, DuplicateKey, line_of
 from common.domain.text import json_document
 from common.domain.validation import DOCUMENT_CONFIG, BadField, checking
+from dts_client.options import SIMILAR, fields_for
 
 __all__ = ["DOCUMENT_CONFIG", "BadField", "DocumentReader", "checking"]
 
@@ -113,11 +114,30 @@ class DocumentReader:
             return ONLY_JOBS
         part = self._other_parts.get(path.partition(".")[0], self._parts) if path else model
         known = [info.alias or field for field, info in part.model_fields.items()]
-        near = similar_fields(name, known)
-        return Phrase(f"; did you mean {near[0]!r}?", "document.near", near[0]) if near else ""
+        if path.split(".")[-2:-1] == ["tasks"]:
+            known += [*sorted(WORKFLOW_FIELDS), "params"]
+        elif path == "workflow":
+            known = ["tasks", "notify", "lateAfter", "files"]
+        near, elsewhere = similar_fields(name, known), self._other_place(path, name)
+        # `timeout` at the top of a job is in the wrong place, and no typing error for `timezone`.
+        if near and (fields_for(name) or not elsewhere):
+            return Phrase(f"; did you mean {near[0]!r}?", "document.near", near[0])
+        return elsewhere
+
+    def _other_place(self, path: str, name: str) -> str:
+        """Return where a field belongs that was written outside its task, or ''."""
+        of_tasks = {info.alias for info in self._parts.model_fields.values()} if path in ("", "workflow") else set()
+        for field in (name, *fields_for(name)):
+            if field in WORKFLOW_FIELDS:
+                return phrase("document.of-step", "; write {} in a task of a workflow", repr(field))
+            if field in of_tasks:
+                return phrase("document.of-task", "; write {} inside the task that needs it", repr(field))
+        return ""
 
 
 def similar_fields(name: str, known: list[str]) -> list[str]:
     """Return the fields that may be meant, best first. In a tie, the earlier one wins: `retries` before `returns`."""
-    near = get_close_matches(name, known)
+    if ours := fields_for(name):
+        return [field for field in ours if field in known]
+    near = get_close_matches(name, known, cutoff=SIMILAR)
     return sorted(near, key=lambda field: (-SequenceMatcher(None, field, name).ratio(), known.index(field)))

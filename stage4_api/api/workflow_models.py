@@ -72,6 +72,8 @@ class WorkflowSubmitted(ApiModel):
     """For tasks with `onEach`."""
     existed: bool | None = None
     """True if the workflow was submitted before. Then nothing was changed."""
+    warnings: list[str] | None = None
+    """Likely mistakes, such as a reference that is passed as plain data."""
 
 
 class WorkflowTask(ApiModel):

@@ -3,6 +3,7 @@
 from common.domain.errors import Unanswered, Unavailable, UnknownMethod
 from common.domain.phrases import phrase
 from common.domain.status import Answer, Status
+from common.domain.workflows.mistakes import warnings_about
 from common.domain.workflows.steps import with_steps
 from common.domain.workflows.workflow import LARGEST, MAX_TASKS, Workflow
 from common.service.schedules import Document
@@ -54,6 +55,8 @@ def submit_workflow(context: Context, request: Request) -> Reply:
         document |= {name: shown[name] for name in ("status", "each") if name in shown}
     if not new:
         document["existed"] = True
+    if warnings := warnings_about(workflow):
+        document["warnings"] = warnings
     return Reply(document, 201 if new else 200, {"Location": f"/api/v1/workflows/{workflow_id}"})
 
 

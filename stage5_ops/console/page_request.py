@@ -23,6 +23,7 @@ from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.page_versions import PageVersions
 from stage5_ops.console.render_cache import RenderCache
 from stage5_ops.console.sessions import Session, Signer
+from stage5_ops.console.translation import translated
 
 LIVE = "X-Live"
 """The header of requests by which a page updates itself."""
@@ -129,6 +130,12 @@ class PageRequest:
             own = self.console.runner_alarms(self.context.service) if self.role and not stale() else []
             return [replace(one, runbook="", kind="") for one in ([outage("")] if self.role and stale() else own)]
         return banner_alarms(seen, stale()) if seen else ()
+
+    def warnings(self, texts: Sequence[str]) -> list[FlashMessage]:
+        """Return the first warnings as messages for `then`. They are shortened to fit into a cookie."""
+        return [
+            FlashMessage("submit.mistake", "note", {"why": translated(text, self.words)[:350]}) for text in texts[:2]
+        ]
 
     def then(self, where: str, *messages: FlashMessage) -> Response:
         """Redirect to another page, which shows the messages."""

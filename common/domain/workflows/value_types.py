@@ -34,8 +34,13 @@ def check_use(field: str, reference: Reference, source: ValueType, wanted: Value
         advice = phrase("reference.compare", '; compare it with a value of its type, like `equals: "yes"` for a text')
     elif field == "forEach":
         wanted = ("list",)
-    if any(has != needs for has, needs in zip(found, wanted, strict=False)):
+    if any(not _fits(field, has, needs) for has, needs in zip(found, wanted, strict=False)):
         english = "needs the type {}, but {} has the type {}{}"
         raise ValueError(
             phrase("reference.type", english, " of ".join(wanted), str(reference), " of ".join(found), advice)
         )
+
+
+def _fits(field: str, has: str, needs: str) -> bool:
+    """A job reads a single value by the type of its parameter, so only a run can show whether a text fits."""
+    return has == needs or (field == "params" and has != "list" and {has, needs} != {"number", "boolean"})

@@ -14,10 +14,12 @@ from dts_tools.cli.commands.schedule_storing import (
     warn_of_days,
     warn_of_functions,
     warn_of_machines,
+    warn_of_mistakes,
 )
 from dts_tools.cli.errors import Refused
 from dts_tools.cli.notify_options import notify_from, notify_options
 from dts_tools.cli.options import SECONDS, PairType, include_option, tasks_option
+from dts_tools.output.console import print_note
 
 
 @click.command(short_help="Create a schedule in one line.")
@@ -68,6 +70,7 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
     uploads = Uploads()
     schedule = Schedule.of(uploads.with_ids(_fields(**given)))
     warn_of_days([schedule])
+    warn_of_mistakes({schedule_id: schedule})
     warn_of_functions([] if given["type"] else [schedule], "--type CALL --replace")
     with open_connection(ctx, redis_url) as place:
         if schedule.job and schedule.params:
@@ -108,7 +111,9 @@ def _fields(
 
 def _typed(service: object, job_id: str, pairs: Sequence[tuple[str, str]]) -> dict[str, Any]:
     """Convert values to the types of the job's parameters. Invalid text stays, so that the server refuses it."""
-    from common.domain.stage5.parameter_values import texts_by_name, typed_value
+    import shlex
+
+    from common.domain.stage5.parameter_values import list_warnings, texts_by_name, typed_value
     from common.service import stage5
 
     declared = (stage5.operations(service).job(job_id) or {}).get("params") or {}
@@ -116,4 +121,6 @@ def _typed(service: object, job_id: str, pairs: Sequence[tuple[str, str]]) -> di
         texts = texts_by_name(declared, pairs)
     except ValueError as error:
         raise click.UsageError(str(error)) from None
+    for warning in list_warnings(declared, texts, shlex.quote):
+        print_note(f"warning: {warning}")
     return {name: typed_value(declared.get(name, {}), text) for name, text in texts.items()}

@@ -20,6 +20,7 @@ from dts_tools.cli.commands.schedule_storing import (
     stored_or_none,
     warn_of_days,
     warn_of_functions,
+    warn_of_mistakes,
 )
 from dts_tools.cli.options import json_option, tasks_option
 from dts_tools.output.console import print_json, print_note, print_table
@@ -62,6 +63,7 @@ def apply(ctx: click.Context, files: Sequence[BinaryIO], dry_run: bool, as_json:
     uploads = Uploads()
     wanted = _read(files, uploads)
     warn_of_days(wanted.values())
+    warn_of_mistakes(wanted)
     warn_of_functions(wanted.values(), "`type: CALL`")
     if dry_run:
         _preview(wanted, stored_or_none(ctx, redis_url), as_json=as_json)

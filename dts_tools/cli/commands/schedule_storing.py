@@ -1,6 +1,6 @@
 """What `dts schedule add`, `apply` and `import` share: storing schedules, and reporting on it. Internal."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
@@ -211,6 +211,15 @@ def warn_of_functions(schedules: Iterable["Schedule"], option: str) -> None:
         for task in tasks_by_path(schedule.task, schedule.workflow).values():
             if warning := function_warning(task, option):
                 print_note(f"warning: {warning}")
+
+
+def warn_of_mistakes(schedules: Mapping[str, "Schedule"]) -> None:
+    """Warn about likely mistakes in the tasks of these schedules."""
+    from common.domain.workflows.mistakes import warnings_about
+
+    for schedule_id, schedule in schedules.items():
+        for warning in warnings_about(schedule.task or schedule.workflow):
+            print_note(f"warning: {schedule_id}: {warning}")
 
 
 def warn_of_machines(tasks: "Tasks", schedule: "Schedule") -> None:

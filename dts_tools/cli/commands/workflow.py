@@ -86,6 +86,7 @@ def submit(
     uploads = Uploads()
     wanted = parse_workflow(text, name, uploads.beside(name))
     given_id = check_id(workflow_id) if workflow_id else wanted.workflow_id
+    _warn_of_mistakes(wanted)
     if dry_run:
         _preview(given_id, wanted, as_json=as_json)
         return
@@ -315,6 +316,13 @@ def _print(place: "TaskConnection", found: dict[str, Any], step: str = "", *, as
         print_json(found)
     else:
         show_workflow(found, place.clock.time(), step)
+
+
+def _warn_of_mistakes(wanted: "Workflow") -> None:
+    from common.domain.workflows.mistakes import warnings_about
+
+    for warning in warnings_about(wanted):
+        print_note(f"warning: {warning}")
 
 
 def _preview(workflow_id: str | None, wanted: "Workflow", *, as_json: bool) -> None:

@@ -21,6 +21,7 @@ from common.store.shared_values import PARTS, PLACEHOLDER
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.invariants import I22, Violation
 from dts_tools.doctor.history.reader import BATCH
+from dts_tools.doctor.history.spellings import in_decimals
 from dts_tools.doctor.scanning import scan_members
 
 Fields = Mapping[str, str]
@@ -127,7 +128,8 @@ def _other_constants(task: Fields, spec: Mapping[str, Any], params: Mapping[str,
             continue
         value = reference.select(params[reference.param]) if reference else written
         given = kwargs.get(name, actual["env"].get(f"PARAM_{name.upper()}"))
-        if given != (value if name in kwargs else as_text(value)) and not (task.get(SHARED) and given == PLACEHOLDER):
+        same = given == value if name in kwargs else in_decimals(given) == in_decimals(as_text(value))
+        if not same and not (task.get(SHARED) and given == PLACEHOLDER):
             yield f"the step has another value for its parameter {name}"
 
 
@@ -135,6 +137,7 @@ def _other_fields(task: Fields, spec: Mapping[str, Any], job: Mapping[str, Any],
     actual, expected = _actual(task), _expected(spec, json.loads(task["jobParams"]) | dict.fromkeys(late))
     for fields in (actual, expected):
         _drop_step_params(fields, spec, late)
+        fields.update(env=in_decimals(fields["env"]), content=in_decimals(fields["content"]))
     for part in PARTS if task.get(SHARED) else ():
         # Items share these entries of their step, which is checked itself.
         expected[part] |= {name: PLACEHOLDER for name in expected[part] if actual[part].get(name) == PLACEHOLDER}

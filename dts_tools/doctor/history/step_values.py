@@ -17,12 +17,13 @@ from common.domain.timestamps import to_seconds, to_seconds_or_zero
 from common.store.shared_values import PLACEHOLDER
 from dts_tools.doctor.history.invariants import I33, I34, Violation
 from dts_tools.doctor.history.records import TaskRecords
+from dts_tools.doctor.history.spellings import can_mean, in_decimals
 
 Fields = Mapping[str, str]
 ReadTasks = Callable[[Sequence[str], Sequence[str]], Sequence[Fields]]
 """Gets ids of tasks and names, and returns those fields of each task; '' for missing ones. Raises Unavailable."""
 _RESULT = ("status", "createdAt", "finishedAt", "returned")
-_ITEM = (*_RESULT, "itemOf", "env", "kwargs", "stepValues", "workflow", SHARED)
+_ITEM = (*_RESULT, "itemOf", "env", "kwargs", "stepValues", "workflow", "jobParams", SHARED)
 _STEP = (*_ITEM, "step", "itemsMade")
 
 
@@ -112,11 +113,15 @@ class _Step:
         if self.plan.named and any(part in (None, *RELATIVE_DAYS) for part in parts):
             # A job converts these values.
             return True
+        given, read = value, json.loads(task["jobParams"] or "{}")
+        if self.plan.named and name in read and can_mean(given, read[name]):
+            value = read[name]
         unread = [PLACEHOLDER] if task[SHARED] else []
         for field in ("stepValues", "kwargs"):
             if name in (values := json.loads(task[field] or "{}")):
-                return values[name] in (value, *unread)
-        return json.loads(task["env"] or "{}").get(f"PARAM_{name.upper()}") in (as_text(value), *unread)
+                return values[name] in (given, value, *unread)
+        variable = json.loads(task["env"] or "{}").get(f"PARAM_{name.upper()}")
+        return in_decimals(variable) in (in_decimals(as_text(value)), *unread)
 
 
 def _returned(task: Fields) -> Any:

@@ -8,10 +8,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from common.contracts import Cancellation, Executor, Output
+from common.domain.phrases import in_sequence
 from common.domain.result import Reason, Result
 from common.domain.stage5.parameter_values import as_text
 from common.domain.status import Status
 from common.domain.task import CALL, Task
+from common.domain.workflows.mistakes import return_warning
 from common.executors.directory import FREE, remove_directory
 from common.executors.failures import machine_failure
 from stage5_ops.agents.secrets.files import Owner
@@ -30,6 +32,12 @@ class ValuesExecutor:
     work_dir: Path
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
+        result = self._run(task, cancelled, output)
+        if getattr(result, "reason", None) is Reason.EXIT_CODE and (warning := return_warning(task.spec)):
+            return replace(result, error=in_sequence([result.error, warning]))
+        return result
+
+    def _run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         spec = task.spec
         if not (spec.returns or spec.kwargs) or spec.type == CALL:
             return self.executor.run(task, cancelled, output)

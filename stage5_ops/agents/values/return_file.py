@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from common.domain.result import LARGEST_RETURN
+from common.domain.stage5.parameter_values import lines_of
 from dts_client.outcomes import DEEPEST, returned_json
 from stage5_ops.access.secrets.forms import printed_forms
 from stage5_ops.agents.secrets.results import ResultMasker
@@ -62,6 +63,12 @@ def _json(text: str) -> Any:
     raise ValueError(f"is not valid JSON: {problem}. Write one JSON value, or set `returns` to text or lines")
 
 
+def _lines(text: str) -> list[str]:
+    if "\0" in text:
+        raise ValueError("has NUL characters. Write one item on each line, in UTF-8: use `find -print`, not `-print0`")
+    return lines_of(text)
+
+
 def _finite(text: str) -> float:
     if not math.isfinite(number := float(text)):
         raise ValueError
@@ -71,5 +78,5 @@ def _finite(text: str) -> float:
 _PARSERS: dict[str, Callable[[str], Any]] = {
     "json": _json,
     "text": lambda text: text.rstrip("\r\n"),
-    "lines": lambda text: [line for line in text.replace("\r\n", "\n").split("\n") if line],
+    "lines": _lines,
 }

@@ -1,53 +1,37 @@
 """Finds likely mistakes in a valid job: places where a task would not get the value that its author meant. Internal."""
 
 import re
-from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator
 from difflib import get_close_matches
 from itertools import islice
-from typing import Any
 
 from common.domain.function_names import function_warning, tasks_by_path
 from common.domain.phrases import phrase
 from common.domain.schedules.schedule import Schedule
 from common.domain.stage5.files import nearest_files
-from common.domain.syntax.values import line_of
 from common.domain.task import TaskSpec
+from common.domain.workflows.mistakes import (
+    COMMENT,
+    MOST,
+    Mistake,
+    Path,
+    label_mistakes,
+    plain_references,
+    task_mistakes,
+)
 from common.domain.workflows.workflow import WorkflowTaskSpec
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.parameter_uses import script_and_words
 from stage5_ops.automation.jobs.values import variable_of
 
-MOST = 20
-Path = tuple[str, ...]
 _REFERENCE = re.compile(r"\$[{(]?(PARAMS?_\w{1,70})[})]?", re.IGNORECASE | re.ASCII)
 _IN_SHELL = re.compile(r"(?<!\\)\$\{?(\w{1,80}+)(?![*@]\})", re.ASCII)
 _IN_PYTHON = re.compile(r"""(?:environ\[|environ\.get\(|getenv\()["'](\w{1,80})["']""")
 _TEMPLATE = re.compile(r"\$?\{\{ ?(?:(?:params|inputs)\.)?(\w{1,70}) ?\}\}|\$\{params\.(\w{1,70})\}")
 _ASSIGNED = re.compile(r"(?<![\w-])(\w++):?=|\b(?:for|read|local|getopts|mapfile) ([\w :-]++)")
 _QUOTED = re.compile(r"""\\.|"(?:\\.|[^"\\])*+"?|'[^']*+'?""", re.DOTALL)
-_COMMENT = re.compile(r"^[ \t]*+#.*", re.MULTILINE)
 _OF_THE_SYSTEM = frozenset({"HOME", "HOSTNAME", "LANG", "PATH", "PWD", "RANDOM", "SECONDS", "SHELL", "TZ", "USER"})
 _LITERAL_FIELDS = ("name", "env", "args", "kwargs", "cwd", "labels", "tags", "limits", "params")
-
-
-@dataclass(frozen=True, slots=True)
-class Mistake:
-    """A warning about the field at `path`, which contains the text `written`."""
-
-    path: Path
-    written: str
-    why: str
-
-    @property
-    def message(self) -> str:
-        return phrase("in-field", "{}: {}", ".".join(self.path)[:200], self.why)
-
-    def line(self, values: Mapping[str, Any], text: str) -> int:
-        """Return its line in the text that `values` were read from, also inside a script; 0 if that is unknown."""
-        first, written = line_of(values, self.path), re.compile(rf"{re.escape(self.written)}(?!\w)", re.ASCII)
-        lines = enumerate(text.split("\n")[max(first - 1, 0) :], max(first, 1))
-        return next((number for number, line in lines if written.search(line) and not _COMMENT.match(line)), first)
 
 
 def mistakes_in(definition: Job | Schedule) -> list[Mistake]:
@@ -63,6 +47,13 @@ def _mistakes(definition: Job | Schedule) -> Iterator[Mistake]:
             own = task.param_names if isinstance(task, WorkflowTaskSpec) else []
             yield from _of_task(path, task, [variable_of(name) for name in (*definition.params, *own)])
     yield from _unused_files(definition)
+    parameters = definition.params if isinstance(definition, Job) else {}
+    yield from task_mistakes(tasks_by_path(definition.task, definition.workflow), parameters)
+    for name, parameter in parameters.items():
+        yield from label_mistakes(("params", name, "labels"), parameter.labels)
+    if isinstance(definition, Job) and (after := definition.after):
+        constants = {name: value for name, value in after.params.items() if name not in after.references}
+        yield from plain_references(("after", "params"), constants, {"task": [after.job], "from": parameters})
 
 
 def _unused_files(definition: Job | Schedule) -> Iterator[Mistake]:
@@ -80,7 +71,7 @@ def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator
         for place, text in _texts((*path, field), value):
             for written in (*(one[0] for one in _REFERENCE.finditer(text)), *_templates(text, variables)):
                 yield Mistake(place, written, _not_replaced(written, field))
-    place, script = (*path, "content"), _COMMENT.sub("", script)
+    place, script = (*path, "content"), COMMENT.sub("", script)
     if task.type == "SHELL":
         yield from (Mistake(place, one, _not_replaced(one, "content")) for one in _templates(script, variables))
         yield from _single_quoted(place, script)

@@ -117,6 +117,9 @@ class Job(BaseModel):
     schedule: JobSchedule | None = Field(None, description="when it runs by itself")
     after: After | None = Field(None, description="starts it when a run of another job ends")
     late_after: LateAfter | None = Field(None, description=LATE_AFTER)
+    receivers: NotifyField | None = Field(
+        None, alias="notify", exclude=True, description="who is notified; it is stored in its task or workflow"
+    )
     approval: ApprovalField = Field(None, description="a second person must approve each run")
     hook: Hook | None = Field(None, description="lets signed requests of GitHub, GitLab and others start it")
     any_input: bool = Field(False, description="as a step, it takes the results of any task, also of untrusted ones")
@@ -143,6 +146,15 @@ class Job(BaseModel):
         if keep is not None and not (isinstance(keep, str) and (parse_duration(keep) or 0) >= MIN_KEEP):
             raise ValueError(phrase("job.keep", "must be a duration of at least one hour, like 12h, 30d or 520w"))
         return keep
+
+    @field_validator("after", mode="before")
+    @classmethod
+    def _with_fields(cls, after: Any) -> Any:
+        if after is None or isinstance(after, dict | After):
+            return after
+        name = after if isinstance(after, str) and re.fullmatch(ID, after) else "NAME"
+        english = "name the one job that it follows, like `after: {}`"
+        raise ValueError(phrase("job.after-fields", english, f"{{job: {name}}}"))
 
     @field_validator("params")
     @classmethod
@@ -182,6 +194,17 @@ class Job(BaseModel):
         if self.schedule and (problems := problems_of(self.params, self.schedule.params, stored=self.params)):
             each = (phrase("in-field", "{}: {}", f"schedule.params.{name}", why) for name, why in problems.items())
             raise ValueError(in_sequence(each))
+        return self
+
+    @model_validator(mode="after")
+    def _move_receivers(self) -> Self:
+        """Store `notify` in the task or workflow, where the guards and older versions look for it."""
+        if self.receivers and (runs := self.task or self.workflow):
+            field = "task" if self.task else "workflow"
+            if runs.notify:
+                english = "notify: `{}` has this field too; list all receivers in one place"
+                raise ValueError(phrase("job.notify-twice", english, field))
+            vars(self).update({field: runs.model_copy(update={"notify": self.receivers}), "receivers": None})
         return self
 
     def _check_collisions(self, place: str, task: TaskSpec) -> None:

@@ -293,11 +293,11 @@ class Parameter(BaseModel):
         whole = self.type == "integer"
         number = phrase("param.integer", "a whole number") if whole else phrase("param.number", "a number")
         if self.min is not None and self.max is not None:
-            return phrase("param.between", "{2} from {0} to {1}", str(self.min), str(self.max), number)
+            return phrase("param.between", "{2} from {0} to {1}", as_text(self.min), as_text(self.max), number)
         if self.min is not None:
-            return phrase("param.at-least", "{1} of at least {0}", str(self.min), number)
+            return phrase("param.at-least", "{1} of at least {0}", as_text(self.min), number)
         if self.max is not None:
-            return phrase("param.at-most", "{1} of at most {0}", str(self.max), number)
+            return phrase("param.at-most", "{1} of at most {0}", as_text(self.max), number)
         return number
 
 

@@ -28,7 +28,7 @@ from stage5_ops.automation.jobs.protection import Protection, current_job
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import find, resolve_workflow, with_time
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run, with_receivers
-from stage5_ops.automation.jobs.values import message_of
+from stage5_ops.automation.jobs.values import message_of, read_params
 from stage5_ops.base.runs import KINDS, RunRef
 from stage5_ops.base.store.runs import read_runs
 
@@ -144,6 +144,7 @@ class JobStarter:
         return Answer(started["answer"])
 
     def _create(self, revision: Revision, request: RunRequest, cause: Cause | None = None) -> Started:
+        request = replace(request, params=read_params(revision.job.params, request.params))
         try:
             run = with_receivers(build_run(revision, request), revision.job)
         except InvalidParams as error:

@@ -7,7 +7,7 @@ from typing import Any
 
 from common.domain.phrases import Phrase, phrase
 from common.domain.stage5.parameter_names import variable_of as variable_of  # noqa: PLC0414
-from common.domain.stage5.parameter_values import RELATIVE_DAYS, Value, as_text
+from common.domain.stage5.parameter_values import RELATIVE_DAYS, Value, as_text, list_warning, read_value
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.parameters import EMPTY, Parameter, shown
 
@@ -15,6 +15,16 @@ Parameters = Mapping[str, Parameter]
 MAX_BYTES = 131_072
 """The size of all values of a run together."""
 MAX_PROBLEMS = 10
+
+
+def read_params(parameters: Parameters, given: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert the values from a request, a step, an item or a followed run to the types of their parameters."""
+    values = dict(given)
+    for name in given.keys() & parameters.keys():
+        # Nobody would see a warning here, so a text like "a,b" for a list stays a text, and is refused.
+        if not list_warning(rules := vars(parameters[name]), given[name]):
+            values[name] = read_value(rules, given[name])
+    return values
 
 
 def problems_of(parameters: Parameters, given: Mapping[str, Any], stored: Collection[str] = ()) -> dict[str, str]:

@@ -12,6 +12,7 @@ from common.domain.phrases import phrase
 from common.domain.schedules.files import schedule_from_document
 from common.domain.schedules.schedule import Schedule, Timetable, check_id
 from common.domain.text import trimmed, with_unix_lines
+from common.domain.workflows.mistakes import warnings_about
 from common.process.tokens import Role
 from common.service.operations import role_of
 from common.service.schedule_documents import preview_of
@@ -68,7 +69,8 @@ def save(visit: PageRequest) -> Response:
     except (InvalidSchedule, InvalidTask) as error:
         return _form(visit, given, 422, str(error), stored=found)
     kind = "good" if changed.answer.done else "note"
-    return visit.then(f"/schedules/{schedule_id}", FlashMessage(f"save.{changed.answer}", kind))
+    notes = visit.warnings(warnings_about(schedule.task or schedule.workflow))
+    return visit.then(f"/schedules/{schedule_id}", FlashMessage(f"save.{changed.answer}", kind), *notes)
 
 
 def preview(visit: PageRequest) -> Response:

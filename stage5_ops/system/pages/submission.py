@@ -6,6 +6,7 @@ from flask import Response, request
 
 from common.domain.errors import DtsError, Unavailable
 from common.domain.status import Answer
+from common.domain.workflows.mistakes import warnings_about
 from common.service.documents import task_document
 from common.service.operations import role_of
 from common.service.store_service import StoreService
@@ -49,12 +50,14 @@ def submit(visit: PageRequest) -> Response:
         refused = REFUSED["submit", submitted.answer]
         return _form(visit, given, request_id, {"": refused.detail}, refused.kind.status)
     warning = visit.context.warning(submission) if submitted.answer is Answer.OK else None
+    notes = visit.warnings(warnings_about(submission))
     if warning:
         return visit.then(
             f"/tasks/{submitted.task_id}",
             FlashMessage("submit.unplaced", "note", {"why": translated(warning, visit.words)}),
+            *notes,
         )
-    return visit.then(f"/tasks/{submitted.task_id}", FlashMessage(f"submit.{submitted.answer}"))
+    return visit.then(f"/tasks/{submitted.task_id}", FlashMessage(f"submit.{submitted.answer}"), *notes)
 
 
 def placement(visit: PageRequest) -> Response:

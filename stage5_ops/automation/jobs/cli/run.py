@@ -1,5 +1,6 @@
 """`dts run`: starts a run of a job. Internal."""
 
+import shlex
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -10,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from common.domain.errors import DtsError
-from common.domain.stage5.parameter_values import RELATIVE_DAYS, TYPES, Value, texts_by_name, typed_value
+from common.domain.stage5.parameter_values import RELATIVE_DAYS, TYPES, Value, list_warnings, texts_by_name, typed_value
 from common.domain.status import Answer
 from dts_client.status import Submitted
 from dts_tools.cli.options import api_option, json_option, only_once
@@ -90,6 +91,8 @@ def run(ctx: click.Context, /, **options: Any) -> None:
             typed = texts_by_name(job.get("params") or {}, options["pairs"])
         except ValueError as error:
             raise click.BadParameter(str(error), param_hint="--param") from None
+        for warning in list_warnings(job.get("params") or {}, typed, shlex.quote):
+            print_note(f"Warning: {warning}.")
         started, values = _start(api, job, typed, options["request_id"])
         with reporting_stored(f"Run {started.run_id}", _as_run(started).ref.show_command):
             _note_dates(job, values, started)

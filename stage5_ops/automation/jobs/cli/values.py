@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import click
 from pydantic import ValidationError
 
-from common.domain.stage5.parameter_values import Value, as_text
+from common.domain.stage5.parameter_values import Value, as_text, list_warning
 from dts_tools.output.console import Cell, one_line, print_note
 from stage5_ops.automation.jobs.cli.views import takes
 from stage5_ops.automation.jobs.documents import JobDocument
@@ -91,5 +91,7 @@ def _ask_for(name: str, parameter: Parameter) -> Value | None:
         value = parameter.from_text(text)
         problem = parameter.problem(value) if text or parameter.may_be_empty else "is required"
         if not problem:
+            if warning := list_warning(vars(parameter), text):
+                print_note(f"Warning: {name} {warning}.")
             return value
         print_note(Cell(f"{name} {problem}.", "red"))

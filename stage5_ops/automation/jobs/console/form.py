@@ -6,12 +6,13 @@ from datetime import date, timedelta
 
 from werkzeug.datastructures import MultiDict
 
-from common.domain.stage5.parameter_values import RELATIVE_DAYS, Value, as_text
+from common.domain.stage5.parameter_values import RELATIVE_DAYS, Value, as_text, lines_of, list_warning
 from common.domain.text import with_unix_lines
 from stage5_ops.automation.jobs.documents import AllowedAgent, JobParameters
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.base.runs import RunRef
 from stage5_ops.console.catalogue import Catalogue
+from stage5_ops.console.formats import INVISIBLE
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,7 +26,7 @@ class Field:
     """For a date: "today" or "yesterday", if one of them is chosen."""
     error: str = ""
     items: Sequence[str] = ()
-    """For a list, instead of `text`."""
+    """For a list whose items are ticked, instead of `text`."""
     agents: Sequence[AllowedAgent] = ()
 
     @property
@@ -59,9 +60,18 @@ class Field:
         return self.param.multiline or "\n" in self.text or "\r" in self.text
 
     @property
+    def has_ticks(self) -> bool:
+        return self.param.type == "list" and self.param.of in ("choice", "agent")
+
+    @property
+    def has_invisible(self) -> bool:
+        """Whether its text has characters that an input hides. They stay in it, because they are part of the value."""
+        return bool(INVISIBLE.search(with_unix_lines(self.text)))
+
+    @property
     def value(self) -> Value:
-        if self.param.type == "list":
-            return list(map(self.param.item.from_text, self.items))
+        if self.has_ticks:
+            return list(self.items)
         return self.param.from_text(self.day or self.text)
 
 
@@ -107,10 +117,12 @@ def filled_fields(job: JobParameters, values: Mapping[str, Value]) -> list[Field
     for field in _empty_fields(job):
         value = values.get(field.name, field.param.default)
         text = as_text(value)
-        if field.param.type == "list":
-            fields.append(
-                replace(field, items=[*map(as_text, value)] if isinstance(value, list) else text.splitlines())
-            )
+        if field.has_ticks:
+            fields.append(replace(field, items=[*map(as_text, value)] if isinstance(value, list) else lines_of(text)))
+        elif field.param.type == "list" and isinstance(value, list):
+            lines = "\n".join(map(as_text, value))
+            is_clear = field.param.from_text(lines) == value and not list_warning(vars(field.param), lines)
+            fields.append(replace(field, text=lines if is_clear else text))
         elif field.param.type == "date" and text in RELATIVE_DAYS:
             fields.append(replace(field, day=text))
         else:
@@ -126,9 +138,8 @@ def sent_fields(job: JobParameters, sent: MultiDict[str, str], words: Catalogue)
 def _sent_field(field: Field, sent: MultiDict[str, str], words: Catalogue) -> Field:
     param, text = field.param, with_unix_lines(sent.get(field.key, ""))
     if param.type == "list":
-        ticked = param.of in ("choice", "agent")
-        field = replace(field, items=sent.getlist(field.key) if ticked else list(filter(str.strip, text.split("\n"))))
-        missing = not (field.items or param.may_be_empty)
+        field = replace(field, items=sent.getlist(field.key)) if field.has_ticks else replace(field, text=text)
+        missing = not (field.value or param.may_be_empty)
         return replace(field, error=words("jobs.missing") if missing else param.problem(field.value))
     if param.type == "boolean":
         # Browsers send nothing for a box that is not ticked.

@@ -15,7 +15,7 @@ from common.domain.errors import DtsError, Rejected, Unavailable
 from common.domain.phrases import phrase
 from common.domain.query import Query
 from common.domain.schedules.schedule import load_zone
-from common.domain.stage5.parameter_values import RELATIVE_DAYS
+from common.domain.stage5.parameter_values import RELATIVE_DAYS, list_warnings
 from common.domain.status import Answer, Status
 from common.domain.timestamps import to_seconds_or_zero
 from common.service.documents import task_document
@@ -78,7 +78,8 @@ def _after_start(visit: PageRequest, job: JobDocument, form: RunForm, started: S
     answer = None if "problems" in started else Answer(started["answer"])
     if answer and answer.done:
         place = RunRef.of(started).page
-        return visit.then(place) if answer is Answer.OK else visit.then(place, FlashMessage("jobs.same"))
+        notes = visit.warnings(list_warnings(job["params"], {field.name: field.text for field in form.fields}))
+        return visit.then(place, *notes) if answer is Answer.OK else visit.then(place, FlashMessage("jobs.same"))
     if answer is Answer.NOT_FOUND:
         raise unknown(job["jobId"])
     if answer is Answer.FULL:

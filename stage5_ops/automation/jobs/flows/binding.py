@@ -18,6 +18,7 @@ from stage5_ops.automation.jobs.flows.delivery import delivery_fields
 from stage5_ops.automation.jobs.flows.steps import Step
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
+from stage5_ops.automation.jobs.values import read_params
 
 BOUND = ("content", "env", "kwargs", "labels", "jobParams")
 """The fields of a task's hash that the parameters of a named job can change."""
@@ -60,6 +61,7 @@ class Binder:
 
     def _run_of(self, job: Job, run: JobRun, values: Mapping[str, Any]) -> Submission:
         task, known = self._template, run.params.keys() - values.keys()
+        values = read_params(job.params, values)
         request = RunRequest("", run.started_by, to_seconds(self._task.created_at), {**run.params, **values})
         try:
             built = build_run(Revision(run.job_id, run.revision, job), replace(request, stored=known))

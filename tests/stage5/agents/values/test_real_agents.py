@@ -39,3 +39,10 @@ def test_values_of_4_mb_go_from_step_to_step(site: Site) -> None:
     listed = site.request("GET", "/api/v1/tasks?tag=workflow:values").data
     assert (b"values.wrap" in listed, len(listed) < 100_000) == (True, True)
     assert site.dts("get", "values.wrap").stdout.count("MiB: dts get --json") == 2
+
+
+def test_a_command_that_fails_because_it_lacks_returns_is_told_so(site: Site) -> None:
+    with site.client() as client:
+        client.submit_workflow({"a": {"content": 'echo 1 > "$TASK_RETURN"'}}, "no-returns")
+        client.wait_for_workflow("no-returns", 120)
+    assert "only for a task with `returns`" in site.request("GET", "/api/v1/tasks/no-returns.a").json()["error"]

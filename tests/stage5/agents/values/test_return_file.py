@@ -60,3 +60,14 @@ def test_a_function_returns_only_json_and_as_much_as_a_command() -> None:
     with pytest.raises(InvalidTask, match="returns: a function always returns JSON"):
         Submission.of(type="CALL", content="a:b", returns="lines")
     assert WITH_RETURNS == LARGEST_RETURN
+
+
+@pytest.mark.parametrize("data", [b"a\n  \nb c\n", b"a\rb c\r", b"a\r\r\nb c\r\r\n", b"a\r\n\t\r\nb c\r"])
+def test_lines_have_any_line_end_and_blank_ones_are_no_items(tmp_path: Path, data: bytes) -> None:
+    assert read(tmp_path, data, "lines") == ["a", "b c"]
+
+
+@pytest.mark.parametrize("data", [b"./a\0./b\0", "a\nb\n".encode("utf-16-le")], ids=["print0", "UTF-16"])
+def test_lines_with_nul_are_refused(tmp_path: Path, data: bytes) -> None:
+    with pytest.raises(ValueError, match="has NUL"):
+        read(tmp_path, data, "lines")

@@ -59,3 +59,65 @@ def test_a_correct_script_gets_no_warning(content: str) -> None:
 
 def test_the_examples_get_no_warning() -> None:
     assert not any(map(warnings, map(Path.read_text, EXAMPLES.rglob("*.yaml"))))
+
+
+STEP = HEAD + "workflow:\n  tasks:\n    build: {content: make, returns: json}\n    ship:\n      "
+CALL = "type: CALL\n      content: m:f\n      "
+
+
+@pytest.mark.parametrize(
+    ("field", "meant"),
+    [
+        ("params: {tag: {step: build}}", "{task: build}"),
+        ("params: {tag: {Task: build, at: /tag}}", "{task: build}"),
+        ("params: {tag: {output: build}}", "{task: build}"),
+        ("params: {tag: {param: db}}", "{from: db}"),
+        ("params: {tag: [{task: build}]}", "{task: build}"),
+        ("params: {tag: {image: {task: build}}}", "{task: build}"),
+        ("params: {tag: '{task: build}'}", "{task: build}"),
+        ("params: {tag: '${{ steps.build.outputs.tag }}'}", "{task: build}"),
+        ("env: {TAG: '$(tasks.build.results.tag)'}", "{task: build}"),
+        ("kwargs: {a: \"{{ ti.xcom_pull(task_ids='build') }}\"}", "{task: build}"),
+        ("kwargs: {a: {task: build}}", "{task: build}"),
+        ("args: [{from: db}]", "{from: db}"),
+        ("forEach: [{task: build}]", "{task: build}"),
+        ("labels: {role: web.*}", "without patterns"),
+        ("labels: {role: '!shop'}", "without patterns"),
+        ("labels: {role!: shop}", "without patterns"),
+        ("labels: {role: web|db}", "without patterns"),
+        ("onEach: ['web[1:3]']", "without patterns"),
+    ],
+)
+def test_plain_data_that_looks_like_a_reference_or_a_pattern_is_named(field: str, meant: str) -> None:
+    (warning,) = warnings(STEP + CALL + field)
+    assert warning.startswith("f:9: job a: workflow.tasks.ship.")
+    assert meant in warning
+
+
+@pytest.mark.parametrize(
+    "field",
+    [
+        "params: {tag: {task: build}, name: {from: db}}",
+        "params: {range: {step: 5m}, step: build}",
+        "kwargs: {task: build, mail: {from: user, to: ann}}",
+        "env: {DB: {from: db}, FORMAT: '{{ page.output }}'}",
+        "labels: {host: web.example.com, language: c++}",
+    ],
+)
+def test_real_references_and_ordinary_data_get_no_warning(field: str) -> None:
+    assert warnings(STEP + CALL + field) == []
+
+
+@pytest.mark.parametrize(
+    ("content", "warns"),
+    [
+        ('date > "$TASK_RETURN"', True),
+        ("[sh, -c, 'date | tee ${TASK_RETURN}']", True),
+        ("open(os.environ['TASK_RETURN'], 'w')\n  type: PYTHON", True),
+        ('date > "$TASK_RETURN"\n  returns: text', False),
+        ('date > "${TASK_RETURN:-/dev/null}"', False),
+        ('test -z "$TASK_RETURN" || date > "$TASK_RETURN"', False),
+    ],
+)
+def test_a_script_that_needs_returns_is_named(content: str, warns: bool) -> None:
+    assert ("set `returns`" in "".join(warnings(f"{HEAD}task:\n  content: {content}"))) == warns

@@ -36,7 +36,7 @@ def test_a_run_has_its_job_and_all_values(client: Client) -> None:
 
 def test_a_wrong_value_is_refused_by_name_and_starts_nothing(client: Client) -> None:
     with pytest.raises(Refused, match=r"top.*from 1 to 100") as refused:
-        client.run_job("report", {**DAY, "top": "5"})
+        client.run_job("report", {**DAY, "top": "five"})
     assert list(refused.value.problem["params"]) == ["top"]
     with pytest.raises(Rejected, match=r"params\.day.*\.date\(\)"):
         client.run_job("report", {"day": datetime(2027, 1, 3, tzinfo=UTC)})

@@ -185,3 +185,17 @@ def test_output_beyond_the_first_page_of_a_fan_out_is_printed_once(
     result = dts("run", "sums", "--wait")
     assert result.stdout == "a.0\tdone\na.1\tdone\na.2\tdone\nb\tdone\n"
     assert "(3 succeeded)" in result.stderr
+
+
+@pytest.mark.parametrize("typed", ["a,b", "[a,b]", "['a', 'b']", "{a,b}", '@("a","b")', r"[\"a\",\"b\"]", "'[a,b]'"])
+def test_a_text_that_looks_like_a_list_stays_one_item_with_advice(dts: Dts, client: Client, typed: str) -> None:
+    def run(text: str) -> tuple[object, str]:
+        done = dts("run", "tags", "-p", f"t={text}")
+        (started,) = [run for run in client.job_runs("tags") if run.run_id == done.stdout.strip()]
+        return started.params["t"], done.stderr.partition("is read as one item")[2]
+
+    client.put_job("tags", params={"t": {"type": "list"}}, task=BUILD)
+    value, warning = run(typed)
+    (advice,) = re.findall("write (.*); if it is one item, (.*) avoids", warning)
+    assert value == [typed]
+    assert [run(*shlex.split(text)) for text in advice] == [(["a", "b"], ""), ([typed], "")]

@@ -1,6 +1,7 @@
 """A job is run with the form that comes from its parameters."""
 
 import re
+from html import unescape
 from typing import Any
 
 import pytest
@@ -135,3 +136,22 @@ def test_today_is_the_date_that_the_form_showed(browser: Browser, backend: Conso
     assert f'name="date-today" value="{shown}"' in page
     send(browser, {"param-day": "", "day-day": "today", "date-today": "2020-02-29"})
     assert params_of_runs(backend)[0]["day"] == "2020-02-29"
+
+
+def test_invisible_characters_of_an_earlier_value_are_shown(browser: Browser, backend: ConsoleBackend) -> None:
+    note = "a\x1b[31m\u202eb"
+    form = browser.get(f"/jobs/report?task={start(backend, 'report', day='today', note=note)}").text
+    assert "invisible characters: <code>a␛[31m⟨U+202E⟩b</code>" in form
+    assert (f'value="{note}"' in form, form.count("\x1b")) == (True, 1)
+    assert "invisible characters" not in browser.get("/jobs/report").text
+
+
+@pytest.mark.parametrize("default", [["a", "b"], ["a,b"], ['["a"]']])
+def test_a_list_is_sent_back_unchanged_and_typed_commas_get_a_warning(
+    browser: Browser, backend: ConsoleBackend, default: list[str]
+) -> None:
+    put(backend, "report", {"params": {"t": {"type": "list", "default": default}}, "task": {"content": "x"}})
+    (shown,) = re.findall(r"\n([^<>]*)</textarea>", browser.get("/jobs/report").text)
+    assert "one item" not in browser.followed(send(browser, {"revision": "2", "param-t": unescape(shown)})).text
+    assert params_of_runs(backend) == [{"t": default}]
+    assert "is read as one item" in browser.followed(send(browser, {"revision": "2", "param-t": "x,y"})).text

@@ -88,7 +88,7 @@ def test_a_follower_gets_parameters_and_results_once_although_two_managers_start
 def test_a_follower_that_cannot_start_is_a_problem(office: Nesting, remedy: str, monkeypatch: Any) -> None:
     office.put("root", "jobs/load", task=RETURNS)
     office.put("root", "jobs/report", task=PLAIN, params=TAG, after=WITH_TAG)
-    office.finish(run := office.start("load"), 5)
+    office.finish(run := office.start("load"), 5.5)
     assert not office.runs_of("report")
     assert f"report can't start after the run {run}: job 'report': the parameter 'tag'" in office.problems()[0]
 
@@ -99,7 +99,7 @@ def test_a_follower_that_cannot_start_is_a_problem(office: Nesting, remedy: str,
         monkeypatch.setattr(office.store, "now", lambda: next_month)
         office.settle()
         assert "the parameter" not in in_language(office.problems()[0], "zh-CN")
-    office.put("root", "jobs/report", task=PLAIN, params={"tag": {"type": "integer"}}, after=WITH_TAG)
+    office.put("root", "jobs/report", task=PLAIN, params={"tag": {"type": "number"}}, after=WITH_TAG)
 
     assert (len(office.runs_of("report")), office.problems()) == (remedy != "drop", [])
 

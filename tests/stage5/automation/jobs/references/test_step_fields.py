@@ -142,8 +142,8 @@ def test_null_is_a_value_and_one_is_not_true() -> None:
 @pytest.mark.parametrize(
     ("step", "message"),
     [
-        ({"params": {"n": {"task": "pages", "at": "/0"}}}, "step.params.n: needs the type number"),
-        ({"params": {"n": {"from": "item"}}, "forEach": {"task": "pages"}}, "step.forEach: needs the type number"),
+        ({"params": {"n": {"task": "pages"}}}, "step.params.n: needs the type number"),
+        ({"params": {"n": {"from": "item"}}, "forEach": {"task": "lists"}}, "step.forEach: needs the type number"),
         ({"params": {"n": {"from": "item"}}, "forEach": [1, "x"]}, "step.forEach: the parameter 'n' takes"),
         ({"params": {"n": 1}, "forEach": [1]}, "'item' .*does not exist"),
     ],
@@ -151,7 +151,8 @@ def test_null_is_a_value_and_one_is_not_true() -> None:
 def test_a_named_job_checks_what_is_known_of_late_values(system: System, step: dict[str, Any], message: str) -> None:
     system.put_job("pages", task={"content": "ls", "returns": "lines"})
     system.put_job("count", params={"n": {"type": "integer"}}, task={"content": "date"})
-    tasks = {"pages": {"job": "pages"}, "step": {"job": "count", **step}}
+    lists = {"content": "ls", "returns": "lines", "shards": 2}
+    tasks = {"pages": {"job": "pages"}, "lists": lists, "step": {"job": "count", **step}}
     with pytest.raises(InvalidJob, match=message):
         system.put_job("outer", workflow={"tasks": tasks})
     with pytest.raises(InvalidWorkflow, match=message):
