@@ -19,7 +19,10 @@ YEARS = click.IntRange(1970, 2199)
 DATE = click.DateTime(["%Y-%m-%d"])
 _DAY: dict[str, Any] = {"metavar": "DAY[=NAME]", "multiple": True}
 _TEXT: dict[str, Any] = {"metavar": "TEXT", "multiple": True}
-_OF_COUNTRIES, _OF_FILES = ("subdivision", "category", "language"), ("days_off", "working_days", "ignore", "weekend")
+_OF_COUNTRIES, _OF_FILES = (
+    ("subdivision", "category", "language"),
+    ("days_off", "working_days", "ignore", "timezone", "weekend"),
+)
 
 
 @click.group(short_help="Keep schedules to working days.")
@@ -160,6 +163,7 @@ def set_days(ctx: click.Context, /, name: str, as_json: bool, weekend: str | Non
 @click.option("--days-off", help="Only its events with this text are days off; '*': all others (repeatable).", **_TEXT)
 @click.option("--working-days", help="Its events with this text are working days (repeatable).", **_TEXT)
 @click.option("--ignore", help="Leave out its events with this text (repeatable).", **_TEXT)
+@click.option("--timezone", metavar="ZONE", help="With --file: the zone for its times in UTC, like Asia/Shanghai.")
 @click.option("--weekend", metavar="DAYS", help="With --file: like FRI,SAT.  [default: as it is, or SAT,SUN]")
 @click.option("--valid-until", type=DATE, metavar="DAY", help="The last day for which the source is complete.")
 @click.option("--replace", is_flag=True, help="Also drop days of the existing calendar that the source lacks.")
@@ -253,7 +257,7 @@ def _source(given: dict[str, Any]) -> Callable[["Calendar"], "Imported"]:
         raise click.BadParameter(f"it is more than {FAR} years away", param_hint="--valid-until")
     if given["file"]:
         text = read_ics(given["file"])
-        selection = Selection(given["days_off"], given["working_days"], given["ignore"])
+        selection = Selection(given["days_off"], given["working_days"], given["ignore"], given["timezone"] or "")
         week = {} if given["weekend"] is None else {"weekend": given["weekend"].replace(",", " ").split()}
         return lambda existing: import_ics(text, selection, changed(existing, workdays=[], **week), year, until)
     code, is_exchange = given[sources[0]], bool(given["exchange"])

@@ -23,11 +23,12 @@ _DOUBTFUL = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """The texts by which the user says what the events are."""
+    """The texts by which the user says what the events are, and the zone for times that are written in UTC."""
 
     days_off: Sequence[str] = ()
     working_days: Sequence[str] = ()
     ignore: Sequence[str] = ()
+    timezone: str = ""
 
 
 def import_ics(
@@ -35,10 +36,15 @@ def import_ics(
 ) -> Imported:
     """Return the calendar from the previous year on, with the weekend of `base`. Raises InvalidCalendar."""
     last_year = max(this_year + YEARS_AHEAD, valid_until.year + 1 if valid_until else 0)
-    events = read_events(text, date(this_year - 1, 1, 1), date(last_year, 12, 31))
+    events = read_events(text, date(this_year - 1, 1, 1), date(last_year, 12, 31), selection.timezone)
     if not events:
         raise InvalidCalendar(f"the file has no event from {this_year - 1} to {last_year}. Export it again")
     off, working, others = _sorted_out(events, selection)
+    if not selection.timezone and (unclear := [event for event in (*off, *working) if event.needs_zone]):
+        raise InvalidCalendar(
+            f"these events have times in UTC, so their days depend on the time zone: {_titles(unclear)}. "
+            "Give the zone of the calendar, like --timezone Asia/Shanghai"
+        )
     holidays = {day: event.title for event in off for day in event.whole_days}
     workdays = {day: event.title for event in working for day in event.days}
     if both := sorted(holidays.keys() & workdays):

@@ -3,6 +3,7 @@
 import sys
 from datetime import date
 from io import BytesIO
+from typing import Any
 
 import pytest
 
@@ -20,7 +21,7 @@ def ics(*events: str) -> str:
     return "".join(f"{line}\r\n" for line in lines).replace("~", " ")
 
 
-def imported(text: str, **texts: list[str]) -> Imported:
+def imported(text: str, **texts: Any) -> Imported:
     return import_ics(text, Selection(**texts), Calendar.of({}), 2027)
 
 
@@ -36,6 +37,10 @@ CHINESE = ics(
     ("event", "days"),
     [
         (MAY, "2027-05-03"),
+        (f"{MAY} RRULE:", "2027-05-03"),
+        (f"{MAY} DTEND: EXDATE;VALUE=DATE: RDATE:~ RECURRENCE-ID: EXRULE: SEQUENCE:x", "2027-05-03"),
+        (f"{MAY} RRULE:FREQ=WEEKLY;UNTIL=20270510;COUNT=-1", "2027-05-03 2027-05-10"),
+        ("DTSTART:20270503T000000Z DTEND:20270503T235959Z", "2027-05-03"),
         (f"{MAY} DTEND;VALUE=DATE:20270503", "2027-05-03"),
         (f"{MAY} DTEND;VALUE=DATE:20270504", "2027-05-03"),
         (f"{MAY} DTEND;VALUE=DATE:20270506", "2027-05-03/2027-05-05"),
@@ -58,6 +63,51 @@ def test_a_repetition_can_be_moved_or_cancelled() -> None:
     cancelled = "UID:a RECURRENCE-ID;VALUE=DATE:20290503 DTSTART:20290503 STATUS:CANCELLED"
     found = imported(ics(moved, f"UID:a {MAY} RRULE:FREQ=YEARLY;COUNT=3", cancelled))
     assert found.calendar.holidays == ["2027-05-03", "2028-05-05"]
+
+
+TWICE = f"{MAY} RRULE:FREQ=WEEKLY;COUNT=2"
+MOVED = "RECURRENCE-ID:20270510 DTSTART:20270512"
+
+
+@pytest.mark.parametrize(
+    ("versions", "days"),
+    [
+        ([f"{MAY} SEQUENCE:9", "DTSTART:20270505 SEQUENCE:10"], [5]),
+        ([MAY, "DTSTART:20270505"], [3, 5]),
+        ([TWICE, MOVED, f"{TWICE} SEQUENCE:1 STATUS:CANCELLED"], []),
+        ([TWICE, f"{MOVED} RRULE:FREQ=WEEKLY"], [3, 12]),
+        ([TWICE, MOVED, "RECURRENCE-ID;VALUE=DATE:20270510 DTSTART:20270514 SEQUENCE:1"], [3, 14]),
+        ([f"{TWICE} SEQUENCE:1", MOVED], [3, 12]),
+        ([f"{TWICE} EXDATE:20270510", MOVED], [3, 12]),
+        ([f"{TWICE} SEQUENCE:1 EXDATE:20270510", MOVED], [3]),
+        ([f"{MAY} SEQUENCE:1", MOVED], [3]),
+        ([MOVED], [12]),
+    ],
+)
+def test_only_the_newest_version_of_an_event_counts(versions: list[str], days: list[int]) -> None:
+    for ordered in (versions, versions[::-1]):
+        text = ics(*(f"UID:a {lines}" for lines in ordered), "DTSTART:20270525", "DTSTART:20270527 SEQUENCE:1")
+        assert imported(text).calendar.holidays == [f"2027-05-{day:02}" for day in (*days, 25, 27)]
+
+
+@pytest.mark.parametrize("header", ["X-A:b", "X-WR-TIMEZONE:UTC"])
+@pytest.mark.parametrize(
+    ("zone", "start", "end", "days"),
+    [
+        ("Asia/Shanghai", "0930T16", "1007T16", "2027-10-01/2027-10-07"),
+        ("America/New_York", "0705T04", "0706T04", "2027-07-05"),
+        ("Europe/London", "0326T00", "0329T23", "2027-03-26/2027-03-29"),
+        ("UTC", "0930T16", "1007T16", "2027-10-01/2027-10-06"),
+    ],
+)
+def test_days_that_are_written_in_utc_need_a_time_zone(header: str, zone: str, start: str, end: str, days: str) -> None:
+    text = ics(f"SUMMARY:Break DTSTART:2027{start}0000Z DTEND:2027{end}0000Z", "DTSTART:20271224")
+    text = text.replace("X-WR-TIMEZONE:Asia/Shanghai", header)
+    with pytest.raises(InvalidCalendar, match=r"'Break'.*--timezone"):
+        imported(text)
+    assert imported(text, ignore=["Break"]).calendar.holidays == ["2027-12-24"]
+    found = import_ics(text, Selection(timezone=zone), Calendar.of({}), 2027)
+    assert list(found.calendar.holidays) == [days, "2027-12-24"]
 
 
 def test_notes_name_parts_of_days_and_days_off_on_a_weekend() -> None:

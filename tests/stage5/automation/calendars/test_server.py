@@ -69,6 +69,8 @@ def test_an_ics_file_is_imported_as_apply_advises_and_moves_a_run(site: Site, tm
     assert "can't be used with --file" in dts(site, f"calendar import shop --file {file} --category bank", 2)
     assert "shop\tcreated" in dts(site, f"calendar import shop --file {file} --weekend ''")
     assert "shop\tunchanged" in dts(site, f"calendar import shop --file {file}")
+    file.write_text(ics(f"SUMMARY:Closed DTSTART:{year}0314T150000Z DTEND:{year}0317T150000Z"))
+    assert "shop\tunchanged" in dts(site, f"calendar import shop --file {file} --timezone Asia/Tokyo --replace")
     rule = "'0 9 15 3 *' --calendar shop --on-day-off next"
     assert f"{year}-03-18T09:00:00Z" in dts(site, f"schedule next {rule}")
     dts(site, f"schedule add rent --cron {rule} true")
