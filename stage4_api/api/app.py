@@ -181,7 +181,7 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
         name, jobs = (token.name, token.jobs or None) if token else ("", None)
         hides_urls.set(token is not None and not token.role.covers(Role.OPERATOR))
         by = f"{settings.api}/{name}" if name else settings.api
-        query = parse_query(route.query, sent.args)
+        query = parse_query(route.query, sent.args) if route.reads_query else None
         raw = read_body(sent, largest, route.body)
         admin = token.role is Role.ADMIN if token else access.open
         caller.set(replace(caller.get(), admin=admin))

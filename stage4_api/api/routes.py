@@ -209,6 +209,8 @@ class Route:
     """The successful responses, by status."""
     problems: Sequence[ProblemType] = ()
     query: type[BaseModel] = NoQuery
+    reads_query: bool = True
+    """If False, the query is ignored. Otherwise unknown parameters are refused."""
     body: Body | None = None
     headers: Mapping[str, str] = field(default_factory=dict)
     """The request headers that the route uses, with their descriptions."""

@@ -5,6 +5,7 @@ import hmac
 from base64 import b64decode, b64encode
 from dataclasses import asdict, dataclass, field
 from typing import Any, Self
+from urllib.parse import unquote_to_bytes
 
 from dts_client.webhooks import STANDARD
 
@@ -14,6 +15,7 @@ MAX_HEADER = 2000
 UNSIGNED, HMAC = "", "hmac"
 PING = "ping"
 NO_TLS = "no TLS"
+_FORM = b"payload="
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +39,13 @@ class Delivery:
     """The proof of GitLab's secret token, or NO_TLS, if that came beside the signature of its signing token."""
     suspends: bool = False
     """Whether the sender suspends a hook after a few errors, as GitLab does."""
+
+    def content(self) -> bytes:
+        """Return the field `payload` if the body is a form, and otherwise the body."""
+        # By the body, because Content-Type is not signed.
+        if not self.body.startswith(_FORM):
+            return self.body
+        return unquote_to_bytes(self.body.removeprefix(_FORM).partition(b"&")[0].replace(b"+", b" "))
 
     def digest(self) -> str:
         """Return what makes two deliveries the same. It depends on no header that could be changed unnoticed."""

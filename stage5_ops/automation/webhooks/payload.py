@@ -5,7 +5,6 @@ import re
 from collections.abc import Mapping
 from fnmatch import fnmatchcase
 from typing import Any
-from urllib.parse import unquote_to_bytes
 
 from common.domain.phrases import phrase
 from common.domain.stage5.references import children_at
@@ -19,7 +18,8 @@ PUSH_DELETE = "push_delete"
 _NULL_COMMITS = ("0" * 40, "0" * 64)
 _NEW_COMMIT = re.compile(r"/after|/checkout_sha|/head_commit/.*|/push/changes/[^/]+/new/.*|/changes/[^/]+/toHash")
 _DELETION_FLAG = re.compile(r"/deleted|/push/changes/[^/]+/closed|/changes/[^/]+/type")
-_FORM = b"payload="
+_ALSO_NAMED = {"repo:push": {"push"}, "repo:refs_changed": {"push", "repo:push"}}
+"""The pushes of Bitbucket Cloud and Bitbucket Server, and the other names by which `events` selects them."""
 _MISSING = object()
 
 
@@ -36,10 +36,7 @@ class Payload:
     """The JSON in a body, or in the field `payload` of GitHub's form."""
 
     def __init__(self, delivery: Delivery) -> None:
-        self._delivery, body = delivery, delivery.body
-        # By the body, because Content-Type is not signed.
-        if body.startswith(_FORM):
-            body = unquote_to_bytes(body.removeprefix(_FORM).partition(b"&")[0].replace(b"+", b" "))
+        self._delivery, body = delivery, delivery.content()
         try:
             self._document: Any = json.loads(body.decode("utf-8-sig"), parse_float=_Decimal)
         except (ValueError, RecursionError):
@@ -91,7 +88,8 @@ class Payload:
         deletes = self.deletes
         if deletes and _matches(PUSH_DELETE, hook.events or []):
             return ""
-        if not hook.events or _matches(self.event, hook.events):
+        other_names = _ALSO_NAMED.get(self.event, set())
+        if not hook.events or _matches(self.event, hook.events) or other_names.intersection(hook.events):
             english = "the push deletes a branch or tag. To start the job for that, add push_delete to `events`"
             return phrase("hook.deletes", english) if deletes and not _expects_deletions(hook) else ""
         wanted = _listed(hook.events)

@@ -13,7 +13,7 @@ from stage4_api.api.problems import Problem
 from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, Route, retry_once
 from stage5_ops.access.secrets.transport import is_confidential
 from stage5_ops.automation.jobs.api_models import IDS
-from stage5_ops.automation.webhooks.delivery import LARGEST
+from stage5_ops.automation.webhooks.delivery import LARGEST, PING, UNSIGNED
 from stage5_ops.automation.webhooks.documents import INVALID_PARAMS, HookAnswer, HookDeliveries
 from stage5_ops.automation.webhooks.operations import StoreHooks
 from stage5_ops.automation.webhooks.senders import read_delivery
@@ -23,6 +23,7 @@ AT_ONCE, WAIT_FOR_TURN = 8, 5.0
 REFUSAL_TAKES = 0.1
 """Seconds. Checking a signature takes longer than finding no job, which would tell a stranger that the job exists."""
 _NOT_NOW = "the server can't handle deliveries now. Deliver it again; that never starts a second run"
+_UNCHECKED = "dts is reachable. This test has no signature, so neither the job nor the secret was checked"
 _turns = threading.BoundedSemaphore(AT_ONCE)
 
 
@@ -38,6 +39,9 @@ def deliver_hook(context: Context, request: Request) -> Reply:
     """
     confidential = is_confidential(flask.request.environ)
     delivery = read_delivery(request.headers.get, request.body, confidential=confidential)
+    if delivery.sender == UNSIGNED and delivery.event == PING:
+        # Bitbucket Server does not sign its test. The answer must not reveal whether the job exists.
+        return Reply({"outcome": "ping", "reason": _UNCHECKED})
     if not _turns.acquire(timeout=WAIT_FOR_TURN):
         raise Problem(problems.UNAVAILABLE, _NOT_NOW)
     begun, hooks, arrival_id = context.clock.monotonic(), StoreHooks.on(context.service), context.ids.new()
@@ -72,6 +76,8 @@ ROUTES = [
             ),
         },
         body=Body(HookBody, bytes, LARGEST, raw=True),
+        # Gitee appends its signature to the address.
+        reads_query=False,
         headers={
             "X-Hub-Signature-256": "GitHub: sha256= and the HMAC of the body",
             "X-GitHub-Event": "GitHub: the event, like push",

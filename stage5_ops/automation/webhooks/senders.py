@@ -33,11 +33,21 @@ class _Request:
 def read_delivery(header: Callable[[str, str], str], body: bytes, *, confidential: bool) -> Delivery:
     """Read a request. `header` returns a header, or its second argument."""
     request = _Request(header, confidential)
+    delivery = _by_sender(request, body)
+    return replace(delivery, event=PING) if _is_test_of_bitbucket(request, delivery) else delivery
+
+
+def _is_test_of_bitbucket(request: _Request, delivery: Delivery) -> bool:
+    """Bitbucket Server's test may have a signature, a password, or neither."""
+    return request.read("X-Event-Key") == "diagnostics:ping" and delivery.sender in (BITBUCKET, GITHUB, TOKEN, UNSIGNED)
+
+
+def _by_sender(request: _Request, body: bytes) -> Delivery:
     read, gitlab = request.read, request.sent("X-Gitlab-Token")
     suspends = bool(gitlab or read("X-Gitlab-Event")) and read("Prefer") != STRICT
     if signed := _standard(read, "webhook", body):
         if gitlab:
-            proof = token_proof(gitlab, body) if confidential else NO_TLS
+            proof = token_proof(gitlab, body) if request.confidential else NO_TLS
             signed = replace(signed, second_proof=proof, key=read("Idempotency-Key"))
         return replace(signed, suspends=suspends)
     if signature := read("X-Hub-Signature-256"):
@@ -65,8 +75,8 @@ def _standard(read: Callable[[str], str], prefix: str, body: bytes) -> Delivery 
 
 def _signed_like_github(read: Callable[[str], str], body: bytes) -> Delivery | None:
     if (signature := read("X-Hub-Signature")).startswith("sha256="):
-        event = PING if read("X-Event-Key") == "diagnostics:ping" else read("X-Event-Key")
-        return Delivery(BITBUCKET, body, signature, read("X-Request-UUID"), event=event)
+        delivery_id = read("X-Request-UUID") or read("X-Request-Id")
+        return Delivery(BITBUCKET, body, signature, delivery_id, event=read("X-Event-Key"))
     if signature := next(filter(None, map(read, HMAC_HEADERS)), ""):
         return Delivery(HMAC, body, f"sha256={signature}", event=read("X-Gogs-Event") or read("Sentry-Hook-Resource"))
     return None

@@ -49,6 +49,10 @@ def verified(delivery: Delivery, name: str, secret: str) -> Delivery | str:
     why = _why_not_signed(delivery, name, secret)
     if not why:
         return replace(delivery, key="") if delivery.sender == STANDARD else replace(delivery, timestamp="")
+    if delivery.sender in _SIGN_THE_BODY:
+        # Gitea and Gogs sign only the JSON in their form. Only that is kept, so another encoding of it is a copy.
+        unpacked = replace(delivery, body=delivery.content(), timestamp="")
+        return _why_not_signed(unpacked, name, secret) or unpacked
     if proof := delivery.second_proof:
         second = replace(delivery, sender=GITLAB, signature=proof, second_proof="", exposed=proof == NO_TLS)
         return why_incomplete(second) or verified(second, name, secret)

@@ -162,3 +162,45 @@ def test_a_star_in_a_pointer_is_any_item(api: ApiClient) -> None:
     change(api, only={"/labels/*/name": "bug"}, params={"commit": "/ids/*"})
     for names, ids, status in (("", "a", 200), ("ui", "a", 200), ("ui bug", "a b", 422), ("ui bug", "a a", 201)):
         assert push(api, {"labels": [{"name": name} for name in names.split()], "ids": ids.split()}).status == status
+
+
+def test_a_query_in_the_address_is_ignored(api: ApiClient) -> None:
+    assert push(api, job="build?timestamp=1&sign=a%2B&sign=b&commit=bad").status == 201
+    assert runs(api)[0]["params"] == {"commit": PUSH["after"]}
+
+
+@pytest.mark.parametrize("header", ["X-Hub-Signature-256", "X-Gogs-Signature"])
+def test_gitea_signs_the_json_in_its_form_and_another_encoding_is_a_copy(api: ApiClient, header: str) -> None:
+    signature = github(BODY)["X-Hub-Signature-256"]
+    headers = {header: signature.removeprefix("sha256=") if "Gogs" in header else signature}
+    headers["Content-Type"] = "application/x-www-form-urlencoded"
+    form = f"payload={quote_plus(BODY)}".encode()
+    bodies = (form.replace(b"4f2", b"bad"), form, form.replace(b"+", b"%20"), form + b"&a=1", BODY)
+    assert [post(api, body, headers).status for body in bodies] == [401, 201, 200, 200, 200]
+    assert len(runs(api)) == 1
+
+
+def test_the_test_of_bitbucket_server_succeeds_but_starts_and_reveals_nothing(api: ApiClient) -> None:
+    ping = {"X-Event-Key": "diagnostics:ping"}
+    known, unknown = (post(api, BODY, ping, job) for job in ("build", "other"))
+    assert (known.status, known.json, deliveries(api)) == (200, unknown.json, [])
+    assert "neither the job nor the secret" in known.json["reason"]
+    for sender in ("bitbucket", "token basic"):
+        assert post(api, BODY, headers_of(OTHER)[sender] | ping).status == 401
+        assert post(api, BODY, headers_of(SECRET)[sender] | ping).json["outcome"] == "ping"
+    assert post(api, BODY, {"X-Event-Key": "repo:refs_changed"}).status == 401
+
+
+@pytest.mark.parametrize(
+    ("wanted", "event", "status"),
+    [
+        *((wanted, "repo:refs_changed", 201) for wanted in ("push", "repo:push", "repo:refs_changed")),
+        ("push", "repo:push", 201),
+        ("push", "repo:modified", 200),
+        ("p*", "repo:push", 200),
+    ],
+)
+def test_a_push_of_bitbucket_is_a_push(api: ApiClient, wanted: str, event: str, status: int) -> None:
+    change(api, events=[wanted])
+    headers = headers_of(SECRET)["bitbucket"] | {"X-Event-Key": event, "X-Request-Id": "first"}
+    assert (post(api, BODY, headers).status, deliveries(api)[0]["deliveryId"]) == (status, "first")
