@@ -48,7 +48,7 @@ def raised(name: str, error: BaseException, retry_on: Sequence[str]) -> dict[str
         "traceback": _shortened("".join(lines), 6000),
     }
     text = f"{name} raised {brief(error)}; the output has the traceback"
-    final = bool(retry_on) and not any(_is_instance(error, listed) for listed in retry_on)
+    final = bool(retry_on) and not _is_retried(error, retry_on, name.partition(":")[0].partition(".")[0])
     if final:
         text += f". The task is not retried, because retryOn has only {_shortened(', '.join(retry_on), 500)}"
     return {"error": text, "exception": exception, "final": final}
@@ -72,11 +72,55 @@ def _shortened(text: str, most: int) -> str:
     return (text if len(text) <= most else f"{text[:half]} ... {text[-half:]}").encode(errors="replace").decode()
 
 
+def _is_retried(error: BaseException, retry_on: Sequence[str], own_package: str) -> bool:
+    """Return whether the error is listed, is a library's wrapper of a listed one, or is a group of such errors."""
+    # An application may raise its own exception to prevent a retry, so its causes don't count.
+    errors = _with_causes(error) if _is_of_library(type(error), own_package) else [error]
+    if any(_is_instance(found, listed) for found in errors for listed in retry_on):
+        return True
+    members = _members(error)
+    return bool(members) and all(_is_retried(member, retry_on, own_package) for member in members)
+
+
+def _is_of_library(kind: type, own_package: str) -> bool:
+    """Return whether a class is defined in a module of the standard library, or of another installed package."""
+    import glob
+    import os
+
+    package = kind.__module__.partition(".")[0]
+    file = getattr(sys.modules.get(kind.__module__), "__file__", None)
+    if not file or package == own_package:
+        return False
+    if any(place in file for place in (os.__file__.rpartition(os.sep)[0] + os.sep, "site-packages", "dist-packages")):
+        return True
+    # `pip install --target` uses any folder.
+    folder = file.rpartition(os.sep + package + os.sep)[0]
+    return bool(glob.glob(f"{glob.escape(folder)}/{package}-*.dist-info/WHEEL"))  # noqa: PTH207
+
+
+def _with_causes(error: BaseException) -> list[BaseException]:
+    """Return the error and all that it wraps. urllib and requests pass the cause as an argument."""
+    found, waiting = {id(error): error}, [error.__cause__, *error.args]
+    while waiting:
+        cause = waiting.pop()
+        if isinstance(cause, BaseException) and id(cause) not in found:
+            found[id(cause)] = cause
+            waiting += [cause.__cause__, *cause.args, *_members(cause)]
+    return list(found.values())
+
+
+def _members(error: Any) -> Sequence[BaseException]:
+    return tuple(error.exceptions) if _is_instance(error, "BaseExceptionGroup") else ()
+
+
 def _is_instance(error: BaseException, name: str) -> bool:
-    """Also recognizes a class by a second name, like json.JSONDecodeError or IOError. Imports nothing."""
+    """Also recognizes a class by a second name, like json.JSONDecodeError or IOError. Imports nothing.
+
+    A name without a module matches in every module, because requests and redis have their own ConnectionError.
+    """
     module, _, last = name.rpartition(".")
     named = getattr(sys.modules.get(module or "builtins"), "__dict__", {}).get(last)
-    return any(kind is named or class_name(kind) == name for kind in type(error).__mro__)
+    return any(kind is named or name in (class_name(kind), kind.__name__) for kind in type(error).__mro__)
 
 
 def to_json(value: Any, *, ascii_only: bool = False) -> str:
