@@ -1,4 +1,7 @@
-"""The fixture `dts_tasks`, and the warning about the saved login. pytest loads this module by itself."""
+"""The fixture `dts_tasks`, and the warning about the saved login. pytest loads this module by itself.
+
+It must load in old versions of pytest too, which lack names like `pytest.Config`.
+"""
 
 import warnings
 from collections.abc import Iterator, Mapping
@@ -27,7 +30,7 @@ def dts_tasks() -> "Iterator[LocalTasks]":
         yield tasks
 
 
-def pytest_configure(config: pytest.Config) -> None:
+def pytest_configure(config: "pytest.Config") -> None:
     """Warn of requests with the saved login, until pytest ends."""
     # Read before the tests, because a login that a test saves for its own server needs no warning.
     try:
@@ -42,6 +45,5 @@ def pytest_configure(config: pytest.Config) -> None:
             advice = "Add the fixture `dts_tasks` to run its tasks in the test's process"
             warnings.warn(f"this test uses your saved login for {url}. {advice}", SavedLoginWarning, stacklevel=1)
 
-    patch = pytest.MonkeyPatch()
-    patch.setattr(hooks, "before_sending", warn)
-    config.add_cleanup(patch.undo)
+    earlier, hooks.before_sending = hooks.before_sending, warn
+    config.add_cleanup(lambda: setattr(hooks, "before_sending", earlier))

@@ -1,6 +1,7 @@
 """The test mode: runs submitted functions and workflows in this process, or only records them. See docs/testing.md."""
 
 from collections.abc import Callable, Mapping
+from tempfile import TemporaryDirectory
 from typing import Any, Self
 
 from dts_client.client import Client
@@ -17,7 +18,8 @@ __all__ = ["LocalTasks", "NeedsServer", "NeverEnds"]
 class LocalTasks:
     """A context manager. Inside it, no client in any thread of this process reaches a server.
 
-    A function runs in the thread that submits it, before `submit` returns. Commands and runs of jobs are only recorded.
+    A function runs before `submit` returns, in the same thread unless that runs an event loop.
+    Commands and runs of jobs are only recorded.
     """
 
     def __init__(self) -> None:
@@ -25,11 +27,14 @@ class LocalTasks:
         self._routes = Routes(self._runner)
 
     def __enter__(self) -> Self:
+        self._folder = TemporaryDirectory(prefix="dts-test-", ignore_cleanup_errors=True)
+        self._runner.folder = self._folder.name
         self._outer, hooks.answer = hooks.answer, self._routes.answer
         return self
 
     def __exit__(self, *_: object) -> None:
         hooks.answer = self._outer
+        self._folder.cleanup()
         # It may have been created without an address.
         default_client.cache_clear()
 

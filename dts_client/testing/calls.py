@@ -7,7 +7,7 @@ import pkgutil
 import threading
 import traceback
 from collections import ChainMap
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from contextvars import Context, ContextVar, copy_context
@@ -19,6 +19,7 @@ from dts_client.http import Document
 from dts_client.outcomes import LARGEST_VALUE, NOT_RETRIED, WITH_RETURNS, brief, raised, returned
 from dts_client.status import Status
 from dts_client.testing.records import Record
+from dts_client.testing.variables import prepare_attempt
 
 inside_task: ContextVar[bool] = ContextVar("inside_task", default=False)
 _lock = threading.Lock()
@@ -26,15 +27,13 @@ _overlays: list[dict[str, str]] = []
 _replaced: dict[str, str | None] = {}
 
 
-def call(record: Record) -> None:
-    """Run attempts without pauses, until the task has ended."""
+def call(record: Record, needs: Sequence[Record], folder: str) -> None:
+    """Run attempts without pauses, until the task has ended. Their files are kept in `folder`."""
     while not record.status.final:
         attempt = record.task["attempt"] + 1
         record.update(attempt=attempt, agent="test")
-        own = {"TASK_ID": record.task_id, "TASK_ATTEMPT": str(attempt), "TASK_NAME": record.task["name"]}
-        with _variables(record.task["env"] | own):
-            # As on an agent, the function does not see its caller's context, such as Flask's request.
-            outcome = Context().run(_attempt, record.task)
+        with _variables(prepare_attempt(record, needs, folder)):
+            outcome = _isolated_attempt(record.task)
         if "returned" in outcome:
             record.end(Status.SUCCESS, exitCode=0, returned=json.loads(outcome["returned"]))
         elif outcome.get("done") or outcome.get("final") or attempt > record.task["retries"]:
@@ -43,6 +42,22 @@ def call(record: Record) -> None:
             record.end(Status.FAILED, error=error, exception=outcome.get("exception"), **ending)
         else:
             record.update(failures=attempt)
+
+
+def _isolated_attempt(task: Document) -> Document:
+    """As on an agent, the function sees neither its caller's event loop nor its context, such as Flask's request."""
+    if not _in_event_loop():
+        # The test's database transaction may belong to this thread.
+        return Context().run(_attempt, task)
+    with ThreadPoolExecutor(1) as pool:
+        return pool.submit(Context().run, _attempt, task).result()
+
+
+def _in_event_loop() -> bool:
+    try:
+        return asyncio.get_running_loop().is_running()
+    except RuntimeError:
+        return False
 
 
 def _attempt(task: Document) -> Document:
@@ -68,7 +83,7 @@ def _attempt(task: Document) -> Document:
 
 
 def _awaited(coroutine: Any) -> Any:
-    # In another thread, because this one may have an event loop of its own.
+    # In another thread, because asyncio.run would unset an event loop that the test has set for this one.
     with ThreadPoolExecutor(1) as pool:
         return pool.submit(copy_context().run, asyncio.run, coroutine).result()
 

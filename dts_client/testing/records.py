@@ -3,6 +3,7 @@
 from copy import deepcopy
 from datetime import UTC, datetime
 from graphlib import CycleError, TopologicalSorter
+from pathlib import Path
 from typing import Any
 
 from dts_client.errors import InvalidTask
@@ -48,6 +49,10 @@ class Record:
         self.update(attempt=0, failures=0, lost=0, cancelRequested=False, type=self.task["type"].upper())
         _check_used_fields(self.task)
         self.followers: list[Record] = []
+        self.artifacts: Path | None = None
+        """The $TASK_ARTIFACTS of its last attempt."""
+        self.step: Record | None = None
+        """The step with `forEach`, if this is one of its items."""
         self.held = False
         self.expanded = False
         """Whether it is a step whose items have been created."""

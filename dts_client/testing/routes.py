@@ -8,7 +8,7 @@ from urllib.parse import unquote
 
 from dts_client.http import Document, Refused
 from dts_client.status import Status
-from dts_client.testing.records import Record, steps_of
+from dts_client.testing.records import Record, now, steps_of
 from dts_client.testing.runner import Runner
 
 
@@ -106,9 +106,17 @@ class Routes:
         return {"workflowId": workflow_id, "status": status, "counts": counts, "tasks": list(map(_step, records))}
 
     def _run_schedule(self, schedule: Document) -> Document:
+        time = now().partition(".")[0] + "Z"
+
+        def scheduled(task: Document) -> Document:
+            return task | {"env": {**task.get("env", {}), "TASK_SCHEDULED_AT": time}}
+
         if workflow := schedule.get("workflow"):
-            return self._submit_workflow(workflow)
-        return self._submit(schedule["task"]) if "task" in schedule else self._record_run(schedule["job"], schedule)
+            steps = {name: scheduled(step) for name, step in workflow["tasks"].items()}
+            return self._submit_workflow(workflow | {"tasks": steps})
+        if "task" in schedule:
+            return self._submit(scheduled(schedule["task"]))
+        return self._record_run(schedule["job"], schedule)
 
     def _record_run(self, job_id: str, body: Document) -> Document:
         answer = self._submit({"name": job_id, "requestId": body.get("requestId")})

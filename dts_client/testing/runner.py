@@ -21,6 +21,8 @@ class Runner:
     def __init__(self) -> None:
         self.records: dict[str, Record] = {}
         self.holding = False
+        self.folder = ""
+        """The temporary folder for the files of all attempts."""
         self.lock = threading.RLock()
 
     def add(self, records: Sequence[Record]) -> None:
@@ -96,7 +98,7 @@ class Runner:
             self._run_items(record, values)
         else:
             record.update(kwargs=values.kwargs(), startedAt=now())
-            call(record)
+            call(record, self._needs(record.step or record), self.folder)
 
     def _run_items(self, step: Record, values: Values) -> None:
         shared = {name: value for name, value in step.sent.items() if name not in (*STEP_FIELDS, "needs", "when")}
@@ -108,6 +110,7 @@ class Runner:
         step.update(attempt=1, startedAt=now())
         step.expanded, failed = True, list[Record]()
         for item in items:
+            item.step = step
             if len(failed) == step.sent.get("stopAfter"):
                 _skip(item, failed[-1])
             self.run([item])

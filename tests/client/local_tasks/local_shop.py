@@ -1,6 +1,8 @@
 """The functions of an application. Agents get this file, too."""
 
+import asyncio
 import os
+import re
 import sys
 from datetime import date
 from pathlib import Path
@@ -65,3 +67,20 @@ def request_path() -> str:
     from flask import request
 
     return request.path
+
+
+@task
+def own_loop() -> str:
+    return asyncio.run(asyncio.to_thread(str, "awaited"))
+
+
+@task
+def write_report() -> int:
+    return Path(os.environ["TASK_ARTIFACTS"], "report.txt").write_text("sold")
+
+
+@task
+def surroundings(size: int) -> list[Any]:
+    needs = Path(os.environ["TASK_NEEDS"])
+    files = {str(path.relative_to(needs)): path.read_text() for path in sorted(needs.rglob("*")) if path.is_file()}
+    return [size, files, sorted(name for name in os.environ if re.match("TASK_|PARAM_|DTS_(AGENT|BOOT)$", name))]

@@ -2,17 +2,21 @@
 
 import asyncio
 import os
+import runpy
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from flask import Flask
 
+from common.domain.schedules.timing import format_time, parse_time
 from common.domain.task import TaskSpec
 from common.domain.workflows import step_spec
 from common.service.client import Client as FullClient
-from dts_client import Answer, Client, TaskFailed
+from dts_client import Answer, Client, TaskFailed, pytest_plugin
 from dts_client.errors import BadSetting, InvalidTask
 from dts_client.options import json_name
 from dts_client.testing import LocalTasks, NeedsServer, NeverEnds
@@ -102,3 +106,25 @@ def test_nothing_is_left_after_the_block(shop: Any) -> None:
         task.get()
     with pytest.raises(BadSetting, match="DTS_API_URL"):
         shop.same.submit(1)
+
+
+def test_a_scheduled_function_has_its_time(dts_tasks: LocalTasks, shop: Any) -> None:
+    Client().apply_schedule("a", every="1h", task={"content": shop.variable, "args": ["TASK_SCHEDULED_AT"]})
+    Client().apply_schedule("b", every="1h", workflow=shop.variable.step("TASK_SCHEDULED_AT"))
+    for name in "ab":
+        Client().run_schedule(name)
+        time = dts_tasks.submitted[-1].get()
+        assert time == format_time(parse_time(time))
+
+
+def test_artifacts_are_deleted_when_the_test_mode_ends(shop: Any) -> None:
+    with LocalTasks():
+        folder = Path(shop.variable.submit("TASK_ARTIFACTS").get())
+        assert folder.is_dir()
+    assert not folder.exists()
+
+
+def test_the_plugin_loads_without_the_names_that_pytest_6_lacks(monkeypatch: pytest.MonkeyPatch) -> None:
+    with monkeypatch.context() as patch:
+        patch.setitem(sys.modules, "pytest", SimpleNamespace(fixture=pytest.fixture))
+        assert "dts_tasks" in runpy.run_path(pytest_plugin.__file__)

@@ -1,5 +1,6 @@
 """The same programs give the same results and errors in the test mode and with a real server."""
 
+import asyncio
 import re
 from collections.abc import Callable
 from typing import Any
@@ -53,10 +54,17 @@ def stopped(shop: Any) -> Any:
     return sorted(default_client().wait_for_workflow(task.workflow)["counts"].items())
 
 
+async def from_coroutine(shop: Any) -> Any:
+    return shop.own_loop.submit()
+
+
 CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
     "a call": (lambda shop: shop.share.submit(3, of=21), "^7$"),
     "a tuple": (lambda shop: shop.same.submit((1, "é")), r"\[1, 'é'\]"),
     "a coroutine": (lambda shop: shop.variable.options(env={"SHOP": "open"}).submit("SHOP"), "^'open'$"),
+    "a loop in a loop": (lambda shop: asyncio.run(from_coroutine(shop)), "^'awaited'$"),
+    "variables": (lambda shop: shop.surroundings.step(shop.write_report.step()).submit(), "report.txt': 'sold'"),
+    "variables of an item": (lambda shop: shop.surroundings.map(shop.same.step([1])).submit(), "same/status"),
     "an exception": (lambda shop: shop.share.submit(0), "ZeroDivisionError.*of // people"),
     "retries": (lambda shop: shop.third_time.options(retries=2, retry_on=[ConnectionError]).submit([]), r"^\['3'\]"),
     "too few retries": (lambda shop: shop.third_time.options(retries=1).submit([]), "attempt 2"),

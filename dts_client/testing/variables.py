@@ -1,0 +1,42 @@
+"""The variables that an agent gives to an attempt, and the folders that they name. Internal."""
+
+import shutil
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+
+from dts_client.outcomes import LARGEST_VALUE, to_json
+from dts_client.status import Status
+from dts_client.testing.records import Record
+
+
+def prepare_attempt(record: Record, needs: Sequence[Record], parent: str) -> dict[str, str]:
+    """Create the folders of the task's current attempt in `parent`, and return its variables."""
+    task, folder = record.task, Path(tempfile.mkdtemp(dir=parent))
+    record.artifacts = folder / "artifacts"
+    record.artifacts.mkdir()
+    for need in needs:
+        _write_result(need, folder / "needs" / need.task_id.removeprefix(f"{task['workflow']}."))
+    return {
+        **task["env"],
+        "TASK_ID": record.task_id,
+        "TASK_ATTEMPT": str(task["attempt"]),
+        "TASK_NAME": task["name"],
+        "TASK_ARTIFACTS": str(record.artifacts),
+        "DTS_AGENT": task["agent"],
+        "DTS_BOOT": "test",
+        **({"TASK_NEEDS": str(folder / "needs")} if needs else {}),
+        **({"TASK_FILES": str(Path.cwd())} if task["files"] else {}),
+    }
+
+
+def _write_result(need: Record, folder: Path) -> None:
+    (folder / "artifacts").mkdir(parents=True, exist_ok=True)
+    if need.artifacts and need.artifacts.is_dir():
+        shutil.copytree(need.artifacts, folder / "artifacts", symlinks=True, dirs_exist_ok=True)
+    returned = to_json(need.task["returned"]) if need.status is Status.SUCCESS else None
+    files = {"status": need.status, "exitCode": need.task["exitCode"], "output": None, "returned": returned}
+    if returned and len(returned.encode()) > LARGEST_VALUE:
+        del files["returned"]
+    for name, value in files.items():
+        (folder / name).write_bytes(b"" if value is None else f"{value}\n".encode())
