@@ -5,7 +5,7 @@ import re
 import threading
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Protocol
+from typing import Any, Protocol
 from urllib.parse import urlsplit
 
 from werkzeug.datastructures import Headers
@@ -170,6 +170,13 @@ class AccessControl:
         """Like `named`, but for a token in the store, which `matches` must accept."""
         return self._holding(self._from_store(lambda stored: stored.named(name, matches)))
 
+    def admin_named(self, name: str) -> Token:
+        """Like `named`, but for a token with the role admin, in the file or in the store."""
+        token = self._tokens.named(name)
+        if token and token.role is Role.ADMIN and not token.expired(self._clock.time()):
+            return token
+        return self.stored(name, lambda stored: stored.role is Role.ADMIN)
+
     def allow(self, token: Token, role: Role, route: str = "") -> None:
         """Count a request with this token. Raises Problem if the token exceeds its rate limit or lacks the role."""
         # Count stored tokens by their digest, because a token in the file can have the same name.
@@ -195,7 +202,7 @@ class AccessControl:
         except Unavailable as error:
             raise Problem(UNAVAILABLE, f"the session can't be checked now: {error}. Nothing was done") from error
         if token is None:
-            raise self._refusal(UNAUTHENTICATED, "the session has ended; log in again: dts login")
+            raise self._refusal(UNAUTHENTICATED, "the session has ended; log in again: dts login", sessionEnded=True)
         return token
 
     def _from_store(self, find: Callable[[StoredTokens], Token | None]) -> Token | None:
@@ -225,9 +232,9 @@ class AccessControl:
             self._refused(RATE_LIMITED.code, token)
             raise
 
-    def _refusal(self, kind: ProblemType, detail: str, token: str = "") -> Problem:
+    def _refusal(self, kind: ProblemType, detail: str, token: str = "", **more: Any) -> Problem:
         self._refused(kind.code, token)
-        return Problem(kind, detail)
+        return Problem(kind, detail, **more)
 
 
 _Refused = Callable[[str, str], object]

@@ -12,6 +12,7 @@ from common.service.operations import Document, Operations, changes, reads
 from stage5_ops.access.login.documents import Session, SessionList, SessionStart, StoredSession
 from stage5_ops.access.login.identity import person_id, readable_part
 from stage5_ops.access.login.session_store import SessionStore, session_id
+from stage5_ops.access.tokens.store import TokenStore
 
 T = TypeVar("T")
 MAX_LISTED = 1000
@@ -59,7 +60,12 @@ class StoreSessions(Operations):
 
     @changes(_ENDED, Role.VIEWER)
     def end_sessions(self, person: str, session: str, by: str) -> list[str]:
-        """End one session of the person with this name, or all if `session` is ''. Returns their ids."""
+        """End one session of the person with this name, or all if `session` is ''. Returns their ids.
+
+        Ending all of them also ends the login links that the person has created.
+        """
+        if not session:
+            TokenStore(self._store).end_links_of(person_id(person))
         return SessionStore(self._store).end(person_id(person), session)
 
 

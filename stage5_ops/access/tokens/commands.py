@@ -1,7 +1,7 @@
 """`dts token new`, `link`, `list`, `revoke`: manage access to the API, with tokens in the store or in a file."""
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from copy import copy
 from pathlib import Path
@@ -147,11 +147,13 @@ def link(name: str, url: str, as_json: bool, **where: Any) -> None:
 
 
 @token.command("list", short_help="List the tokens.")
+@click.option("--links", is_flag=True, help="List unused login links, and the sessions of used ones.")
 @_place_options
 @json_option
-def list_tokens(as_json: bool, **where: Any) -> None:
+def list_tokens(as_json: bool, links: bool, **where: Any) -> None:
     """List the tokens, without their secrets. In a pipe the columns are: name, role, until; for the store also: last
     used, created, created by. With runners, the last column has their jobs. The last use can be a minute behind.
+    With --links they are: token, link or session, created by, used, expires. --json always has the links.
 
     \b
     Examples:
@@ -165,6 +167,8 @@ def list_tokens(as_json: bool, **where: Any) -> None:
         tokens, complaints = place.read()
     if as_json:
         print_json({"tokens": tokens})
+    elif links:
+        print_table(("token", "kind", "by", "used", "expires"), (row for one in tokens for row in _link_rows(one)))
     else:
         columns = {**place.columns, **({"jobs": "jobs"} if any(one.get("jobs") for one in tokens) else {})}
         rows = [{**one, "jobs": ",".join(one.get("jobs") or ())} for one in tokens]
@@ -174,12 +178,19 @@ def list_tokens(as_json: bool, **where: Any) -> None:
     click.get_current_context().exit(ExitCode.USAGE if complaints else ExitCode.OK)
 
 
+def _link_rows(listed: Mapping[str, Any]) -> Iterator[list[str]]:
+    for found in listed.get("links", ()):
+        kind = "session" if found["usedAt"] else "link"
+        yield [listed["name"], kind, found["createdBy"] or "", found["usedAt"] or "", found["expiresAt"]]
+
+
 @token.command(short_help="Revoke a token.")
 @click.argument("name")
 @_place_options
 @json_option
 def revoke(name: str, as_json: bool, **where: Any) -> None:
     """Revoke the token of NAME. All APIs refuse it within about a second, and its sessions in the console end.
+    The login links that were created with it end too, with their sessions.
 
     \b
     Examples:

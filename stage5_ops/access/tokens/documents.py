@@ -15,8 +15,16 @@ class TokenRecord(TypedDict):
     jobs: list[str]
 
 
+class PublicLink(TypedDict):
+    """An unused login link, or the session of a used one."""
+
+    createdBy: str | None
+    usedAt: str | None
+    expiresAt: str
+
+
 class PublicToken(TypedDict):
-    """A token for users. A list has `lastUsedAt` and `expired`, and a new one has its secret as `token`."""
+    """A token for users. A list has `lastUsedAt`, `expired` and `links`. A new one has its secret as `token`."""
 
     name: str
     role: str | None
@@ -26,6 +34,7 @@ class PublicToken(TypedDict):
     jobs: list[str] | None
     lastUsedAt: NotRequired[str | None]
     expired: NotRequired[bool]
+    links: NotRequired[list[PublicLink]]
     token: NotRequired[str]
     warning: NotRequired[str]
 

@@ -5,7 +5,11 @@ from common.store.keys import Keys
 KEYS = {
     "tokens": ("hash", "name of a token → JSON with its role, its last day and the hash of its secret"),
     "tokens:used": ("hash", "name of a token → when it was last used"),
-    "tokens:links": ("hash", "name of a token → JSON with the hash of its newest login link, and when that expires"),
+    "tokens:links": (
+        "hash",
+        "name of a token → JSON with the hash of its newest login link, its creator and expiry",
+    ),
+    "tokens:sessions": ("hash", "session of a login link → JSON with its token's hash, its creator and its times"),
     "tokens:revoked:<id>": (
         "string",
         "the hash of a revoked token, so that a late call can't create it again; expires",
@@ -22,6 +26,7 @@ class TokenKeys:
         self.tokens = f"{keys.namespace}tokens"
         self.used = f"{keys.namespace}tokens:used"
         self.links = f"{keys.namespace}tokens:links"
+        self.sessions = f"{keys.namespace}tokens:sessions"
 
     def revoked(self, digest: str) -> str:
         return f"{self.tokens}:revoked:{digest}"

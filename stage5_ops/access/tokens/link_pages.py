@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 from flask import Response, request
 
-from common.domain.errors import DtsError, Unavailable
+from common.domain.errors import DtsError, Unavailable, UnknownMethod
 from common.domain.status import Answer
 from common.process.tokens import NAME, hash_secret
 from common.service.operations import retry_once, role_of
@@ -60,7 +60,7 @@ def use_link(visit: PageRequest) -> Response:
 
 
 def _session_for(visit: PageRequest, secret: str) -> Session | None:
-    """Raises Problem if the link's token is not valid, and DtsError."""
+    """Raises Problem if the link's token or its creator's is not valid, and DtsError."""
     if not (found := _SECRET.fullmatch(secret)):
         return None
     console, now = visit.console, visit.context.clock.time()
@@ -71,6 +71,7 @@ def _session_for(visit: PageRequest, secret: str) -> Session | None:
     if not _CALLS.acquire(blocking=False):
         raise Unavailable("too many login links wait for a task-manager")
     try:
+        _check_creator(visit, tokens, token.name, hash_secret(secret))
         answer = retry_once(
             lambda: tokens.use_login_link(token.name, token.digest, hash_secret(secret), session_id, by)
         )
@@ -79,6 +80,18 @@ def _session_for(visit: PageRequest, secret: str) -> Session | None:
     if answer not in (Answer.OK, Answer.SAME):
         return None
     return replace(new_session(console.seal, now, token), id=session_id, until=now + LASTS_BY_LINK)
+
+
+def _check_creator(visit: PageRequest, tokens: StoreTokens, name: str, link: str) -> None:
+    """Raise Problem if the link was created with a token that has since expired, or left the token file."""
+    try:
+        creator = retry_once(lambda: tokens.login_link_creator(name, link)).partition("/")[2]
+    except UnknownMethod:
+        # Task-managers of 0.9.0 record no creators.
+        return
+    # People and commands on the server have no token.
+    if NAME.fullmatch(creator):
+        visit.console.access.admin_named(creator)
 
 
 def _page(visit: PageRequest, status: int, wrong: str = "", link: str = "") -> Response:

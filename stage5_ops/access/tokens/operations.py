@@ -25,12 +25,13 @@ class StoreTokens(Operations):
 
     @reads(Role.ADMIN, f"GET {PATH}")
     def list_tokens(self) -> list[PublicToken]:
-        """List the tokens in the store, with their last use. Tokens in a token file are not listed."""
+        """List the tokens in the store, with their last use and login links. Tokens in a token file are not listed."""
         tokens, now = TokenStore(self._store), self._store.now()
-        used = tokens.last_uses()
+        used, links = tokens.last_uses(), tokens.links(now)
         return [
             _public(record)
             | {"lastUsedAt": used.get(record["name"]), "expired": bool((one := token_of(record)) and one.expired(now))}
+            | {"links": links.get(record["digest"], [])}
             for record in tokens.records()
         ]
 
@@ -77,8 +78,13 @@ class StoreTokens(Operations):
         token = next((token_of(record) for record in tokens.records() if record["name"] == name), None)
         if token is None or token.expired(self._store.now()):
             return {"answer": str(Answer.NOT_FOUND), "expiresAt": ""}
-        answer, expires = tokens.create_link(name, token.digest, link)
+        answer, expires = tokens.create_link(name, token.digest, link, by)
         return {"answer": str(answer), "expiresAt": expires}
+
+    @reads(Role.ADMIN)
+    def login_link_creator(self, name: str, link: str) -> str:
+        """Return who has created the token's login link with this hash; '' if that is unknown."""
+        return TokenStore(self._store).link_creator(name, link)
 
     @changes("token.login", None, result=ANSWER)
     def use_login_link(self, name: str, digest: str, link: str, session: str, by: str) -> Answer:

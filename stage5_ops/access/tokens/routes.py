@@ -44,11 +44,20 @@ class CreatedToken(TokenFields):
     warning: str | None = Field(None, description="on which agents an operator can read secrets or become admin")
 
 
+class ListedLink(ApiModel):
+    """An unused login link. With `usedAt`, it is the session that a link has started."""
+
+    created_by: str | None
+    used_at: str | None
+    expires_at: str
+
+
 class ListedToken(TokenFields):
     """A token in the store. `lastUsedAt` can be a minute behind."""
 
     last_used_at: str | None
     expired: bool
+    links: list[ListedLink] = Field(default_factory=list)
 
 
 class TokenList(ApiModel):
@@ -92,7 +101,7 @@ def create_token(context: Context, request: Request) -> Reply:
 
 
 def revoke_token(context: Context, request: Request) -> Reply:
-    """Revoke a token. All APIs refuse it within a second, and its sessions in the console end."""
+    """Revoke a token. All APIs refuse it within a second. Its sessions end, as do the links that it created."""
     name = request.path["name"]
     if not revoke(context.service, name, request.by):
         raise Problem(NOT_FOUND, f"the store has no token named {name!r}; for one in a token file, use --file")

@@ -11,12 +11,13 @@ from typing import Any
 from common.clock import SystemClock
 from common.domain.errors import Rejected
 from common.domain.status import Answer
+from common.domain.timestamps import to_seconds
 from common.process.tokens import Role, Token, hash_secret, jobs_of_role
 from common.service.audit import AuditRecorder, audit_entry
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
-from stage5_ops.access.tokens.documents import TokenRecord
+from stage5_ops.access.tokens.documents import PublicLink, TokenRecord
 from stage5_ops.access.tokens.keys import TokenKeys
 from stage5_ops.console.sessions import LASTS_BY_LINK
 
@@ -33,6 +34,7 @@ _LINK_VALID, _LINK_REPEATABLE = 7 * 86_400, 300
 """For how many seconds a login link can be used, and used again by the browser whose answer was lost."""
 _CLOCK_ERROR = 3600
 """By how many seconds the clocks of two APIs may differ."""
+_LOGOUT_FOR = int(LASTS_BY_LINK) + _CLOCK_ERROR
 
 
 class TokenStore:
@@ -64,33 +66,56 @@ class TokenStore:
 
     def revoke(self, name: str, digest: str, by: str) -> Answer:
         """Delete the token with this name and hash. Returns OK, SAME or NOT_FOUND."""
-        return Answer(self._call("revoke_token", by, digest, name, digest, _REVOKED_FOR))
+        return Answer(self._call("revoke_token", by, digest, name, digest, _REVOKED_FOR, _LOGOUT_FOR))
 
     def use(self, name: str, digest: str) -> None:
         """Record that a token was used now."""
         self._call("use_token", "", digest, name, digest)
 
-    def create_link(self, name: str, digest: str, link: str) -> tuple[Answer, str]:
+    def create_link(self, name: str, digest: str, link: str, by: str) -> tuple[Answer, str]:
         """Store the hash of a token's login link. Returns OK, SAME or NOT_FOUND, and when the link expires."""
-        answer, expires = self._call("create_link", "", digest, name, digest, link, _LINK_VALID)
+        answer, expires = self._call("create_link", by, digest, name, digest, link, _LINK_VALID)
         return Answer(answer), expires
 
     def use_link(self, name: str, digest: str, link: str, session: str) -> Answer:
         """Give the login link with this hash to a session. Returns OK, SAME or NOT_FOUND."""
-        return Answer(self._call("use_link", "", digest, name, digest, link, session, _LINK_REPEATABLE))
+        times = (_LINK_REPEATABLE, int(LASTS_BY_LINK))
+        return Answer(self._call("use_link", "", digest, name, digest, link, session, *times))
+
+    def link_creator(self, name: str, link: str) -> str:
+        """Return who has created the token's login link with this hash; '' if that is unknown."""
+        with redis_errors():
+            stored = _texts(self._redis.hget(self._keys.links, name))
+        return stored.get("createdBy", "") if stored.get("digest") == link else ""
+
+    def links(self, now: float) -> dict[str, list[PublicLink]]:
+        """Return the unused login links and the sessions of used ones, by the hash of their token."""
+        with redis_errors():
+            hashes: list[Any] = [self._redis.hgetall(key) for key in (self._keys.links, self._keys.sessions)]
+        entries = [_texts(text) for stored in hashes for text in stored.values()]
+        found: dict[str, list[PublicLink]] = {}
+        for entry in sorted(entries, key=lambda entry: entry.get("usedAt", "")):
+            # A link with `session` is used up, and its session has an entry of its own.
+            if "session" not in entry and (expires := entry.get("expiresAt")) and to_seconds(expires) > now:
+                link = PublicLink(createdBy=entry.get("createdBy"), usedAt=entry.get("usedAt"), expiresAt=expires)
+                found.setdefault(entry.get("token", ""), []).append(link)
+        return found
+
+    def end_links_of(self, person: str) -> None:
+        """End the login links that the person with this id has created, and their sessions."""
+        self._call("end_links", "", "", person, _LOGOUT_FOR)
 
     def record_logout(self, session: str) -> None:
         """Remember a logout for as long as the session's cookie could be valid."""
-        self._scripts.call("log_out", "", [self._keys.logout(session)], [int(LASTS_BY_LINK) + _CLOCK_ERROR])
+        self._call("log_out", "", "", session, _LOGOUT_FOR)
 
     def has_logged_out(self, session: str) -> bool:
         with redis_errors():
             return bool(self._redis.exists(self._keys.logout(session)))
 
     def _call(self, script: str, by: str, digest: str, *arguments: str | int) -> Any:
-        return self._scripts.call(
-            script, by, [self._keys.tokens, self._keys.used, self._keys.revoked(digest), self._keys.links], arguments
-        )
+        keys = [self._keys.tokens, self._keys.used, self._keys.revoked(digest), self._keys.links, self._keys.sessions]
+        return self._scripts.call(script, by, keys, arguments)
 
 
 def new_secret() -> str:
@@ -138,15 +163,20 @@ def token_of(record: TokenRecord) -> Token | None:
         return None
 
 
+def _texts(entry: Any) -> dict[str, str]:
+    """Return the text fields of a stored JSON object. A missing or damaged object has none."""
+    try:
+        return {field: value for field, value in dict(json.loads(entry)).items() if isinstance(value, str)}
+    except (ValueError, TypeError):
+        return {}
+
+
 def _record(name: str, text: str) -> TokenRecord:
     """A damaged entry has empty fields. It gives no access, but it is listed and can be revoked."""
-    try:
-        stored = dict(json.loads(text))
-    except (ValueError, TypeError):
-        stored = {}
+    stored = _texts(text)
 
     def text_of(field: str) -> str:
-        return value if isinstance(value := stored.get(field), str) else ""
+        return stored.get(field, "")
 
     return {
         "name": name,

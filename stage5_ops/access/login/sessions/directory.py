@@ -7,6 +7,7 @@ from stage5_ops.access.login.access import current_login
 from stage5_ops.access.login.documents import EndedSessions, Session, SessionList
 from stage5_ops.access.login.identity import person_id, readable_part
 from stage5_ops.access.login.operations import StoreSessions, on_new_manager
+from stage5_ops.access.tokens.operations import StoreTokens
 
 
 class SessionDirectory:
@@ -15,6 +16,7 @@ class SessionDirectory:
     def __init__(self, service: TaskService, name: str, by: str, *, admin: bool) -> None:
         """`name` is that of the caller's token or person."""
         self._store, self._name, self._by, self._admin = StoreSessions.on(service), name, by, admin
+        self._tokens = StoreTokens.on(service)
 
     def find(self, person: str = "") -> SessionList:
         """Return the newest sessions. `person` is a whole name, or its readable part."""
@@ -36,9 +38,9 @@ class SessionDirectory:
         return found
 
     def end_all(self, person: str) -> EndedSessions:
-        """End all sessions of one person."""
+        """End all sessions of one person, and the login links that they have created."""
         sessions = self.find(person)["sessions"]
-        people = {person_id(one["person"]): one["person"] for one in reversed(sessions)}
+        people = {person_id(one["person"]): one["person"] for one in reversed(sessions)} or self._link_creators(person)
         if len(people) > 1:
             names = ", ".join(sorted(people.values()))
             raise Problem(BAD_QUERY, f"person: several people are called {person}; give the whole name: {names}")
@@ -48,6 +50,16 @@ class SessionDirectory:
         # If an answer was lost, the repeated call finds nothing to end.
         ended = {*self._end(name, ""), *(one["sessionId"] for one in sessions)}
         return {"person": name, "ended": sorted(ended)}
+
+    def _link_creators(self, person: str) -> dict[str, str]:
+        """Return the creators of login links who have this name, by their ids. Links outlast a person's sessions."""
+        tokens = self._tokens.list_tokens() if self._admin else []
+        names = {(link["createdBy"] or "").partition("/")[2] for token in tokens for link in token.get("links", ())}
+        return {
+            person_id(name): name
+            for name in filter(person_id, names)
+            if person_id(name) == person_id(person) or readable_part(name).casefold() == person.casefold()
+        }
 
     def _end(self, person: str, session_id: str) -> list[str]:
         ended = retry_once(lambda: self._store.end_sessions(person, session_id, self._by))

@@ -10,6 +10,6 @@ local stored = redis.call('HGET', KEYS[11], ARGV[3])
 if stored and string.find(stored, ARGV[5], 1, true) then
   return { 'SAME', cjson.decode(stored).expiresAt }
 end
-local link = { token = ARGV[4], digest = ARGV[5], expiresAt = iso(now + ARGV[6] * 1000) }
+local link = { token = ARGV[4], digest = ARGV[5], createdBy = by, expiresAt = iso(now + ARGV[6] * 1000) }
 redis.call('HSET', KEYS[11], ARGV[3], cjson.encode(link))
 return { 'OK', link.expiresAt }

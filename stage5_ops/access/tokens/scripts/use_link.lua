@@ -1,6 +1,7 @@
 -- use_link: gives a login link to one session. That session can repeat it for a short time, as after a lost answer.
--- KEYS    11 tokens:links
+-- KEYS    11 tokens:links  12 tokens:sessions
 -- ARGV    3 the token's name  4 the token's hash  5 the link's hash  6 the session  7 that time, in seconds
+--         8 how many seconds the session lasts
 -- Returns OK; SAME; NOT_FOUND: it is unknown, has expired, or was used by another session
 local link = cjson.decode(redis.call('HGET', KEYS[11], ARGV[3]) or '{}')
 if link.token ~= ARGV[4] or link.digest ~= ARGV[5] or link.expiresAt <= stamp then
@@ -11,4 +12,11 @@ if link.session then
 end
 link.session, link.expiresAt = ARGV[6], iso(now + ARGV[7] * 1000)
 redis.call('HSET', KEYS[11], ARGV[3], cjson.encode(link))
+for id, old in pairs(link_entries(KEYS[12])) do
+  if (old.expiresAt or '') <= stamp then
+    redis.call('HDEL', KEYS[12], id)
+  end
+end
+local session = { token = ARGV[4], createdBy = link.createdBy, usedAt = stamp, expiresAt = iso(now + ARGV[8] * 1000) }
+redis.call('HSET', KEYS[12], ARGV[6], cjson.encode(session))
 return 'OK'

@@ -225,3 +225,18 @@ def test_a_stream_of_output_ends_with_its_session(team: Team, prefix: str) -> No
         assert team.ask(team.admin, "DELETE /api/v1/sessions?person=vera").json["ended"]
         team.backend.ends(attempt, text="after\n", offset=len("before\n"))
         assert list(events) == []
+
+
+def test_a_persons_login_links_outlast_a_logout_but_not_the_end_of_all_their_sessions(team: Team) -> None:
+    def link_before_logout() -> str:
+        secret = team.session("root")
+        path = team.ask(secret, "POST /api/v1/tokens/admin/link").json["path"]
+        assert team.ask(secret, f"DELETE /api/v1/sessions/{id_of(team, secret)}").status_code == 200
+        return str(path)
+
+    link, browser = link_before_logout(), team.api.browser()
+    assert browser.post("/login/link", link=link).status == 303
+    link = link_before_logout()
+    assert team.ask(team.admin, "DELETE /api/v1/sessions?person=root").status_code == 200
+    assert team.api.browser().post("/login/link", link=link).status == 410
+    until(lambda: browser.get("/tokens").status == 303)

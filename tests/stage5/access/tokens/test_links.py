@@ -2,6 +2,7 @@
 
 import logging
 import re
+from typing import Any
 
 import pytest
 
@@ -13,7 +14,7 @@ from stage5_ops.access.tokens.store import TokenStore
 from tests.stage5.access.tokens.conftest import PATH, Managers, ask
 from tests.stage5.access.tokens.test_api import audited
 from tests.stage5.access.tokens.test_command import dts
-from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend
+from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi
 
 PAGE, DAY = "/login/link", 86_400
 
@@ -67,6 +68,60 @@ def test_wrong_replaced_and_expired_links_are_refused(
     assert browser.post(PAGE, link=ask(api, admin, "POST", f"{PATH}/sales.eu/link").json["path"]).status == 410
 
 
+def links_of(api: ConsoleApp, secret: str) -> list[Any]:
+    return [link for token in ask(api, secret).json["tokens"] for link in token["links"]]
+
+
+def test_revoking_an_admin_ends_only_their_links_and_sessions(
+    api: ConsoleApp, admin: str, link: str, backend: ConsoleBackend
+) -> None:
+    leaver, stays, leaves = issue(backend.service, "min", "admin", None, "cli")["token"], api.browser(), api.browser()
+    stays.post(PAGE, link=link)
+    leaves.post(PAGE, link=ask(api, leaver, "POST", f"{PATH}/admin/link").json["path"])
+    unused = ask(api, leaver, "POST", f"{PATH}/admin/link").json["path"]
+    assert leaves.get("/tokens").status == 200
+    revoke(backend.service, "min", "cli")
+    issue(backend.service, "min", "admin", None, "cli")
+    assert api.browser().post(PAGE, link=unused).status == 410
+    until(lambda: leaves.get("/tokens").status == 303)
+    assert "logged in as sales.eu" in stays.get(PAGE).text
+    assert [found["createdBy"] for found in links_of(api, admin)] == ["api-1/admin"]
+
+
+def test_a_link_needs_its_admin_in_the_settings(api: ConsoleApp, make_api: MakeApi, managers: Managers) -> None:
+    before = make_api(managers, api_token="s" * 32, rpc_secret="shared")
+    ask(before, "s" * 32, "POST", name="sales", role="viewer")
+    link = ask(before, "s" * 32, "POST", f"{PATH}/sales/link").json["path"]
+    assert [app.browser().post(PAGE, link=link).status for app in (api, before)] == [410, 303]
+
+
+def test_a_link_of_an_expired_admin_is_refused(api: ConsoleApp, admin: str, link: str, backend: ConsoleBackend) -> None:
+    stored = str(backend.redis.hget("tokens", "admin"))
+    backend.redis.hset("tokens", "admin", stored.replace("{", '{"until": "2020-01-01", '))
+    until(lambda: ask(api, admin).status_code == 401)
+    assert api.browser().post(PAGE, link=link).status == 410
+
+
+def test_a_link_of_version_0_9_works(api: ConsoleApp, admin: str, link: str, backend: ConsoleBackend) -> None:
+    stored = str(backend.redis.hget("tokens:links", "sales.eu"))
+    backend.redis.hset("tokens:links", "sales.eu", stored.replace("createdBy", "unused"))
+    assert api.browser().post(PAGE, link=link).status == 303
+    assert [found["createdBy"] for found in links_of(api, admin)] == [None]
+    assert revoke(backend.service, "admin", "cli")
+
+
+@pytest.mark.usefixtures("link")
+def test_open_links_and_their_sessions_are_listed(api: ConsoleApp, admin: str) -> None:
+    browser = api.browser()
+    browser.post(PAGE, link=ask(api, admin, "POST", f"{PATH}/admin/link").json["path"])
+    session, unused = links_of(api, admin)
+    assert (unused.keys(), unused["usedAt"]) == ({"createdBy", "usedAt", "expiresAt"}, None)
+    assert session["usedAt"] < unused["expiresAt"] < session["expiresAt"]
+    assert browser.get("/tokens").text.count("not used yet") == 1
+    browser.post("/logout")
+    assert links_of(api, admin) == [unused]
+
+
 @pytest.mark.long
 def test_the_command_prints_the_whole_link(api: ConsoleApp, admin: str) -> None:
     env = {"DTS_API_URL": api.serve(), "DTS_API_TOKEN": admin}
@@ -74,5 +129,6 @@ def test_the_command_prints_the_whole_link(api: ConsoleApp, admin: str) -> None:
     made = dts("link admin", **env)
     assert (made.stdout.startswith(env["DTS_API_URL"] + PAGE), "only on this machine" in made.stderr) == (True, True)
     assert api.browser().post(PAGE, link=made.stdout).status == 303
+    assert dts("list --links", **env).stdout.split("\t")[:3] == ["admin", "session", "api-1/admin"]
     codes = [dts(f"link {rest}", **env).exit_code for rest in ("nobody", "admin --file x", "admin --url dts")]
     assert codes == [ExitCode.NOT_FOUND, ExitCode.USAGE, ExitCode.USAGE]
