@@ -231,7 +231,7 @@ def _refusal(status: int, problem: Document) -> DtsError:
         return InvalidTask(text)
     if status in (401, 403):
         # The API has one code for all tokens that it does not accept.
-        return SessionEnded(text) if text.startswith("the session has ended") else NotAllowed(text)
+        return SessionEnded(text) if problem.get("sessionEnded") else NotAllowed(text)
     if status >= 500:
         return Unanswered(f"the API failed: {text}")
     return Refused(problem, status)

@@ -146,6 +146,8 @@ class Pool:
         try:
             yield
         except (OSError, HTTPException) as error:
+            # After a reboot of the server, the idle connections are broken too, but look as if they were open.
+            self.close()
             raise Unanswered(f"the API at {self._base} has not answered: {self._why(error)}") from error
 
     def _why(self, error: Exception) -> str:

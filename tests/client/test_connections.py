@@ -1,5 +1,6 @@
 """The client's connections, with a server that sends the bytes that each test chooses."""
 
+import select
 import socket
 import subprocess
 import sys
@@ -10,7 +11,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 from dts_client.clock import SystemClock
-from dts_client.errors import BadSetting, Unanswered, Unready
+from dts_client.errors import BadSetting, NotAllowed, SessionEnded, Unanswered, Unready
 from dts_client.http import Document, Http, Refused
 from dts_tools.lab.ports import LOOPBACK
 
@@ -62,6 +63,36 @@ def test_a_connection_is_used_until_the_server_closes_it(wire: Wire) -> None:
             second = wire.post()
             answer(connection)
             assert second.result() == {}
+
+
+def test_after_a_reboot_only_one_idle_connection_is_tried(wire: Wire) -> None:
+    posts = [wire.post() for _ in range(3)]
+    idle = [wire.accept() for _ in posts]
+    for connection in idle:
+        answer(connection)
+    assert [post.result() for post in posts] == [{}] * 3
+    repeated = wire.threads.submit(wire.http.ask, "GET", "/tasks")
+    # A machine that has restarted ends a connection only when something arrives on it.
+    requests = []
+    while idle:
+        with select.select(idle, [], [], WITHIN)[0][0] as connection:
+            requests.append(connection.recv(4096)[:3])
+            idle.remove(connection)
+    answer(wire.accept())
+    assert (repeated.result(), requests) == ({}, [b"GET", b"", b""])
+
+
+@pytest.mark.parametrize(
+    ("body", "kind"),
+    [
+        (b'{"detail": "log in", "sessionEnded": true}', SessionEnded),
+        (b'{"detail": "the session has ended"}', NotAllowed),
+    ],
+)
+def test_an_ended_session_is_recognized_by_a_field(wire: Wire, body: bytes, kind: type) -> None:
+    posted = wire.post()
+    answer(wire.accept(), b"HTTP/1.1 401 Unauthorized\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+    assert type(posted.exception()) is kind
 
 
 def test_a_fork_does_not_use_the_connection_of_its_parent(wire: Wire) -> None:
