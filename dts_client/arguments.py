@@ -35,7 +35,9 @@ _ADVICE: dict[type | tuple[type, ...], str] = {
     (bytes, bytearray): "Decode it, or encode it with base64",
     Mapping: "Pass dict(value)",
     tuple: "Pass list(value) or, for a named tuple, its ._asdict()",
-    **{plain: f"Pass {plain.__name__}(value)" for plain in (str, int, float, list)},
+    # str(value) returns Django's SafeString unchanged.
+    str: 'Pass "".join(value)',
+    **{plain: f"Pass {plain.__name__}(value)" for plain in (int, float, list)},
 }
 _SURROGATE = re.compile("[\ud800-\udfff]")
 """Matches half of a character. Python makes these of bytes that are not UTF-8, as in file names."""
@@ -77,9 +79,8 @@ def _check(value: Any, where: str) -> None:
     if kind in (dict, OrderedDict):
         for key, item in value.items():
             if type(key) is not str:
-                raise _refused(
-                    where, f"the key {key!r:.50} is not plain text, and JSON has no other keys. Use str(key)"
-                )
+                plain = '"".join(key)' if isinstance(key, str) else "str(key)"
+                raise _refused(where, f"the key {key!r:.50} is not plain text, and JSON has no other keys. Use {plain}")
             _check(item, f"{where}[{key!r:.50}]")
     elif kind in (list, tuple):
         for number, item in enumerate(value):

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import math
 import os
 import re
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from traceback import format_exception
@@ -62,6 +64,7 @@ class Backend(BaseTaskBackend):
         if name.startswith("__main__.") or not (found := _find(name)) or found.func is not task.func:
             raise InvalidTask(f"agents can't import {name}: put @task of {base.__package__} above it, in a module")
         check_signature(task.func, name, [None, *args] if task.takes_context else args, kwargs)
+        args, kwargs = _normalized(args), _normalized(kwargs)
         check_arguments(args, kwargs, f"{name}: ")
         about = {"task": name, "backend": self.alias, "queue": task.queue_name, "priority": task.priority}
         fields = {"name": name[:200], **self._fields_of(task), "type": "CALL", "args": [about, *args], "kwargs": kwargs}
@@ -110,7 +113,7 @@ def run(about: Mapping[str, Any], /, *args: Any, **kwargs: Any) -> Any:
     _close_old_connections()
     signals.task_started.send(sender, task_result=result)
     try:
-        value = task.call(*context, *args, **kwargs)
+        value = _normalized(task.call(*context, *args, **kwargs))
     except BaseException as error:
         path = f"{type(error).__module__}.{type(error).__qualname__}"
         result.errors.append(base.TaskError(exception_class_path=path, traceback="".join(format_exception(error))))
@@ -122,6 +125,35 @@ def run(about: Mapping[str, Any], /, *args: Any, **kwargs: Any) -> Any:
         return value
     finally:
         _close_old_connections()
+
+
+def _normalized(value: Any) -> Any:
+    """Convert the types that Django accepts to those of JSON. Other values stay, so that a later check names them."""
+    try:
+        return _plain(value)
+    except RecursionError:
+        return value
+
+
+def _plain(value: Any) -> Any:
+    if isinstance(value, str | int | float):
+        return json.loads(json.dumps(value))
+    if isinstance(value, bytes):
+        with suppress(UnicodeDecodeError):
+            return value.decode()
+    elif isinstance(value, Mapping):
+        plain = {_plain_key(key): _plain(item) for key, item in value.items()}
+        # With the keys 1 and "1", one item would be lost.
+        return plain if len(plain) == len(value) else value
+    elif isinstance(value, Sequence):
+        return [_plain(item) for item in value]
+    return value
+
+
+def _plain_key(key: Any) -> Any:
+    if isinstance(key, int | float | None):
+        return json.dumps(key)
+    return _plain(key) if isinstance(key, str | bytes) else key
 
 
 def _find(name: str) -> base.Task[..., Any] | None:

@@ -20,14 +20,20 @@ async def flaky(context, about):
     if context.attempt == 1:
         raise ConnectionError
     return [context.task_result.id, about]
+
+@task
+def by_id(value):
+    return {7: value}
 """
 PROGRAM = """
-import asyncio, datetime, unittest
+import asyncio, collections, datetime, unittest
 from django.contrib.auth.models import User
 from django.tasks.exceptions import TaskResultDoesNotExist
 from django.utils import timezone
 from dts_client import Client, Rejected, TaskFailed
-from mysite.tasks import flaky, welcome
+from mysite.tasks import by_id, flaky, welcome
+from django.db.models import IntegerChoices, TextChoices
+from django.utils.safestring import mark_safe
 
 client, raises = Client(), unittest.TestCase().assertRaisesRegex
 
@@ -47,6 +53,18 @@ assert "in welcome" in bad.errors[0].traceback
 
 twice = ended(asyncio.run(flaky.aenqueue(about=3)))
 assert (twice.attempts, twice.return_value) == (2, [twice.id, 3]), twice
+
+red, low = TextChoices("Colour", "RED").RED, IntegerChoices("Level", "LOW").LOW
+values = [mark_safe("<b>"), red, low, True, b"a", range(2), collections.Counter("a"), {1: 2, red: 3, None: 4}]
+plain = ["<b>", "RED", 1, True, "a", [0, 1], {"a": 1}, {"1": 2, "RED": 3, "null": 4}]
+assert repr(ended(by_id.enqueue(values)).return_value) == repr({"7": plain})
+values.insert(0, values)
+for wrong, why in (({1: 1, "1": 2}, "the key 1"), (bytes([255]), "no type bytes"), (values, "contains itself")):
+    with raises(Rejected, why):
+        by_id.enqueue(value=wrong)
+with raises(Rejected, 'Pass "".join.value.'):
+    client.call("builtins:len", mark_safe("<b>"))
+assert client.call("builtins:len", "".join(mark_safe("<b>"))).spec.args == ["<b>"]
 
 tomorrow = timezone.now().replace(microsecond=0) + datetime.timedelta(days=1)
 later = welcome.using(run_after=tomorrow, priority=100, queue_name="mail").enqueue(1)
