@@ -57,7 +57,7 @@ def read_events(text: str, first: date, last: date, timezone: str = "") -> list[
     try:
         load_zone(timezone or "UTC")
     except ValueError as error:
-        raise InvalidCalendar(f"--timezone: {error}") from None
+        raise InvalidCalendar(str(error)) from None
     text = text.strip()
     if text[:15].upper() != "BEGIN:VCALENDAR":
         raise InvalidCalendar("it is not an iCalendar file, which begins with BEGIN:VCALENDAR. Export it as .ics")
