@@ -29,6 +29,7 @@ _STEP_TEMPLATE = re.compile(
 """How GitHub Actions, Argo, Tekton, Dagu, Ansible, Kestra and Airflow name the value of a step."""
 _SELECTOR = re.compile(r"[*?|]|&&|^[!^~<>]|[!<>]$|:[!&]|\[\w+[-:]\w+\]|^not ")
 _USES_RETURN = re.compile(r"""(?<!\\)\$(?:TASK_RETURN\b|\{TASK_RETURN\})|environ\[["']TASK_RETURN["']""")
+_RETURNS_NUL = re.compile(r"(?:-print0|--null|--zero| -z)\b[^\n|;&]{0,200}>\W{1,5}TASK_RETURN")
 _CHECKS_RETURN = re.compile(r"""TASK_RETURN(?::?[-+=]|["'] in |"? \])|-[nzv] "?\$?\{?TASK_RETURN""")
 
 
@@ -65,6 +66,9 @@ def task_mistakes(tasks: Mapping[Path, TaskSpec], parameters: Collection[str] = 
     for path, task in tasks.items():
         if warning := return_warning(task):
             yield Mistake((*path, "content"), "TASK_RETURN", warning)
+        if task.returns == "lines" and _RETURNS_NUL.search(COMMENT.sub("", str(task.content))):
+            english = "`returns: lines` fails on NUL characters; write one item on each line, like `find -print`"
+            yield Mistake((*path, "content"), "TASK_RETURN", phrase("job.nul-lines", english))
         yield from label_mistakes((*path, "labels"), task.labels)
         data: dict[str, object] = {"content": task.content, "args": task.args, "kwargs": task.kwargs, "env": task.env}
         sources = {"task": steps.difference(path[-1:]), "from": parameters}

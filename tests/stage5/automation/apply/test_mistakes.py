@@ -32,6 +32,7 @@ def warnings(text: str) -> list[str]:
         ("task:\n  content: echo '$PARAM_DB'", 4, "use double quotes"),
         ("task:\n  content: echo ${{ params.db }}", 4, "plain text"),
         ("task:\n  type: PYTHON\n  content: os.getenv('PARAM_db')", 5, "did you mean PARAM_DB?"),
+        ('task:\n  content: find . -print0 > "$TASK_RETURN"\n  returns: lines', 4, "fails on NUL"),
         ("task:\n  content: shop.tasks:nightly", 4, "add `type: CALL`"),
         ("workflow:\n  tasks:\n    b: {job: b, params: {db: $PARAM_DB}}", 5, "write {from: NAME}"),
     ],
@@ -47,6 +48,7 @@ def test_a_mistake_is_named_with_its_line(text: str, line: int, message: str) ->
     [
         "[bash, -ec, 'echo $PARAM_DB']",
         "echo \"'$PARAM_DB'\" ${PARAM_DB}_old $USER",
+        'find . -print0 | xargs -0 ls > "$TASK_RETURN"\n  returns: lines',
         "sh -c 'echo $PARAM_DB'",
         "PARAM_X=1; for db in a b; do echo $db $PARAM_X; done",
         "|\n    # $PARAM_OLD\n    cat <<END\n    '$PARAM_DB'\n    END",
