@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from dts_client.client import Client
     from dts_client.function_task import FunctionTask
 
+T = TypeVar("T")
 R_co = TypeVar("R_co", covariant=True)
 _ONLY_FOR_TASKS = {
     "taskId": "Use .submit(workflow_id=...)",
@@ -36,6 +37,14 @@ class _Parameter(Placeholder):
 
     def __repr__(self) -> str:
         return f"param({self.name!r})"
+
+
+class _WithDefault(Placeholder):
+    def __init__(self, step: Step[object], default: object) -> None:
+        self.step, self.default = step, default
+
+    def __repr__(self) -> str:
+        return f"{self.step!r}.value_or(...)"
 
 
 _ITEM = _Parameter("item")
@@ -75,6 +84,19 @@ class Step(Placeholder, Composed, Generic[R_co]):
     def value(self) -> R_co:
         """The step itself, typed as its result. Type checkers need it for keywords: `mail.step(text=report.value)`."""
         return cast("R_co", self)
+
+    def value_or(self, default: T) -> R_co | T:
+        """Like `value`, but `default` replaces the result if this step is skipped, fails or is cancelled.
+
+        For a `map`, it replaces the result of each such item. It can be the `value` of another step.
+        The step that gets it runs after a failure only with `when="always"`.
+        """
+        if not isinstance(default, Step | _WithDefault):
+            check_items([default], f"{self._function}: value_or: ")
+            if isinstance(default, dict) and default.keys() & {"task", "from"}:
+                raise InvalidTask(f"{self._function}: a default can't have the key 'task' or 'from'. Rename that key")
+            default = deepcopy(default)
+        return cast("R_co", _WithDefault(self, default))
 
     def options(self, **options: Unpack[StepOptions]) -> Self:
         """Return a copy with other options, like `size.map(urls).options(at_once=20)`."""
@@ -134,6 +156,8 @@ class Step(Placeholder, Composed, Generic[R_co]):
         def written(value: object) -> object:
             if isinstance(value, _Parameter):
                 return {"from": value.name}
+            if isinstance(value, _WithDefault):
+                return {"task": names[value.step], "default": written(value.default)}
             return {"task": names[value]} if isinstance(value, Step) else value
 
         for field, advice in _ONLY_FOR_TASKS.items():
@@ -146,7 +170,7 @@ class Step(Placeholder, Composed, Generic[R_co]):
         }
 
     def _needs(self) -> list[Step[object]]:
-        return [step for step in (self._items, *self._params.values(), *self._after) if isinstance(step, Step)]
+        return [step for value in (self._items, *self._params.values(), *self._after) for step in _steps_in(value)]
 
     def _names(self) -> dict[Step[object], str]:
         """Return the steps of its workflow, each after those that it needs, with names like size and size-2."""
@@ -189,6 +213,12 @@ class Step(Placeholder, Composed, Generic[R_co]):
                 f"{self._function}: this step is already in another workflow, and would run again. "
                 "Pass its result from .get() instead, or make a new step with .step() or .map()"
             )
+
+
+def _steps_in(value: object) -> list[Step[object]]:
+    if isinstance(value, _WithDefault):
+        return [value.step, *_steps_in(value.default)]
+    return [value] if isinstance(value, Step) else []
 
 
 def map_step(

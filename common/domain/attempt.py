@@ -135,6 +135,7 @@ def decode_finished(record: Mapping[str, Any]) -> FinishedAttempt:
             proof=_proof(result.get("proof")),
             background_ended=_whole(result.get("background_ended", 0)),
             returned_json=str(result.get("returned_json", "")),
+            gaps_json=str(result.get("gaps_json", "")),
             retryable=result.get("retryable") is not False,
             has_artifacts=result.get("has_artifacts") is True,
             warnings=warnings_of(result),
@@ -191,6 +192,8 @@ def _members(result: Result) -> dict[str, Any]:
         members.update(background_ended=result.background_ended, whole=result.whole, returned_json=result.returned_json)
     if not result.retryable:
         members["retryable"] = False
+    if result.gaps_json:
+        members["gaps_json"] = result.gaps_json
     if result.has_artifacts:
         members["has_artifacts"] = True
     if result.warnings:

@@ -137,6 +137,8 @@ def _object(values: Mapping[Any, Any], schema: Schema, defined: Schema) -> dict[
             key: _converted(one, items if isinstance(items, dict) else {}, "", defined) for key, one in values.items()
         }
     fields, found = schema["properties"], {}
+    # These fields of a reference take any JSON value as it is.
+    of_reference = ("equals", "default") if {"task", "from"} <= fields.keys() else ()
     for key, value in values.items():
         name = key if key in fields or "_" not in str(key) else to_camel(key)
         if name not in fields:
@@ -146,8 +148,8 @@ def _object(values: Mapping[Any, Any], schema: Schema, defined: Schema) -> dict[
             # For YAML that is null, but people mean their home directory.
             found[key] = "~"
         elif _is_null(value):
-            found |= {key: None} if name in schema.get("required", ()) or name == "equals" else {}
-        elif name == "default":
+            found |= {key: None} if name in schema.get("required", ()) or name in of_reference else {}
+        elif name == "default" and not of_reference:
             found[key] = coerce_parameter(value, values)
         else:
             texts = name == "args" and trimmed(str(values.get("type"))).upper() != "CALL"

@@ -21,3 +21,5 @@ class NeededResult:
     """Returns the part of its output from a byte offset; raises Unavailable. None if it has no output."""
     large_value: bool = False
     """Whether its value is left out for its size. Thousands of tasks may need it without reading it."""
+    masked: bool = False
+    """Whether a secret in its value was replaced."""

@@ -112,6 +112,8 @@ class Result:
     """What a function raised."""
     decorator_options: tuple[tuple[str, str], ...] = ()
     """Internal. The options of a function's `submittable`. They don't leave the agent."""
+    gaps_json: str = ""
+    """Internal. Which parts of the returned value are masked or missing (common.domain.stage5.gaps)."""
 
     @property
     def returned(self) -> Any:
@@ -136,7 +138,7 @@ class Result:
         return Result(
             self.status, self.reason, self.exit_code, self.error, output, output_bytes,
             self.proof, self.background_ended, self.whole, self.returned_json, self.retryable, self.has_artifacts,
-            self.warnings, self.exception, self.decorator_options,
+            self.warnings, self.exception, self.decorator_options, self.gaps_json,
         )  # fmt: skip
 
 

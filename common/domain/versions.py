@@ -52,6 +52,8 @@ SERVER_FIELDS = {
 """The fields of tasks, workflows, schedules and jobs that only stage 5 has, but that agents need not know."""
 STEPS = "steps"
 """Values between the steps of a workflow, conditions, forEach and rollouts. Agents need not know them."""
+DEFAULT = "default"
+"""The `default` of a reference."""
 FROM_PARAMETER = "from"
 """{from: NAME} in the env, labels or command of a job."""
 JOINED_AGENTS, JOBS, ARCHIVE = "joined-agents", "jobs", "archive"
@@ -71,7 +73,7 @@ STAGE_5_FEATURES = frozenset(
         ALLOW_EMPTY,
         PARAMS_0_7,
     }
-) | {STEPS, SHARED, FROM_PARAMETER}
+) | {STEPS, DEFAULT, SHARED, FROM_PARAMETER}
 """The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""
 FIELDS = (
     *(name for name in map(to_camel, TaskSpec.model_fields) if name not in {*STAGE_5_FIELDS, *SERVER_FIELDS}),
@@ -114,6 +116,7 @@ def features_used(
     for task in tasks:
         if isinstance(task, WorkflowTaskSpec) and _uses_steps(task):
             used.add(STEPS)
+            used.update(DEFAULT for reference in task.references.values() if reference.has_default)
         # `getattr` is slow for the fields that a model lacks.
         used.update(name for name, attribute in _OF_ANY_PART.items() if task.__dict__.get(attribute))
     for part in around:

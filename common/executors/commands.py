@@ -190,7 +190,7 @@ class CommandRunner:
             return None, []
         needs = self._directories.make_needs()
         try:
-            warnings = NeedsWriter(needs, cancelled).write(lambda: self._context.needed(task))
+            warnings = NeedsWriter(needs, cancelled, str(task.spec.content)).write(lambda: self._context.needed(task))
             return needs, [*warnings, *self._context.needed_files(task, needs, cancelled)]
         except OSError:
             remove_directory(needs)

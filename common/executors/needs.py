@@ -71,8 +71,9 @@ def unless_cancelled(cancelled: Cancellation, request: Callable[[], T]) -> T:
 class NeedsWriter:
     """Fills the directory of one attempt. While Redis is away, it waits."""
 
-    def __init__(self, directory: Path, cancelled: Cancellation) -> None:
-        self._directory, self._cancelled = directory, cancelled
+    def __init__(self, directory: Path, cancelled: Cancellation, command: str = "") -> None:
+        """A masked value is worth a warning only if the `command` names its file."""
+        self._directory, self._cancelled, self._command = directory, cancelled, command
         self._patience = LATE_OUTPUT
 
     def write(self, results: Callable[[], Sequence[NeededResult]]) -> list[str]:
@@ -98,8 +99,11 @@ class NeedsWriter:
             (directory / name).write_bytes(b"" if value is None else f"{value}\n".encode())
         with (directory / "output").open("wb") as file:
             missing = self._copy(result.read, file) if result.read else ""
+        if result.masked:
+            (directory / "masked").touch()
         if not missing:
-            return ""
+            used = result.masked and f"{result.name}/returned" in self._command
+            return f"$TASK_NEEDS/{result.name}/returned has *** in place of a secret" if used else ""
         (directory / "truncated").write_text(f"{missing}\n")
         return f"$TASK_NEEDS/{result.name}/output is incomplete: {missing}"
 

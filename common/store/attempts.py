@@ -467,6 +467,7 @@ class AttemptOperations(TaskWriter):
                 encode_warnings(warning_documents(result.warnings)) if result.warnings else "",
                 milliseconds(end.seconds) if 0 < end.seconds < 2 * MAX_TIMEOUT else 0,
                 to_json(result.exception).decode() if result.exception else "",
+                result.gaps_json,
             ],
         )  # fmt: skip
 

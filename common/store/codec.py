@@ -53,6 +53,8 @@ class StoredRun:
     job_params_json = text_field("jobParams")
     job_started_by = text_field("jobStartedBy")
     job_request = text_field("jobRequest")
+    untrusted_params = text_field("untrustedParams")
+    """In a follower or a child run: the parameters whose values come from untrusted tasks, separated by blanks."""
 
 
 def encode_submission(submission: Submission) -> list[str]:
@@ -342,6 +344,7 @@ def _result(fields: dict[str, str], status: Status) -> Result:
         whole=is_complete(fields.get("result", ""), size, int(fields.get("outputLimit") or OUTPUT_LIMIT)),
         background_ended=int(fields.get("backgroundEnded") or 0),
         returned_json=fields.get("returned", ""),
+        gaps_json=fields.get("gaps", ""),
         exception=exception_of(json.loads(raised)) if raised else None,
     )
 

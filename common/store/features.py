@@ -7,13 +7,16 @@ from contextvars import ContextVar
 
 from common.domain.errors import Rejected
 from common.domain.status import Answer
-from common.domain.versions import FEATURES, JOINED_AGENTS, STAGE_5_FEATURES, STEPS
+from common.domain.versions import DEFAULT, FEATURES, JOINED_AGENTS, STAGE_5_FEATURES, STEPS
 from common.store.clock import ClockOperations, ClockReading
 from common.store.writing import milliseconds
 from common.transports.redis.client import redis_errors
 
 UPGRADE = "`dts docs upgrade` explains it"
-_NAMES = {STEPS: "a step with params, onlyIf, forEach, atOnce, stopAfter, requireAll or a list in onEach"}
+_NAMES = {
+    STEPS: "a step with params, onlyIf, forEach, atOnce, stopAfter, requireAll or a list in onEach",
+    DEFAULT: "the `default` of a reference",
+}
 _marking = ContextVar("marking", default=True)
 
 

@@ -8,6 +8,7 @@ from redis import Redis
 from common.domain.batches import batches
 from common.domain.needed import NeededResult
 from common.domain.result import LARGEST_VALUE, Reason
+from common.domain.stage5.gaps import MASKED
 from common.domain.stage5.trust import gives
 from common.domain.status import Status
 from common.domain.task import Task
@@ -20,7 +21,7 @@ PAGE = 1_048_576
 """How many bytes of output to read with one command, so that Redis serves other clients in between."""
 AT_ONCE = 50
 """How many tasks to read with one request. Each task may have returned a value of 64 KiB."""
-_FIELDS = ("status", "exitCode", "attempt", "reason", "stub", "trusted", "outputBytes", "logBytes")
+_FIELDS = ("status", "exitCode", "attempt", "reason", "stub", "trusted", "outputBytes", "logBytes", "gaps")
 
 
 class NeededResults:
@@ -65,7 +66,7 @@ class NeededResults:
     def _result(
         self, workflow_id: str, wanted: str, task_id: str, fields: list[str | None], returned: str | None
     ) -> NeededResult:
-        status, exit_code, attempt, reason, stub, trusted, printed, late = fields
+        status, exit_code, attempt, reason, stub, trusted, printed, late, gaps = fields
         name = name_of(task_id, workflow_id)
         # A stub counts as deleted: whatever the archive still has was brought back before the task became ready.
         if not status or stub:
@@ -80,4 +81,7 @@ class NeededResults:
         with redis_errors():
             silent = printed == "0" and not late and not self._redis.exists(self._keys.log(task_id, int(attempt or 0)))
         read = partial(self._logs.read, task_id, int(attempt or 0), limit=PAGE) if ran and not silent else None
-        return NeededResult(name, Status(status), code, returned or "", read, large_value=returned is None)
+        masked = f'"{MASKED}"' in (gaps or "")
+        return NeededResult(
+            name, Status(status), code, returned or "", read, large_value=returned is None, masked=masked
+        )

@@ -348,7 +348,7 @@ def _task_state(
 def _error(fields: Mapping[str, str], approval: Mapping[str, Any] | None) -> str:
     """Return the error of a task, as a Phrase with an id if the task's other fields contain all that the text says."""
     error, reason = fields["error"], fields["reason"]
-    if reason == "SKIPPED":
+    if reason == "SKIPPED" and not fields["errorIds"]:
         how, _, cause = fields["cause"].partition(" ")
         if error == CONDITION_FAILED.format(cause):
             return Phrase(error, "skipped.condition", cause)

@@ -54,6 +54,7 @@ class Record:
         self.step: Record | None = None
         """The step with `forEach`, if this is one of its items."""
         self.held = False
+        self.items: list[Record] = []
         self.expanded = False
         """Whether it is a step whose items have been created."""
         self.cause: Record | None = None
@@ -96,8 +97,17 @@ def now() -> str:
 
 def sources_of(step: Document) -> list[str]:
     """Return the names of the steps whose values a step uses."""
+    return [name for value in references_of(step) for name in _names_in(value)]
+
+
+def references_of(step: Document) -> list[Document]:
+    """Return the references of a step to other steps."""
     values = [*step.get("params", {}).values(), step.get("forEach"), step.get("onlyIf")]
-    return [value["task"] for value in values if isinstance(value, dict) and "task" in value]
+    return [value for value in values if _names_in(value)]
+
+
+def _names_in(value: object) -> list[str]:
+    return [value["task"], *_names_in(value.get("default"))] if isinstance(value, dict) and "task" in value else []
 
 
 def steps_of(workflow_id: str, steps: Document) -> list[Record]:

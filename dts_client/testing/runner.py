@@ -4,6 +4,7 @@ import threading
 from collections import deque
 from collections.abc import Iterable, Sequence
 
+from dts_client.conditions import quoted
 from dts_client.outcomes import WITH_RETURNS, to_json
 from dts_client.status import Status
 from dts_client.testing.calls import call, inside_task
@@ -90,10 +91,11 @@ class Runner:
         values = Values(record.sent, sources)
         if not {"success": not causes, "failure": failed, "always": True}[record.task["when"]]:
             _skip(record, next(iter(failed or causes), None))
-        elif skipped := [source for source in sources.values() if source.task.get("reason") == "SKIPPED"]:
-            record.skip(skipped[0].task["error"], skipped[0].cause)
+        elif skipped := values.skipped_source():
+            record.skip(skipped.task["error"], skipped.cause)
         elif not values.condition_holds():
-            record.skip(f"skipped: the onlyIf of {record.task_id} does not hold")
+            found = f", because the value is {quoted(values.condition())}" if record.sent["onlyIf"] else ""
+            record.skip(f"skipped: the onlyIf of {record.task_id} does not hold{found}")
         elif "forEach" in record.sent:
             self._run_items(record, values)
         else:
@@ -108,7 +110,7 @@ class Runner:
         ]
         self.records.update({item.task_id: item for item in items})
         step.update(attempt=1, startedAt=now())
-        step.expanded, failed = True, list[Record]()
+        step.expanded, step.items, failed = True, items, list[Record]()
         for item in items:
             item.step = step
             if len(failed) == step.sent.get("stopAfter"):

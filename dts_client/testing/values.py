@@ -1,16 +1,22 @@
 """Resolves the references of a step in the test mode. Internal."""
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 from dts_client.arguments import MAX_ITEMS
+from dts_client.conditions import MISMATCH, matches, quoted, type_name
 from dts_client.http import Document
 from dts_client.status import Status
-from dts_client.testing.records import Record
+from dts_client.testing.records import Record, references_of
 
 
 class BadValue(Exception):
     """The step can't have a value, and fails with this text."""
+
+
+class Skipped(BadValue):
+    """The step with the value was skipped."""
 
 
 class Values:
@@ -19,11 +25,26 @@ class Values:
     def __init__(self, step: Document, sources: Mapping[str, Record]) -> None:
         self._step, self._sources = step, sources
 
+    def skipped_source(self) -> Record | None:
+        """Return a skipped step whose value no default replaces."""
+        for reference in references_of(self._step):
+            try:
+                self._read(reference, {})
+            except Skipped:
+                return self._sources[reference["task"]]
+            except BadValue:
+                continue
+        return None
+
+    def condition(self) -> Any:
+        return self._read(self._step.get("onlyIf", True), {})
+
     def condition_holds(self) -> bool:
-        condition = self._step.get("onlyIf", True)
-        value = self._read(condition, {})
+        condition, value = self._step.get("onlyIf"), self.condition()
         if isinstance(condition, dict) and (equals := condition.get("equals")) is not None:
-            return bool(value == equals) and isinstance(value, bool) == isinstance(equals, bool)
+            if (equal := matches(value, equals)) is None:
+                raise BadValue(MISMATCH.format(quoted(value), type_name(value), quoted(equals), type_name(equals)))
+            return equal
         if not isinstance(value, bool):
             raise BadValue(f"{_written(condition)} is not a boolean; to compare another value, add `equals`")
         return value
@@ -49,7 +70,15 @@ class Values:
             return reference
         if "from" in reference and name not in given:
             raise BadValue(f"{_written(reference)}: only jobs have parameters; pass the value itself")
-        value = self._returned(name) if "task" in reference else given[name]
+        try:
+            return self._select(reference, name, self._returned(reference) if "task" in reference else given[name])
+        except BadValue:
+            if "default" in reference:
+                with suppress(Skipped):
+                    return self._read(reference["default"], {})
+            raise
+
+    def _select(self, reference: Document, name: str, value: Any) -> Any:
         for part in reference.get("at", "").split("/")[1:]:
             children = {str(at): child for at, child in enumerate(value)} if isinstance(value, list) else value
             try:
@@ -58,8 +87,16 @@ class Values:
                 raise BadValue(f"the value of {name!r} has nothing at {reference['at']}") from None
         return value
 
-    def _returned(self, name: str) -> Any:
-        if (source := self._sources[name]).status is not Status.SUCCESS:
+    def _returned(self, reference: Document) -> Any:
+        source = self._sources[name := reference["task"]]
+        if source.items and "default" in reference:
+            return [
+                item.task["returned"] if item.status is Status.SUCCESS else self._read(reference["default"], {})
+                for item in source.items
+            ]
+        if source.task["reason"] == "SKIPPED":
+            raise Skipped
+        if source.status is not Status.SUCCESS:
             raise BadValue(f"{name!r} has no value, because it {how_it_ended(source)}")
         return source.task["returned"]
 

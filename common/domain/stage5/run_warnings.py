@@ -15,6 +15,7 @@ from dts_client.status import RunWarning
 
 LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "restarted"
 SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
+CLEAN_UP_SKIPPED = "clean-up-skipped"
 MOST = 10
 """The most warnings that an attempt reports, and that a workflow shows of one kind."""
 LONGEST = 1000
@@ -60,7 +61,21 @@ def upload_lost(agent: str) -> str:
     return phrase("run-warning.upload-lost", english, agent)
 
 
+def clean_up_skipped(step: str) -> str:
+    """Return the message about a step with `when: always` that lacks a value."""
+    english = (
+        "{} has `when: always`, but did not run, because it uses the value of a skipped step; "
+        "give that reference a `default`"
+    )
+    return phrase("run-warning.clean-up", english, step)
+
+
 def _message(record: Mapping[str, Any]) -> str:
+    if record.get("inner"):
+        # It comes from this task of a child run.
+        return phrase("in-field", "{}: {}", record["inner"], _message({**record, "inner": ""}))
+    if record["kind"] == CLEAN_UP_SKIPPED:
+        return clean_up_skipped(record["step"])
     if "message" in record:
         message = str(record["message"])
         if record["kind"] == SECRET_IN_ARTIFACT:

@@ -1,6 +1,5 @@
 """One task of a workflow as people write it. Import it from common.domain.workflows.workflow."""
 
-import json
 from collections.abc import Mapping
 from typing import Annotated, Any, Self
 
@@ -13,7 +12,7 @@ from common.domain.stage5.fields import JobName, Params
 from common.domain.stage5.job_run import MayBeRun
 from common.domain.stage5.parameter_names import check_names, variable_of
 from common.domain.stage5.parameter_values import as_text
-from common.domain.stage5.references import ITEM, Condition, Reference, reference_in
+from common.domain.stage5.references import ITEM, Condition, Reference, check_json, reference_in
 from common.domain.task import CALL, TaskSpec
 from common.domain.task_spec import MAX_ARGUMENTS
 
@@ -76,12 +75,13 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
 
     @property
     def references(self) -> dict[tuple[str, ...], Reference]:
-        """All its references by their places, like ("params", "tag") or ("onlyIf",)."""
+        """All its references by their places, like ("params", "tag"), ("onlyIf",) or ("onlyIf", "default")."""
         if not (self.params or self.only_if or self.for_each or self.on_each):
             return {}
         places: dict[tuple[str, ...], object] = {("params", name): to for name, to in self.param_references.items()}
         places |= {("onlyIf",): self.only_if, ("forEach",): self.for_each, ("onEach",): self.on_each}
-        return {place: value for place, value in places.items() if isinstance(value, Reference)}
+        chains = {place: value.chain for place, value in places.items() if isinstance(value, Reference)}
+        return {place + ("default",) * at: link for place, chain in chains.items() for at, link in enumerate(chain)}
 
     @property
     def param_names(self) -> list[str]:
@@ -114,7 +114,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
             if not 0 < len(agents) == len(value) <= MAX_TASKS:
                 raise ValueError(phrase("reference.agents", "list 1 to {} ids of agents, each of them once", MAX_TASKS))
         elif isinstance(value, list):
-            _check_json(value)
+            check_json(value)
         return value
 
     @field_validator("params")
@@ -122,7 +122,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
     def _constants_or_references(cls, params: dict[str, Any]) -> dict[str, Any]:
         for name, value in params.items():
             with checking(name):
-                _check_json(value)
+                check_json(value)
                 reference_in(value)
         return params
 
@@ -190,13 +190,6 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
 
 STEP_FIELDS = frozenset(WorkflowTaskSpec.model_fields.keys() - TaskSpec.model_fields.keys())
 """The fields that only the tasks of a workflow have."""
-
-
-def _check_json(value: object) -> None:
-    try:
-        json.dumps(value, ensure_ascii=False, allow_nan=False).encode()
-    except (TypeError, ValueError, RecursionError) as error:
-        raise ValueError(phrase("reference.json", "must be JSON: {}", str(error))) from None
 
 
 def fields_with(task: TaskSpec, values: Mapping[str, Any]) -> dict[str, Any]:

@@ -23,6 +23,8 @@ def returned_type(name: str, step: WorkflowTaskSpec, named: TaskSpec | None = No
 
 def check_use(field: str, reference: Reference, source: ValueType, wanted: ValueType = ()) -> None:
     """Raise ValueError if this field of a step can never use the value. `wanted` is the type of a job's parameter."""
+    if reference.has_default and not reference.fallback:
+        _check_default(field, reference)
     parts = reference.at.split("/")[1:]
     for part, kind in zip(parts, source, strict=False):
         if kind != "list" or not part.isdecimal():
@@ -44,3 +46,13 @@ def check_use(field: str, reference: Reference, source: ValueType, wanted: Value
 def _fits(field: str, has: str, needs: str) -> bool:
     """A job reads a single value by the type of its parameter, so only a run can show whether a text fits."""
     return has == needs or (field == "params" and has != "list" and {has, needs} != {"number", "boolean"})
+
+
+def _check_default(field: str, reference: Reference) -> None:
+    if isinstance(reference, Condition):
+        try:
+            reference.holds(reference.default)
+        except ValueError as error:
+            raise ValueError(phrase("in-field", "{}: {}", "default", str(error))) from None
+    elif field == "forEach" and not isinstance(reference.default, list):
+        raise ValueError(phrase("reference.default-list", "default: must be a list, like []"))

@@ -149,7 +149,7 @@ end
 -- Removes the result of the last attempt from the hash. It is still in the history.
 local function forget_result(task)
   redis.call('HDEL', task, 'reason', 'exitCode', 'error', 'result', 'outputBytes', 'backgroundEnded', 'logBytes', 'cause',
-    'returned', 'exception', 'resultLeft', 'errorIds')
+    'returned', 'gaps', 'exception', 'resultLeft', 'errorIds')
 end
 
 -- Removes an id that has no task from the queue and the PENDING index, or it would be returned again and again.

@@ -9,11 +9,12 @@
 --         jitter from 0 to 1 or '', log offset, log text, proof that its processes have ended as JSON or '',
 --         how many ms it ran, if the agent does not use the start gate, so that its start is stored now, or '',
 --         how many background processes were ended with it, or '', its value as JSON, 'uploaded' or '',
---         '', or '1' for `stage5.on_report`, warnings or '', how many ms it ran or 0, its exception as JSON or ''
+--         '', or '1' for `stage5.on_report`, warnings or '', how many ms it ran or 0, its exception as JSON or '',
+--         the gaps of its value or ''
 -- Returns per task {answer, status, and for a final status when the task was due or created}
 --         OK; SAME: reported before; STALE_ATTEMPT; FENCED: another boot runs this attempt; STALE_STATE; TERMINAL;
 --         NOT_FOUND
-local FIELDS = 22
+local FIELDS = 23
 local USUAL_DELAY = 2000
 local answers = {}
 local k = 13
@@ -119,6 +120,9 @@ local function report(task, history, log, held, at)
   if returned ~= '' then
     since[#since + 1] = 'returned'
     since[#since + 1] = returned
+    if ARGV[at + 22] ~= '' then
+      since[#since + 1], since[#since + 2] = 'gaps', ARGV[at + 22]
+    end
   end
   stage5.on_report(task, attempt, ARGV[at + 18])
   if status == 'FAILED' then

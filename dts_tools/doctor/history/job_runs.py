@@ -11,8 +11,6 @@ from typing import Any
 from redis import Redis
 
 from common.domain.schedules.runs import SCHEDULED_AT
-from common.domain.stage5.parameter_values import as_text
-from common.domain.stage5.references import ITEM, BadValue, reference_in
 from common.domain.stage5.steps import UNRESOLVED
 from common.domain.stage5.trust import SHARED
 from common.domain.workflows.expansion import SHARD, SHARDS
@@ -21,6 +19,7 @@ from common.store.shared_values import PARTS, PLACEHOLDER
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.invariants import I22, Violation
 from dts_tools.doctor.history.reader import BATCH
+from dts_tools.doctor.history.references import ITEM, as_text, is_reference
 from dts_tools.doctor.history.spellings import in_decimals
 from dts_tools.doctor.scanning import scan_members
 
@@ -53,7 +52,7 @@ def job_run_check(redis: Redis, keys: Keys) -> Callable[[str, Fields], Iterator[
     def check(task_id: str, task: Fields) -> Iterator[Violation]:
         try:
             wrong = list(_differences(task_id, task, revision_of(task["job"], int(task["jobRevision"]))))
-        except (BadValue, ValueError, KeyError, TypeError, AttributeError) as error:
+        except (ValueError, KeyError, TypeError, AttributeError) as error:
             wrong = [f"it can't be read: {error!r}"]
         for seen in wrong:
             yield Violation(I22, task_id, f"job {task['job']}, revision {task.get('jobRevision')}: {seen}")
@@ -113,8 +112,8 @@ def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Ite
 
 def _late_params(plan: Mapping[str, Any]) -> set[str]:
     """Return the parameters of a named job that come from other steps, or from an item."""
-    references = {name: found for name, value in plan.get("params", {}).items() if (found := reference_in(value))}
-    gets_item = "forEach" in plan and all(reference.param != ITEM for reference in references.values())
+    references = {name: value for name, value in plan.get("params", {}).items() if is_reference(value)}
+    gets_item = "forEach" in plan and all(reference.get("from") != ITEM for reference in references.values())
     return {*references, *([ITEM] if gets_item else ())}
 
 
@@ -123,10 +122,9 @@ def _other_constants(task: Fields, spec: Mapping[str, Any], params: Mapping[str,
     actual = _actual(task)
     kwargs = actual["kwargs"] or {}
     for name, written in spec.get("params", {}).items():
-        reference = reference_in(written)
-        if reference and (reference.task or (reference.param == ITEM and "forEach" in spec)):
+        if is_reference(written) and (written.get("task") or (written["from"] == ITEM and "forEach" in spec)):
             continue
-        value = reference.select(params[reference.param]) if reference else written
+        value = params[written["from"]] if is_reference(written) else written
         given = kwargs.get(name, actual["env"].get(f"PARAM_{name.upper()}"))
         same = given == value if name in kwargs else in_decimals(given) == in_decimals(as_text(value))
         if not same and not (task.get(SHARED) and given == PLACEHOLDER):

@@ -8,15 +8,16 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from common.domain.stage5.parameter_values import RELATIVE_DAYS, as_text
+from common.domain.stage5.parameter_values import RELATIVE_DAYS
 from common.domain.stage5.references import ITEM, BadValue, Condition, Reference, reference_in
 from common.domain.stage5.steps import StepPlan
 from common.domain.stage5.trust import SHARED
-from common.domain.status import Status, Verb
+from common.domain.status import FINAL, Status, Verb
 from common.domain.timestamps import to_seconds, to_seconds_or_zero
 from common.store.shared_values import PLACEHOLDER
 from dts_tools.doctor.history.invariants import I33, I34, Violation
 from dts_tools.doctor.history.records import TaskRecords
+from dts_tools.doctor.history.references import NOTHING, as_text, pointed_at, shows_mask
 from dts_tools.doctor.history.spellings import can_mean, in_decimals
 
 Fields = Mapping[str, str]
@@ -24,6 +25,7 @@ ReadTasks = Callable[[Sequence[str], Sequence[str]], Sequence[Fields]]
 """Gets ids of tasks and names, and returns those fields of each task; '' for missing ones. Raises Unavailable."""
 _RESULT = ("status", "createdAt", "finishedAt", "returned")
 _ITEM = (*_RESULT, "itemOf", "env", "kwargs", "stepValues", "workflow", "jobParams", SHARED)
+_SOURCE = (*_RESULT, "gaps", "reason", "itemsMade")
 _STEP = (*_ITEM, "step", "itemsMade")
 
 
@@ -63,12 +65,15 @@ class _Step:
     def wrong_values(self) -> Iterator[str]:
         condition = self.plan.only_if
         if condition is False or (
-            isinstance(condition, Condition) and not all(map(condition.holds, self._source(condition)))
+            isinstance(condition, Condition)
+            and not all(_holds(condition, value) for value, _ in self._source(condition))
         ):
             yield "it ran although its onlyIf does not hold"
         for name, reference in self._references().items():
-            for whole in self._source(reference) if reference.task else ():
-                if not self._has(self.fields, name, reference.select(whole)):
+            for value, gaps in self._source(reference) if reference.task else ():
+                if shows_mask(value, gaps):
+                    yield f"its parameter {name} has a masked secret"
+                elif value is NOTHING or not self._has(self.fields, name, value):
                     yield f"its parameter {name} is not what {reference.task} has returned"
 
     def wrong_items(self) -> Iterator[str]:
@@ -84,7 +89,7 @@ class _Step:
         if self.fields["returned"] and _returned(self.fields) != list(map(_returned, items)):
             yield "its value is not the list of its items' values"
         source = self.plan.for_each
-        for values in map(source.select, self._source(source)) if isinstance(source, Reference) else [source or ()]:
+        for values, _ in self._source(source) if isinstance(source, Reference) else [(source or (), "")]:
             yield from self._other_than(values, items)
 
     def _other_than(self, values: Sequence[Any], items: Sequence[Fields]) -> Iterator[str]:
@@ -92,21 +97,42 @@ class _Step:
             yield f"it has {len(items)} items for a list of {len(values)}"
         renamed = {name: reference for name, reference in self._references().items() if reference.param == ITEM}
         for number, (value, item) in enumerate(zip(values, items, strict=False)):
-            expected = {name: reference.select(value) for name, reference in renamed.items()} or {ITEM: value}
+            expected = {name: _of_item(reference, value) for name, reference in renamed.items()} or {ITEM: value}
             if not all(self._has(item, name, part) for name, part in expected.items()):
                 yield f"its item {number} is not from its list"
 
     def _references(self) -> dict[str, Reference]:
         return {name: reference for name, value in self.plan.params.items() if (reference := reference_in(value))}
 
-    def _source(self, reference: Reference) -> Iterator[Any]:
-        """Yield the whole value that a reference had when the step was resolved, if it is still stored."""
+    def _source(self, reference: Reference) -> Iterator[tuple[Any, Any]]:
+        """Yield the value and the gaps that a reference had when the step was resolved, if they are still stored."""
+        for whole in self._whole(reference):
+            value, gaps = pointed_at(reference.at, *whole)
+            parts = value if isinstance(value, list) else [value]
+            if not (reference.has_default and NOTHING in parts):
+                yield value, gaps
+                continue
+            fallback = reference.fallback
+            for default, its_gaps in self._source(fallback) if fallback else [(reference.default, "")]:
+                if value is NOTHING:
+                    yield default, its_gaps
+                else:
+                    yield [default if part is NOTHING else part for part in parts], gaps
+
+    def _whole(self, reference: Reference) -> Iterator[tuple[Any, Any]]:
         source, size = f"{self.fields['workflow']}.{reference.task}", self.plan.groups.get(reference.task)
-        tasks = self.read([source] if size is None else [f"{source}.{number}" for number in range(size)], _RESULT)
+        tasks = steps = self.read([source], _SOURCE) if size is None else []
+        if steps and steps[0]["reason"] in ("EXECUTOR_ERROR", "CANCELLED"):
+            size = int(steps[0]["itemsMade"] or 0) or None
+        if size is not None:
+            tasks = self.read([f"{source}.{number}" for number in range(size)], _SOURCE)
         if all(
-            task["status"] == Status.SUCCESS and to_seconds(task["finishedAt"]) <= self.resolved_at for task in tasks
+            task["status"] in FINAL and to_seconds(task["finishedAt"]) <= self.resolved_at for task in (*steps, *tasks)
         ):
-            yield _returned(tasks[0]) if size is None else list(map(_returned, tasks))
+            values = [_returned(task) if task["status"] == Status.SUCCESS else NOTHING for task in tasks]
+            gaps = {str(at): json.loads(task["gaps"] or '""') for at, task in enumerate(tasks)}
+            single = size is None or all(task["reason"] == "SKIPPED" for task in tasks)
+            yield (values[0], gaps["0"]) if single else (values, gaps)
 
     def _has(self, task: Fields, name: str, value: Any) -> bool:
         parts = value if isinstance(value, list) else [value]
@@ -122,6 +148,18 @@ class _Step:
                 return values[name] in (given, value, *unread)
         variable = json.loads(task["env"] or "{}").get(f"PARAM_{name.upper()}")
         return in_decimals(variable) in (in_decimals(as_text(value)), *unread)
+
+
+def _holds(condition: Condition, value: Any) -> bool:
+    wanted = True if condition.equals is None else condition.equals
+    if isinstance(value, str) and isinstance(wanted, str):
+        return value.strip() == wanted.strip()
+    return bool(value == wanted) and isinstance(value, bool) == isinstance(wanted, bool)
+
+
+def _of_item(reference: Reference, item: Any) -> Any:
+    value, _ = pointed_at(reference.at, item)
+    return reference.default if value is NOTHING else value
 
 
 def _returned(task: Fields) -> Any:

@@ -31,6 +31,8 @@ def valid_result(returned: Result, task: Task, cancelled: Cancellation) -> Resul
     if type(returned) is Result and (returned.has_artifacts or returned.warnings):
         text = result.error or _text(returned.error or "")
         result = replace(result, error=text, has_artifacts=returned.has_artifacts, warnings=returned.warnings)
+    if type(returned) is Result and returned.gaps_json:
+        result = replace(result, gaps_json=returned.gaps_json)
     if type(returned) is Result and task.spec.returns:
         result = replace(result, returned_json=returned.returned_json, retryable=returned.retryable)
     if type(returned) is not Result or not isinstance(returned.proof, TerminationProof):

@@ -64,7 +64,9 @@ class GatewayBackend:
             for one in answer.needs:
                 read = partial(self._output, task, one.task_id) if one.has_output else None
                 results.append(
-                    NeededResult(one.name, one.status, one.exit_code, one.returned_json, read, one.large_value)
+                    NeededResult(
+                        one.name, one.status, one.exit_code, one.returned_json, read, one.large_value, one.masked
+                    )
                 )
             first = answer.next
         return results

@@ -10,8 +10,8 @@ from typing import Any
 
 from common.domain.formatting import compact_json
 from common.domain.result import Result
+from common.domain.stage5.gaps import MASK, MASKED, encode_gaps, masked_gaps
 from dts_client.status import Raised
-from stage5_ops.agents.secrets.output import MASK
 from stage5_ops.agents.secrets.patterns import Patterns, Span
 
 _CUT = re.compile(rb" ?\.\.\. ?")
@@ -33,6 +33,9 @@ class ResultMasker:
         warnings = tuple(replace(warning, message=self.error(warning.message)) for warning in result.warnings)
         returned = result.returned_json and self._json(result.returned_json)
         exception = result.exception and Raised(*map(self.error, astuple(result.exception)))
+        if gaps := masked_gaps(result.returned_json, returned):
+            # Lines were masked once before they were split.
+            result = replace(result, gaps_json=encode_gaps(MASKED) if result.gaps_json else gaps)
         return replace(result, error=error, returned_json=returned, warnings=warnings, exception=exception)
 
     def error(self, text: str) -> str:

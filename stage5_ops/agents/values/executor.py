@@ -10,6 +10,7 @@ from pathlib import Path
 from common.contracts import Cancellation, Executor, Output
 from common.domain.phrases import in_sequence
 from common.domain.result import Reason, Result
+from common.domain.stage5.gaps import MASK, masked_gaps
 from common.domain.stage5.parameter_values import as_text
 from common.domain.status import Status
 from common.domain.task import CALL, Task
@@ -57,10 +58,12 @@ class ValuesExecutor:
             uid = owner[0] if owner else os.geteuid()
             try:
                 value = read_return(directory / _FILE, spec.returns, uid, task.secret_values.values())
+                may_be_masked = task.secret_values and spec.returns == "lines" and MASK in value
+                gaps = masked_gaps(read_return(directory / _FILE, "lines", uid), value) if may_be_masked else ""
             except ValueError as error:
                 why = f"${RETURN} {error}. The task is not retried, because that would repeat the command's work"
                 return replace(result, status=Status.FAILED, reason=Reason.EXECUTOR_ERROR, error=why, retryable=False)
-            return replace(result, returned_json=value)
+            return replace(result, returned_json=value, gaps_json=gaps)
 
 
 def _prepared(task: Task, directory: Path, owner: Owner | None) -> Task:

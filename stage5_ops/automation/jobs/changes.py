@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from common.domain.versions import ALLOW_EMPTY, APPROVAL, FROM_PARAMETER, HOOK, JOBS, PARAMS_0_7, features_used
+from common.domain.versions import ALLOW_EMPTY, APPROVAL, DEFAULT, FROM_PARAMETER, HOOK, JOBS, PARAMS_0_7, features_used
 from common.domain.work import Way, Work
 from common.service.admission import admit
 from common.store.tasks import TaskStore
@@ -40,6 +40,7 @@ def admit_job(store: TaskStore, job_id: str, job: Job | None, way: Way, protecti
     own += [ALLOW_EMPTY] if any(one.allow_empty is not None for one in job.params.values()) else []
     own += [PARAMS_0_7] if job.timezone or any(param.needs_0_7 for param in job.params.values()) else []
     own += [FROM_PARAMETER] if any(map(placeholders_of, job.tasks.values())) else []
+    own += [DEFAULT] if job.after and any(to.has_default for to in job.after.references.values()) else []
     own += features_used((), (), [job])
     around = [part for part in (job.workflow, job.schedule) if part]
     admit(

@@ -11,6 +11,7 @@ from common.process.settings import Settings
 from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
 from dts_tools.doctor.verdicts import CheckResult, ok, warn
+from stage5_ops.automation.jobs.flows.doctor import changed_references
 from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
@@ -20,6 +21,7 @@ from stage5_ops.automation.jobs.store import JobStore, StoredJob
 SECTION = "jobs"
 CHANGED_RULES: tuple[Callable[[TaskStore, Job | Schedule], Iterable[str]], ...] = (
     lambda _, definition: [mistake.message for mistake in mistakes_in(definition)],
+    changed_references,
 )
 """Each function says what this release would refuse, warn of or treat differently in a stored definition.
 

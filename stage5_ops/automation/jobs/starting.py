@@ -2,7 +2,7 @@
 
 import hashlib
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
@@ -26,7 +26,7 @@ from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.graph import circle_text
 from stage5_ops.automation.jobs.protection import Protection, current_job
 from stage5_ops.automation.jobs.references.checks import stored_jobs
-from stage5_ops.automation.jobs.references.runs import find, resolve_workflow, with_time
+from stage5_ops.automation.jobs.references.runs import find, resolve_workflow, with_time, with_untrusted_params
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run, with_receivers
 from stage5_ops.automation.jobs.values import message_of, read_params
 from stage5_ops.base.runs import KINDS, RunRef
@@ -66,8 +66,8 @@ class Cause:
     timezone: str = ""
     scheduled: tuple[str, PendingRun] | None = None
     """The schedule and the time that a child run is a part of."""
-    trusted: bool = True
-    """Whether all results among its values come from trusted tasks."""
+    untrusted: Collection[str] = ()
+    """The parameters whose values come from untrusted tasks."""
     depth: int = 0
     """For a child run: how many runs are around it."""
 
@@ -127,7 +127,7 @@ class JobStarter:
         # Two changes at the same time can store a circle that neither check has seen.
         if start.job_id in cause.jobs:
             raise InvalidJob(circle_text([*cause.jobs[cause.jobs.index(start.job_id) :], start.job_id]))
-        if not (cause.trusted or revision.job.any_input):
+        if cause.untrusted and not revision.job.any_input:
             if guard := Protection(self._store).guard_of(start.job_id):
                 english = (
                     "the job {} is protected, and takes no values of untrusted tasks. "
@@ -153,9 +153,12 @@ class JobStarter:
         if problems := agent_problems(self._store, run.job_run):
             return {"answer": INVALID, "problems": problems}
         if cause and run.job_run:
-            run = run.as_run(replace(run.job_run, cause=cause.fields))
+            fields = (*cause.fields, StoredRun.untrusted_params.name, " ".join(cause.untrusted))
+            run = run.as_run(replace(run.job_run, cause=fields))
         if isinstance(run, Workflow):
             run = resolve_workflow(stored_jobs(self._store), run, request)
+            if cause and cause.untrusted and revision.job.workflow and not revision.job.any_input:
+                run = with_untrusted_params(run, revision.job.workflow, cause.untrusted)
             run = admit(self._store, with_time(run, *cause.scheduled) if cause and cause.scheduled else run, Way.RUN)
             answer = self._store.put_workflow(request.run_id, run, request.started_by).answer
         else:

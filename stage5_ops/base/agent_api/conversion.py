@@ -153,6 +153,7 @@ def end_to_wire(end: FinishedAttempt) -> End:
         result=_fitting(result.output),
         output_bytes=max(0, result.output_bytes),
         returned_json=result.returned_json,
+        gaps_json=result.gaps_json,
         exception=EndException(**raised) if raised else None,
         retryable=result.retryable,
         has_artifacts=result.has_artifacts,
@@ -172,6 +173,7 @@ def end_from_wire(end: End, agent: str) -> FinishedAttempt:
         Status(end.status), end.reason, end.exit_code, _printable(end.error), end.result, end.output_bytes, proof,
         end.background_ended, returned_json=end.returned_json, retryable=end.retryable, exception=exception,
         has_artifacts=end.has_artifacts, warnings=tuple(RunWarning(one.kind, one.message) for one in end.warnings),
+        gaps_json=end.gaps_json,
     )  # fmt: skip
     return FinishedAttempt(log.task, result, log, end.seconds)
 

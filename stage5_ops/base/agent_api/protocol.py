@@ -14,6 +14,7 @@ from pydantic.alias_generators import to_camel
 from common.domain.errors import Rejected, Unavailable
 from common.domain.names import TaskId, TypeName
 from common.domain.result import LARGEST_VALUE, Reason
+from common.domain.stage5.gaps import LONGEST_REPORT
 from common.domain.stage5.run_warnings import LONGEST, MOST
 from common.domain.stage5.trust import RUN
 from common.domain.status import Status
@@ -318,6 +319,7 @@ class End(Chunk):
     result: str = Field(default="", max_length=MAX_TEXT)
     output_bytes: Count = 0
     returned_json: str = Field(default="", max_length=LARGEST_VALUE)
+    gaps_json: str = Field(default="", max_length=LONGEST_REPORT)
     exception: EndException | None = None
     retryable: bool = True
     has_artifacts: bool = False
@@ -409,6 +411,7 @@ class Needed(Model):
     returned_json: str
     has_output: bool
     large_value: bool = False
+    masked: bool = False
 
 
 class NeedsAnswer(Model):

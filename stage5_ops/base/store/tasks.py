@@ -63,6 +63,7 @@ class StoredTask(StoredRun):
     reason = text_field("reason")
     cause = text_field("cause")
     error = text_field("error")
+    error_ids = text_field("errorIds")
     exit_code = Field("exitCode", lambda value: int(value) if value else None)
     output = text_field("result")
     notifies = text_field("notifies")
@@ -71,6 +72,7 @@ class StoredTask(StoredRun):
     reported = number_field("reported")
     """The attempt that the result is from."""
     returned_json = text_field("returned")
+    gaps_json = text_field("gaps")
 
     # Only in steps that a task-manager resolves (common/store/scripts/stage5/steps.lua).
     plan_json = text_field("step")
@@ -81,6 +83,8 @@ class StoredTask(StoredRun):
     wakes = text_field("stepWakes")
     values_json = text_field("stepValues")
     """The values of a server step's parameters."""
+    run_warning = text_field("runWarning")
+    """The line that its skip has added to the warnings of its workflow."""
     input = optional_field("input")
     """Whose values the step may get; see `gives` in common.domain.stage5.trust."""
 

@@ -23,6 +23,8 @@ ROLLOUT, FAN_OUT, CHILD, FOLLOWER = JOBS = "rollout", "fan-out", "double", "foll
 EVERY, ENDS_WITHIN = 4.0, 300.0
 FEW, MANY, MANY_EVERY = 4, 250, 20
 """Items of a fan-out. MANY take more than one batch."""
+SUM = {"task": "each", "at": f"/{MANY}", "default": {"task": "add"}}
+"""No list is that long, so the default applies."""
 NUMBER = {"number": {"type": "integer"}}
 
 
@@ -58,7 +60,7 @@ class FlowLoad(BackgroundLoad):
             add=self._returning(
                 'echo $(($(tr -d "[]" < "$TASK_PARAMS/all" | tr , +)))', params={"all": {"task": "each"}}
             ),
-            child={"job": CHILD, "params": {"number": {"from": "number"}, "sum": {"task": "add"}}},
+            child={"job": CHILD, "params": {"number": {"from": "number"}, "sum": SUM}},
         )
         after = {"job": FAN_OUT, "params": {"number": {"from": "number"}, "sum": {"task": "child", "at": "/double"}}}
         answered(lambda: self._client.put_job(FOLLOWER, params=with_sum, task=self._task("true"), after=after))

@@ -35,6 +35,9 @@ def by_hand(shop: Any) -> Any:
         "equal": step(only_if={"task": "part", "equals": "v1"}),
         "no-boolean": step(only_if={"task": "part"}),
         "skipped": step(only_if={"task": "build", "at": "/changed"}),
+        "other-type": step(only_if={"task": "build", "at": "/changed", "equals": "no"}),
+        "by-default": step(only_if={"task": "skipped", "default": True}),
+        "no-default": step(params={"value": {"task": "skipped", "default": {"task": "uses-skipped"}}}),
         "after-skipped": step(needs="skipped"),
         "uses-skipped": step(params={"value": {"task": "skipped"}}),
         "missing": step(params={"value": {"task": "build", "at": "/tags/1"}}),
@@ -56,6 +59,12 @@ def stopped(shop: Any) -> Any:
 
 async def from_coroutine(shop: Any) -> Any:
     return shop.own_loop.submit()
+
+
+def with_defaults(shop: Any) -> Any:
+    always, failed = shop.same.options(when="always"), shop.share.step(0)
+    items = always.step(failed.value_or(shop.same.step([1, 0, 4]).value_or([])))
+    return always.step(shop.share.map(items).value_or(None)).submit()
 
 
 CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
@@ -85,6 +94,8 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
     "a failed item": (lambda shop: shop.add_up.step(shop.share.map([1, 0])).submit(), r"share\.1.*ZeroDivisionError"),
     "not a list": (lambda shop: shop.share.map(shop.same.step(1)).submit(), "is not a list"),
     "too many items": (lambda shop: shop.share.map(shop.repeated.step(10_001, [1])).submit(), "10,001 items"),
+    "defaults": (with_defaults, r"^\[12, None, 3\]$"),
+    "a default is not JSON": (lambda shop: shop.same.step(1).value_or({1}), "InvalidTask.*value_or"),
     "a stopped fan-out": (stopped, "'CANCELLED', 1.*'FAILED', 2.*'SUCCESS', 1"),
     "a step in two workflows": (step_in_two_workflows, "InvalidTask.*share.*another workflow"),
     "an id twice": (same_id_twice, "Rejected.*other fields"),

@@ -91,18 +91,29 @@ local function link_run(run, id, from)
   return followers[1] and redis.call('HSET', run, 'followers', table.concat(followers, ' '))
 end
 
--- Gives the step of a child run the warnings of that run, and those of its first task that has any.
+-- Gives the step of a child run the warnings of that run, and ten of each kind from its tasks.
 local function pass_warnings_up(run, step)
   local id, own, of_tasks = unpack(fields(run, 'workflowId', 'warnings', 'hadWarnings'), 1, 3)
   if fields(step, 'unresolved')[1] ~= 'open' then
     return
   end
   add_warnings(step, own or '')
+  local counts = {}
   for name in string.gmatch(of_tasks and fields(run, 'tasks')[1] or '', '%S+') do
-    if add_warnings(step, fields(space .. 'task:' .. id .. '.' .. name, 'warnings')[1] or '') then
-      return
+    local status, lines = unpack(fields(space .. 'task:' .. id .. '.' .. name, 'status', 'warnings'), 1, 2)
+    for line in string.gmatch(status == 'SUCCESS' and lines or '', '[^\n]+\n') do
+      local named, kind = as_inner_warning(line, name)
+      counts[kind] = (counts[kind] or 0) + 1
+      add_warnings(step, counts[kind] <= 10 and named or '')
     end
   end
+end
+
+-- Returns the names of a run's parameters that come from untrusted tasks, or '*' for all. Followers that 0.9.0 has
+-- started don't list them.
+local function untrusted_params(run)
+  local names, follows, trusted = unpack(fields(run, 'untrustedParams', 'follows', 'trusted'), 1, 3)
+  return names or follows and trusted ~= '1' and '*' or ''
 end
 
 -- Called at each end of a run whose tasks have the field `followed`. `name` is its key without the namespace. A follower
@@ -121,7 +132,8 @@ local function on_run_end(name, status)
     if after.job == found[3] and ({ success = 'SUCCESS', failure = 'FAILED', always = status })[after.when] == status then
       local cause = follower .. ' ' .. name .. ' ' .. found[6]
       redis.call('HSET', space .. 'after:ends', cause,
-        cjson.encode({ job = found[3], params = found[4], startedBy = found[5], at = stamp, lineage = lineage_after(run) }))
+        cjson.encode({ job = found[3], params = found[4], startedBy = found[5], at = stamp, lineage = lineage_after(run),
+          untrusted = untrusted_params(run) }))
       redis.call('ZADD', space .. 'after:due', now_text, cause)
     else
       left[#left + 1] = follower

@@ -68,6 +68,7 @@ local function resolve_again(task)
   if redis.call('HEXISTS', task, 'step') == 1 then
     redis.call('HSET', task, 'unresolved', 'values')
     redis.call('HINCRBY', task, 'stepRound', 1)
+    withdraw_skip_warning(task)
     return true
   end
 end

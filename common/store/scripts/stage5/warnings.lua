@@ -24,6 +24,38 @@ local function add_warnings(task, lines)
   return true
 end
 
+-- Adds the `runWarning` of a skipped step to the warnings of its workflow. The shards of a step add only one line.
+local function warn_of_skip(task)
+  local line, workflow = unpack(fields(task, 'runWarning', 'workflow'), 1, 2)
+  if line then
+    add_warnings(space .. 'workflow:' .. workflow, line)
+  end
+end
+
+-- Takes that line back when the step is retried.
+local function withdraw_skip_warning(task)
+  local line, workflow = unpack(fields(task, 'runWarning', 'workflow'), 1, 2)
+  if not line then
+    return
+  end
+  local run = space .. 'workflow:' .. workflow
+  local known = fields(run, 'warnings')[1] or ''
+  local first, last = string.find(known, line, 1, true)
+  redis.call('HDEL', task, 'runWarning')
+  if known == line then
+    redis.call('HDEL', run, 'warnings')
+  elseif first then
+    redis.call('HSET', run, 'warnings', string.sub(known, 1, first - 1) .. string.sub(known, last + 1))
+  end
+end
+
+-- Returns a warning of the task `name` of a child run as a line for the step of that run, and the warning's kind.
+local function as_inner_warning(line, name)
+  local inner = decoded(line).inner
+  local rest = string.gsub(line, '^{"inner":"[^"]*",', '{')
+  return '{"inner":"' .. name .. (inner and ': ' .. inner or '') .. '",' .. string.sub(rest, 2), decoded(line).kind or ''
+end
+
 -- Called when a command has started on this agent, and will start again because the agent was lost or stopped.
 local function on_restart(task, agent)
   add_warnings(task, '{"kind":"restarted","agent":' .. cjson.encode(agent) .. '}\n')

@@ -47,4 +47,5 @@ def _needed(task_id: str, result: NeededResult) -> protocol.Needed:
         returned_json=result.returned_json,
         has_output=result.read is not None,
         large_value=result.large_value,
+        masked=result.masked,
     )

@@ -35,7 +35,7 @@ from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
 _OF_PARENT = (
     *(StoredWorkflow.job_id, StoredWorkflow.job_started_by, StoredWorkflow.created_by, StoredWorkflow.created_at),
-    *(StoredWorkflow.lineage_json, StoredWorkflow.parent, StoredWorkflow.trusted),
+    *(StoredWorkflow.lineage_json, StoredWorkflow.parent, StoredWorkflow.trusted, StoredWorkflow.untrusted_params),
 )
 
 
@@ -80,7 +80,7 @@ class ChildRuns:
             return End(status, drop_value(self._store, step), fields=fields)
         if not results.trusted:
             fields[StoredTask.trusted.name] = ""
-        return End(status, returned=compact_json(results.values), fields=fields)
+        return End(status, returned=compact_json(results.values), fields=fields, gaps=results.gaps)
 
     def _results(self, child: StoredWorkflow, succeeded: set[str]) -> RunValues | None:
         """Return the values of a child run; None if they are too large, or if one of its steps has dropped its own."""
@@ -129,9 +129,8 @@ class ChildRuns:
         while outer_id := root.parent and self._task(root.parent, StoredTask.workflow_id).workflow_id:
             root_id, root, depth = outer_id, self._workflow(outer_id), depth + 1
         fields = (StoredWorkflow.parent.name, step.task_id, StoredWorkflow.parent_round.name, str(step.round))
-        cause = Cause(
-            fields, jobs, to_seconds(root.created_at), trusted=self._has_trusted_values(step, parent), depth=depth
-        )
+        untrusted = () if self._has_trusted_values(step, parent) else list(step.values)
+        cause = Cause(fields, jobs, to_seconds(root.created_at), untrusted=untrusted, depth=depth)
         if scheduled := root.job_started_by and SCHEDULED.fullmatch(root_id):
             (stored,), turn = self._store.schedules([scheduled[1]]), PendingRun.parse(scheduled[2])
             zone = stored.schedule.timezone if stored else ""
@@ -144,7 +143,8 @@ class ChildRuns:
         plan = StepPlan.parse(self._task(whole, StoredTask.plan_json).plan_json) if whole else step.plan
         references = (plan.for_each, *map(reference_in, plan.params.values()))
         if not any(isinstance(reference, Reference) and reference.task for reference in references):
-            return True
+            # A step that passes on an untrusted parameter has lost its trust when its run was created.
+            return step.stored.trusted or parent.trusted or not parent.untrusted_params
         needs = read_tasks(self._store, step.task.spec.needs, StoredTask.trusted, strict=False)
         return parent.trusted and all(need.trusted for need in needs)
 

@@ -9,11 +9,12 @@ import logging
 import threading
 from collections.abc import Container
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Self
 
 from common.domain.errors import DtsError, InvalidJob
 from common.domain.phrases import phrase
-from common.domain.stage5.references import BadValue
+from common.domain.stage5.references import BadValue, Reference
 from common.domain.status import Answer
 from common.domain.timestamps import to_seconds
 from common.domain.versions import AFTER
@@ -23,6 +24,7 @@ from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.after import After
 from stage5_ops.automation.jobs.flows.follower_store import FollowerStore
 from stage5_ops.automation.jobs.flows.run_values import RunValues, Sources, read_run_values, sources_of
+from stage5_ops.automation.jobs.flows.sources import NoValue, Skipped, Source, ended_by_items, value_for
 from stage5_ops.automation.jobs.starting import Cause, JobStarter, Start
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.base.runs import RunRef
@@ -58,13 +60,17 @@ class RunEnd:
     started_by: str
     time: float
     jobs: list[str]
+    untrusted: list[str]
+    """The parameters whose values come from untrusted tasks."""
 
     @classmethod
     def parse(cls, text: str) -> Self:
         """Read a value of after:ends. Raises ValueError, KeyError and TypeError."""
         note = json.loads(text)
         jobs = json.loads(note["lineage"])["jobs"]
-        return cls(note["job"], json.loads(note["params"]), note["startedBy"], to_seconds(note["at"]), jobs)
+        params, names = json.loads(note["params"]), note.get("untrusted", "")
+        untrusted = list(params) if names == "*" else names.split()
+        return cls(note["job"], params, note["startedBy"], to_seconds(note["at"]), jobs, untrusted)
 
 
 class Followers(Service):
@@ -107,36 +113,67 @@ class Followers(Service):
         if not (stored and after and after.job == end.job_id):
             log.warning("%s is not started after %s: it no longer follows that job", due.follower, due.run.id)
             return ""
-        results = self._results(after, due)
-        cause = Cause(("follows", member), end.jobs, end.time, trusted=results.trusted)
-        start = Start(due.follower, _params(after, end, results), end.started_by, revision=stored.revision)
+        try:
+            params, untrusted = self._params(after, due, end)
+        except Skipped as error:
+            log.warning("%s is skipped after %s: %s", due.follower, due.run.id, error)
+            return ""
+        cause = Cause(("follows", member), end.jobs, end.time, untrusted=untrusted)
+        start = Start(due.follower, params, end.started_by, revision=stored.revision)
         answer = self._starter.start_caused(start, cause)
         failpoint("follower-started")
         if answer is Answer.FULL:
             return phrase("flow.full", "too many tasks wait")
         return "" if answer is Answer.OK else phrase("flow.changed", "the job was changed at the same time")
 
-    def _results(self, after: After, due: DueStart) -> RunValues:
-        wanted = {reference.task for reference in after.references.values() if reference.task}
-        sources: Sources = {after.job: due.run.id}
-        if wanted and due.run.kind == "workflow":
-            (stored,) = self._store.workflows([due.run.id])
-            if stored is None:
-                raise InvalidJob(phrase("nested.gone", "{} does not exist any more", due.run.id))
-            sources = sources_of(stored)
-        return read_run_values(self._store, {name: sources[name] for name in wanted & sources.keys()}, due.created_at)
+    def _params(self, after: After, due: DueStart, end: RunEnd) -> tuple[dict[str, Any], list[str]]:
+        """Return the follower's parameters, and the names of the untrusted ones. Raises BadValue or Skipped."""
+        params, untrusted, errors = dict(after.params), set[str](), list[str]()
 
+        def read(name: str, reference: Reference) -> Source:
+            source, trusted = self._read(due, end, reference)
+            untrusted.update(() if trusted else [name])
+            return source
 
-def _params(after: After, end: RunEnd, results: RunValues) -> dict[str, Any]:
-    params = dict(after.params)
-    for name, reference in after.references.items():
-        values, source = (results.values, reference.task) if reference.task else (end.params, reference.param)
-        if source not in values:
-            raise BadValue(
-                phrase("flow.no-value", "after.params.{}: that run has no value for {}", name, str(reference))
-            )
-        params[name] = reference.select(values[source])
-        if params[name] is None and reference.param:
-            # An optional parameter was left out, so the follower's default applies.
-            del params[name]
-    return params
+        for name, reference in after.references.items():
+            try:
+                params[name] = value_for(reference, partial(read, name))
+            except Skipped:
+                raise
+            except BadValue as error:
+                why = str(error)
+                if isinstance(error, NoValue):
+                    why = phrase("flow.give-default", "{}; give the reference a `default`", why)
+                errors.append(phrase("in-field", "{}: {}", f"after.params.{name}", why))
+            if params[name] is None and (reference.param or reference.has_default):
+                # The parameter is left out, so the follower's own default applies.
+                del params[name]
+        if errors:
+            raise BadValue(errors[0])
+        return params, sorted(untrusted)
+
+    def _read(self, due: DueStart, end: RunEnd, reference: Reference) -> tuple[Source, bool]:
+        """Return the whole value of a step or a parameter of the run, and whether it is trusted."""
+        if reference.task:
+            found = read_run_values(self._store, self._sources(due, end, reference), due.created_at)
+        else:
+            found = RunValues(end.params, reference.param not in end.untrusted, "")
+        name = reference.task or reference.param
+        gaps = Source(found.values, found.gaps).gaps_at(name)
+        if name not in found.values and not gaps:
+            raise BadValue(phrase("flow.none", "that run has no value for {}", str(reference)))
+        return Source(found.values.get(name), gaps), found.trusted
+
+    def _sources(self, due: DueStart, end: RunEnd, reference: Reference) -> Sources:
+        """Return the tasks of the run that have the value of a reference."""
+        if due.run.kind != "workflow":
+            return {end.job_id: due.run.id}
+        (stored,) = self._store.workflows([due.run.id])
+        if stored is None:
+            raise InvalidJob(phrase("nested.gone", "{} does not exist any more", due.run.id))
+        source = sources_of(stored).get(reference.task)
+        if reference.has_default and isinstance(source, str):
+            items = [task_id for task_id in stored.task_ids if task_id.startswith(f"{source}.")]
+            if items and (step := self._store.get(source)) and step.result and ended_by_items(step.result.reason):
+                source = items
+        return {reference.task: source} if source else {}

@@ -22,6 +22,7 @@ from common.store.fields import names_of
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.jobs.flows.binding import Binder
+from stage5_ops.automation.jobs.flows.sources import Source, value_for
 from stage5_ops.automation.jobs.flows.steps import Step, Wait
 from stage5_ops.automation.jobs.flows.usage import references_of
 from stage5_ops.automation.jobs.flows.values import Values
@@ -55,12 +56,13 @@ class Item(NamedTuple):
 
 
 class ItemList:
-    """Raises Rejected if the items can't run, and Unavailable."""
+    """Raises Rejected or BadValue if the items can't run, and Unavailable."""
 
     def __init__(self, store: TaskStore, step: Step, values: Values, params: Callable[[], Mapping[str, Any]]) -> None:
         """`params` returns those that all items have in common. They can be large, so most turns don't call it."""
         self._store, self._step, self._common = store, step, params
-        self._binder, self._items = Binder(step), _read_list(step, values)
+        self._binder, self._list = Binder(step), _read_list(step, values)
+        self._items: list[Any] = self._list.value
         references = {name: reference_in(value) for name, value in step.plan.params.items()}
         renamed = {name: reference for name, reference in references.items() if reference and reference.param == ITEM}
         self._references = renamed or {ITEM: Reference.model_validate({"from": ITEM})}
@@ -136,7 +138,8 @@ class ItemList:
 
     def _item(self, number: int) -> Item:
         value, job = self._items[number], self._step.plan.job
-        values = {**self._params, **{name: reference.select(value) for name, reference in self._references.items()}}
+        of_item = {name: value_for(to, lambda _: self._list.part(number)) for name, to in self._references.items()}
+        values = {**self._params, **of_item}
         task = self._binder.bind({} if job else values)
         if task.job_run and task.job_run.approval:
             # The script gives it the approval of its step.
@@ -151,16 +154,16 @@ class ItemList:
         return Item(task, fields, sum(map(len, fields)) + len(self._step.stored.needs_json))
 
 
-def _read_list(step: Step, values: Values) -> list[Any]:
+def _read_list(step: Step, values: Values) -> Source:
     source = step.plan.for_each
-    items = values.read(step, source) if isinstance(source, Reference) else source
-    if not isinstance(items, list):
+    found = values.resolve(step, source) if isinstance(source, Reference) else Source(source)
+    if not isinstance(items := found.value, list):
         english = "forEach: {} is not a list; return a JSON list, or use `returns: lines`"
         raise InvalidWorkflow(phrase("items-no-list", english, str(source)))
     if len(items) > MAX_ITEMS:
         english = "forEach: the list has {:,} items, and the limit is {:,}; put more work into each item"
         raise InvalidWorkflow(phrase("items-many", english, len(items), MAX_ITEMS))
-    return items
+    return found
 
 
 def _shared_fields(step: Step) -> list[str]:

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from common.domain.errors import InvalidWorkflow, Rejected
 from common.domain.formatting import compact_json
 from common.domain.phrases import phrase
+from common.domain.stage5.gaps import decode_gaps, gaps_of_parts
 from common.domain.stage5.references import BadValue
 from common.domain.status import Answer, Status
 from common.process.failpoints import failpoint
@@ -91,4 +92,5 @@ class ForEach:
         # An item with a child run lacks a value only if that was too large.
         if values is None or (step.plan.job and None in values):
             return End(Status.SUCCESS, drop_value(self._store, step), fields=fields)
-        return End(Status.SUCCESS, returned=compact_json(values), fields=fields)
+        gaps = gaps_of_parts(enumerate(decode_gaps(item.gaps_json) for item in items))
+        return End(Status.SUCCESS, returned=compact_json(values), fields=fields, gaps=gaps)

@@ -10,8 +10,8 @@ from common.domain.errors import Rejected, Unavailable
 from common.domain.formatting import compact_json
 from common.domain.phrases import phrase
 from common.domain.result import Reason
-from common.domain.stage5.references import BadValue, Condition, Reference, reference_in
-from common.domain.stage5.steps import CONDITION_FAILED, FOR_EACH, OPEN
+from common.domain.stage5.references import BadValue, Reference, reference_in
+from common.domain.stage5.steps import FOR_EACH, OPEN
 from common.domain.status import Status
 from common.domain.versions import STEPS
 from common.domain.work import Way
@@ -23,6 +23,7 @@ from common.store.wakeup import WakeupSignal
 from stage5_ops.automation.jobs.flows.binding import Binder
 from stage5_ops.automation.jobs.flows.item_list import ItemList
 from stage5_ops.automation.jobs.flows.sharing import Sharing
+from stage5_ops.automation.jobs.flows.skips import Skips
 from stage5_ops.automation.jobs.flows.steps import End, Kind, Resolved, Step, Wait
 from stage5_ops.automation.jobs.flows.store import StepStore
 from stage5_ops.automation.jobs.flows.values import Values
@@ -56,7 +57,7 @@ class StepResolver(Service):
         """It sends no command until STEPS is among the `used` features. Without a bell, `step` never blocks."""
         self._store, self._steps, self._kinds = store, StepStore(store, by), kinds
         self._bell, self._used, self._busy = bell, used, True
-        self._sharing = Sharing(store)
+        self._sharing, self._skips = Sharing(store), Skips(store)
         self.clock: Clock = SystemClock()
         self._large_from = 0.0
         """The monotonic time until which large runs pause."""
@@ -96,7 +97,7 @@ class StepResolver(Service):
         try:
             if step.stored.phase == OPEN:
                 return self._kinds[step.plan.kind].advance(step)
-            return _skip(step, values) or self._resolve(step, values)
+            return self._skips.end_of(step, values) or self._resolve(step, values)
         except Unavailable:
             raise
         except (Rejected, BadValue) as error:
@@ -125,15 +126,3 @@ def _late(step: Step) -> dict[str, Reference]:
     """Return the parameters that come from other steps."""
     references = {name: reference_in(value) for name, value in step.plan.params.items()}
     return {name: reference for name, reference in references.items() if reference and reference.task}
-
-
-def _skip(step: Step, values: Values) -> End | None:
-    """Return the end of a step that refers to a skipped one, or whose condition does not hold."""
-    condition = step.plan.only_if
-    for reference in (condition, step.plan.for_each, *_late(step).values()):
-        if isinstance(reference, Reference) and (end := values.skip(step, reference)):
-            return end
-    if condition is False or (isinstance(condition, Condition) and not condition.holds(values.whole(step, condition))):
-        cause = {StoredTask.cause.name: f"ok {step.task_id}"}
-        return End(Status.CANCELLED, CONDITION_FAILED.format(step.task_id), fields=cause, reason=Reason.SKIPPED)
-    return None

@@ -5,12 +5,14 @@ from dataclasses import dataclass
 from typing import Any
 
 from common.domain.batches import batches
-from common.domain.errors import InvalidWorkflow
+from common.domain.errors import InvalidWorkflow, Unavailable
 from common.domain.phrases import phrase
 from common.domain.result import LARGEST_RETURN
+from common.domain.stage5.gaps import Gaps, gaps_of_parts
 from common.domain.workflows.expansion import task_id_of
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
+from stage5_ops.automation.jobs.flows.sources import Source, gaps_of_task
 
 AT_ONCE = 20
 Sources = dict[str, str | list[str]]
@@ -28,6 +30,7 @@ class RunValues:
     values: dict[str, Any]
     trusted: bool
     """Whether they all come from trusted tasks."""
+    gaps: Gaps
 
 
 def sources_of(stored: StoredWorkflow) -> Sources:
@@ -42,11 +45,15 @@ def sources_of(stored: StoredWorkflow) -> Sources:
 def read_run_values(store: TaskStore, sources: Sources, created_at: str) -> RunValues:
     """`created_at` is that of the run, because its id can be used again. Raises InvalidWorkflow and Unavailable."""
     ids = [task_id for source in sources.values() for task_id in (source if isinstance(source, list) else [source])]
-    found, size, trusted = dict[str, Any](), 0, True
+    found, gaps, size, trusted = dict[str, Any](), dict[str, Gaps](), 0, True
     for batch in batches(ids, AT_ONCE):
         for task_id, task in zip(batch, store.get_many(batch), strict=True):
             if task is None or task.created_at != created_at:
                 raise InvalidWorkflow(phrase("nested.gone", "{} does not exist any more", task_id))
+            if not task.status.final:
+                raise Unavailable(phrase("flow.retried", "{} was retried, and has not ended yet", repr(task_id)))
+            reason, stored_gaps = (task.result.reason, task.result.gaps_json) if task.result else (None, "")
+            gaps[task_id] = gaps_of_task(task.status, reason, stored_gaps)
             if task.result and task.result.returned_json:
                 found[task_id] = json.loads(task.result.returned_json)
                 size += len(task.result.returned_json.encode()) + len(task_id)
@@ -54,9 +61,12 @@ def read_run_values(store: TaskStore, sources: Sources, created_at: str) -> RunV
         if size > LARGEST_RETURN:
             english = "the values of the run's steps have more than 4 MiB together; pass large data as artifacts"
             raise TooLarge(phrase("nested.too-large", english))
-    values = {
-        name: [found.get(task_id) for task_id in source] if isinstance(source, list) else found[source]
+    tasks = {task_id: Source(found.get(task_id), gaps[task_id]) for task_id in ids}
+    steps = {
+        name: Source.of_list([tasks[task_id] for task_id in source]) if isinstance(source, list) else tasks[source]
         for name, source in sources.items()
-        if isinstance(source, list) or source in found
     }
-    return RunValues(values, trusted)
+    values = {
+        name: steps[name].value for name, source in sources.items() if isinstance(source, list) or source in found
+    }
+    return RunValues(values, trusted, gaps_of_parts((name, step.gaps) for name, step in steps.items()))

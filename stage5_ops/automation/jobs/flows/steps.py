@@ -7,6 +7,7 @@ from functools import cached_property
 from typing import Any, Protocol
 
 from common.domain.result import Reason
+from common.domain.stage5.gaps import Gaps
 from common.domain.stage5.steps import StepPlan
 from common.domain.status import Status
 from common.domain.task import Task
@@ -71,6 +72,12 @@ class End:
     fields: Mapping[str, str] = field(default_factory=dict)
     reason: Reason | None = None
     """By default EXECUTOR_ERROR if it fails, and CANCELLED if it is cancelled."""
+    gaps: Gaps = ""
+
+    @classmethod
+    def skipped(cls, why: str, cause: str) -> "End":
+        """Return the end of a skipped step. `cause` is as in WorkflowTaskState."""
+        return cls(Status.CANCELLED, why, fields={StoredTask.cause.name: cause}, reason=Reason.SKIPPED)
 
 
 @dataclass(frozen=True, slots=True)

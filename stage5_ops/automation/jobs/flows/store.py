@@ -9,6 +9,7 @@ from common.domain.formatting import compact_json
 from common.domain.phrases import encode_phrases
 from common.domain.result import Reason
 from common.domain.stage5.budget import within_budget
+from common.domain.stage5.gaps import encode_gaps
 from common.domain.stage5.steps import OPEN, VALUES
 from common.domain.status import Answer, Status
 from common.store.scripts import Scripts
@@ -79,9 +80,11 @@ class StepStore:
                 usual = _REASONS.get(status, "")
                 decision = [status, outcome.reason or usual, outcome.error]
                 if ids := encode_phrases([outcome.error]):
-                    fields["errorIds"] = ids
+                    fields[StoredTask.error_ids.name] = ids
                 if outcome.returned:
                     fields[StoredTask.returned_json.name] = outcome.returned
+                if outcome.gaps:
+                    fields[StoredTask.gaps_json.name] = encode_gaps(outcome.gaps)
         stored = step.stored
         # As text, so that a step with an invalid round can still be failed.
         seen_round = step.fields.get(StoredTask.round.name, "0")
@@ -103,8 +106,8 @@ class StepStore:
         return ItemProgress(within_budget(answer, budget), made, bool(goes_on))
 
     def ended_items(self, item_ids: Sequence[str]) -> list[StoredTask]:
-        """Return the status, cause, title and trust of each item."""
-        fields = StoredTask.status, StoredTask.cause, StoredTask.title, StoredTask.trusted
+        """Return the status, cause, title, trust and gaps of each item."""
+        fields = StoredTask.status, StoredTask.cause, StoredTask.title, StoredTask.trusted, StoredTask.gaps_json
         return [item for batch in batches(item_ids, AT_ONCE) for item in read_tasks(self._store, batch, *fields)]
 
     def due_before(self, time: float, limit: int) -> list[str]:

@@ -32,7 +32,7 @@ def read_plans(store: TaskStore, workflow_id: str) -> dict[str, tuple[StepPlan, 
 def references_of(plan: StepPlan) -> list[Reference]:
     """Return all references of a step to other steps."""
     parts = plan.only_if, plan.for_each, *map(reference_in, plan.params.values())
-    return [part for part in parts if isinstance(part, Reference) and part.task]
+    return [link for part in parts if isinstance(part, Reference) and part.task for link in part.chain]
 
 
 def drop_value(store: TaskStore, step: Step) -> str:

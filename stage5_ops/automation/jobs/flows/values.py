@@ -7,21 +7,24 @@ from typing import Any
 from common.domain.errors import InvalidWorkflow, Unavailable
 from common.domain.phrases import phrase
 from common.domain.result import Reason
+from common.domain.stage5.gaps import SKIPPED
 from common.domain.stage5.references import BadValue, Reference, reference_in
-from common.domain.stage5.trust import NOTHING, gives
+from common.domain.stage5.trust import FROM_TRUSTED, NOTHING, gives
 from common.domain.status import FINAL, Status
 from common.domain.workflows.expansion import name_of, task_id_of
+from common.store.codec import decode_error
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.flows.delivery import read_values
 from stage5_ops.automation.jobs.flows.sharing import SMALL, Sharing
+from stage5_ops.automation.jobs.flows.sources import Skipped, Source, ended_by_items, gaps_of_task, resolve, value_for
 from stage5_ops.automation.jobs.flows.steps import End, Step
 from stage5_ops.automation.jobs.flows.store import returned_size
 from stage5_ops.automation.jobs.flows.usage import references_of
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
 _OF_SOURCE = (
-    *(StoredTask.status, StoredTask.reason, StoredTask.cause, StoredTask.error),
-    *(StoredTask.trusted, StoredTask.is_stub, StoredTask.finished_at),
+    *(StoredTask.status, StoredTask.reason, StoredTask.cause, StoredTask.error, StoredTask.error_ids),
+    *(StoredTask.trusted, StoredTask.is_stub, StoredTask.finished_at, StoredTask.gaps_json, StoredTask.items_made),
 )
 
 
@@ -31,16 +34,25 @@ class Values:
     def __init__(self, store: TaskStore, sharing: Sharing | None = None) -> None:
         self._store, self.sharing = store, sharing or Sharing(store)
         self._sources: dict[str, StoredTask] = {}
-        self._values: dict[tuple[str, ...], list[Any]] = {}
+        self._values: dict[tuple[str, ...], list[Source]] = {}
         self._size = cache(partial(returned_size, store))
 
     def skip(self, step: Step, reference: Reference) -> End | None:
-        """Return the end of a step that refers to a skipped one: it is skipped for the same cause."""
-        for source in self._read(_ids(step, reference)):
-            if source.reason == Reason.SKIPPED:
-                return End(
-                    Status.CANCELLED, source.error, fields={StoredTask.cause.name: source.cause}, reason=Reason.SKIPPED
-                )
+        """Return the end of a step that lacks the value of a skipped one: it is skipped for the same cause."""
+        tasks = self._read(_ids(step, reference))
+        skipped = next((task for task in tasks if task.reason == Reason.SKIPPED), None)
+        if skipped and not reference.has_default:
+            return _skipped_like(skipped)
+        # Values can be large, so they are read only if a step of this run or of a child run was skipped.
+        if skipped or any(SKIPPED in task.gaps_json for task in tasks):
+            try:
+                self.resolve(step, reference)
+            except Skipped as error:
+                why = phrase("skipped.because", "skipped: {}", str(error))
+                return _skipped_like(skipped) if skipped else End.skipped(why, f"ok {step.task_id}")
+            except (BadValue, InvalidWorkflow):
+                # That fails the step later, unless it is skipped for another reason.
+                return None
         return None
 
     def params(self, step: Step, names: Iterable[str]) -> dict[str, Any]:
@@ -58,9 +70,10 @@ class Values:
             self._size(tuple(_ids(step, source))) for source in references_of(step.plan)
         )
         if size > SMALL and (common := self.sharing.common_params(step)):
-            sources = [source for name in common if (source := reference_in(params[name])) and source.task]
+            references = filter(None, (reference_in(params[name]) for name in common))
+            sources = [source for reference in references for source in reference.chain if source.task]
             for source in sources:
-                self._check_all(step, _ids(step, source))
+                self._check_all(step, _ids(step, source), step.stored.input)
             if shared := self.sharing.for_task(
                 step, common, self.version(step, sources), partial(self.params, step, common)
             ):
@@ -74,25 +87,37 @@ class Values:
     def read(self, step: Step, reference: Reference) -> Any:
         """Return the value that a reference points at. Raises InvalidWorkflow if the step can't have it."""
         try:
-            return reference.select(self.whole(step, reference))
+            return value_for(reference, partial(self._source, step))
         except BadValue as error:
             raise InvalidWorkflow(*error.args) from None
 
-    def whole(self, step: Step, reference: Reference) -> Any:
-        """Like `read`, without the pointer. The value of a group is the list of its tasks' values."""
-        values = self.of_tasks(step, _ids(step, reference))
-        return values if reference.task in step.plan.groups else values[0]
+    def resolve(self, step: Step, reference: Reference) -> Source:
+        """Like `read`, but parts of the value may be masked. It also raises BadValue."""
+        return resolve(reference, partial(self._source, step))
 
-    def of_tasks(self, step: Step, task_ids: Sequence[str]) -> list[Any]:
-        """Return the values of tasks; None for one that returned nothing. Raises InvalidWorkflow."""
-        self._check_all(step, task_ids)
+    def _source(self, step: Step, reference: Reference) -> Source:
+        """Return the whole value of a step. That of a group is the list of its tasks' values."""
+        task_ids = _ids(step, reference)
+        values = self._of_tasks(step, task_ids, step.stored.input)
+        if reference.task in step.plan.groups:
+            return Source.of_list(values)
+        (task,) = self._read(task_ids)
+        if reference.has_default and task.items_made and ended_by_items(task.reason):
+            item_ids = [f"{task_ids[0]}.{number}" for number in range(task.items_made)]
+            # Later decisions rely on the trust of the step, so its items must have no less.
+            return Source.of_list(self._of_tasks(step, item_ids, FROM_TRUSTED if task.trusted else step.stored.input))
+        return values[0]
+
+    def _of_tasks(self, step: Step, task_ids: Sequence[str], wanted: str | None) -> list[Source]:
+        self._check_all(step, task_ids, wanted)
         if (key := tuple(task_ids)) not in self._values:
-            self._values[key] = self._returned(step, task_ids)
+            gaps = [gaps_of_task(task.status, task.reason, task.gaps_json) for task in self._read(task_ids)]
+            self._values[key] = list(map(Source, self._returned(step, task_ids), gaps))
         return self._values[key]
 
-    def _check_all(self, step: Step, task_ids: Sequence[str]) -> None:
+    def _check_all(self, step: Step, task_ids: Sequence[str], wanted: str | None) -> None:
         for task_id, source in zip(task_ids, self._read(task_ids), strict=True):
-            _check(step, name_of(task_id, step.workflow_id), source)
+            _check(wanted, name_of(task_id, step.workflow_id), source)
 
     def _returned(self, step: Step, task_ids: Sequence[str]) -> list[Any]:
         try:
@@ -112,18 +137,18 @@ def _ids(step: Step, reference: Reference) -> list[str]:
     return [task_id] if size is None else [f"{task_id}.{number}" for number in range(size)]
 
 
-def _check(step: Step, name: str, source: StoredTask) -> None:
+def _skipped_like(source: StoredTask) -> End:
+    return End.skipped(decode_error(source.fields), source.cause)
+
+
+def _check(wanted: str | None, name: str, source: StoredTask) -> None:
     if not source.status or source.is_stub:
         raise InvalidWorkflow(
             phrase("flow.gone", "the value of {} does not exist any more; start a new run", repr(name))
         )
     if source.status not in FINAL:
         raise Unavailable(phrase("flow.retried", "{} was retried, and has not ended yet", repr(name)))
-    if source.status == Status.FAILED:
-        raise InvalidWorkflow(phrase("flow.failed", "{} has no value, because it failed", repr(name)))
-    if source.status != Status.SUCCESS:
-        raise InvalidWorkflow(phrase("flow.cancelled", "{} has no value, because it was cancelled", repr(name)))
-    if not gives(wanted := step.stored.input, source.trusted):
+    if (source.status == Status.SUCCESS or source.items_made) and not gives(wanted, source.trusted):
         why = (
             phrase("flow.no-admin", "no admin wrote this workflow. An admin can store the workflow")
             if wanted == NOTHING

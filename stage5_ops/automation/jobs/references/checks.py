@@ -26,7 +26,7 @@ from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.protection import NAMED, current_job
 from stage5_ops.automation.jobs.references.empty_values import why_newly_empty
 from stage5_ops.automation.jobs.references.runs import Lookup, find, passed_on, scheduled_run
-from stage5_ops.automation.jobs.references.step_types import why_values_misfit
+from stage5_ops.automation.jobs.references.step_types import check_default, why_values_misfit
 from stage5_ops.automation.jobs.runs import Revision
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.jobs.values import problems_of, undeclared
@@ -212,7 +212,7 @@ def _of_after(lookup: Lookup, job: Job, after: After) -> str:
     known = {name: parameter for name, parameter in job.params.items() if name not in late}
     problems = problems_of(known, {name: value for name, value in after.params.items() if name not in late})
     tasks = first.workflow.tasks if first.workflow else {after.job: WorkflowTaskSpec.model_construct(job=after.job)}
-    for name, reference in late.items():
+    for name, reference in ((name, link) for name, first_choice in late.items() for link in first_choice.chain):
         source = reference.task or reference.param
         word, sources = ("task", [*tasks]) if reference.task else ("parameter", [*first.params])
         try:
@@ -228,7 +228,21 @@ def _of_after(lookup: Lookup, job: Job, after: After) -> str:
                 problems[name] = why
         except ValueError as error:
             problems[name] = str(error)
+    problems = _wrong_defaults(job, after) | problems
     return next((f"params.{name}: {why}" for name, why in problems.items()), "")
+
+
+def _wrong_defaults(job: Job, after: After) -> dict[str, str]:
+    problems = {}
+    for name in sorted(after.references.keys() & job.params.keys()):
+        last, parameter = after.references[name].chain[-1], job.params[name]
+        try:
+            # With null, the follower's own default applies.
+            if last.default is not None or parameter.required:
+                check_default(last, parameter)
+        except ValueError as error:
+            problems[name] = str(error)
+    return problems
 
 
 def _of_task(lookup: Lookup, outer: Job, task: WorkflowTaskSpec) -> str:

@@ -1,6 +1,6 @@
 """Turns the name of a job into a run, for schedules and for tasks of workflows. It reads no store. Internal."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from typing import Any, TypeVar
 
@@ -129,6 +129,16 @@ def scheduled_run(
 def with_time(run: Workflow, schedule_id: str, turn: PendingRun) -> Workflow:
     """Return a resolved workflow whose tasks have the nominal time and the tag of a scheduled run."""
     tasks = {name: _with_time(task, schedule_id, turn) for name, task in run.tasks.items()}
+    return run.model_copy(update={"tasks": tasks})
+
+
+def with_untrusted_params(run: Workflow, written: Workflow, names: Collection[str]) -> Workflow:
+    """Return a resolved workflow whose steps are untrusted if they get these parameters, except with `anyInput`."""
+    tasks = dict(run.tasks)
+    for name, step in written.tasks.items():
+        gets_one = any(to.param in names for place, to in step.references.items() if place[0] != "onlyIf")
+        if gets_one and (trust := tasks[name].trust) and trust.input:
+            tasks[name] = tasks[name].with_trust(replace(trust, trusted=False))
     return run.model_copy(update={"tasks": tasks})
 
 

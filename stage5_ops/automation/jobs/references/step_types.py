@@ -8,6 +8,7 @@ from common.domain.stage5.references import ITEM, Reference
 from common.domain.workflows.value_types import ValueType, check_use, returned_type
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
 from stage5_ops.automation.jobs.parameter_uses import type_of
+from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.runs import Revision
 from stage5_ops.automation.jobs.values import Parameters, message_of
 
@@ -35,9 +36,24 @@ def why_values_misfit(lookup: Callable[[str], Revision | None], workflow: Workfl
 def _check_step(step: WorkflowTaskSpec, taken: Parameters, source_type: SourceType) -> None:
     wanted: Mapping[tuple[str, ...], ValueType] = {("params", name): type_of(taken[name]) for name in taken}
     for place, reference in step.references.items():
-        if reference.task:
-            with checking(*place):
-                check_use(place[0], reference, source_type(reference), wanted.get(place, ()))
+        with checking(*place):
+            if reference.task:
+                check_use(place[0], reference, source_type(reference), wanted.get(place[:2], ()))
+            if place[:2] in wanted:
+                check_default(reference, taken[place[1]])
+    _check_items(step, taken, source_type)
+
+
+def check_default(reference: Reference, parameter: Parameter) -> None:
+    """Raise ValueError unless a parameter takes the default of a reference. For a list, it may stand for one item."""
+    if not reference.has_default or reference.fallback:
+        return
+    is_item = parameter.type == "list" and not isinstance(reference.default, list | None)
+    if why := parameter.problem([reference.default] if is_item else reference.default):
+        raise ValueError(phrase("in-field", "{}: {}", "default", why))
+
+
+def _check_items(step: WorkflowTaskSpec, taken: Parameters, source_type: SourceType) -> None:
     for name in step.late_names:
         reference = step.param_references.get(name, Reference(param=ITEM))
         if reference.task or name not in taken:
@@ -45,7 +61,7 @@ def _check_step(step: WorkflowTaskSpec, taken: Parameters, source_type: SourceTy
         with checking("forEach"):
             if isinstance(step.for_each, Reference):
                 item_type = source_type(step.for_each)[step.for_each.at.count("/") + 1 :]
-                check_use("params", reference, item_type, wanted["params", name])
+                check_use("params", reference, item_type, type_of(taken[name]))
                 continue
             for item in step.for_each or ():
                 if why := taken[name].problem(reference.select(item)):

@@ -46,3 +46,25 @@ def test_a_command_that_fails_because_it_lacks_returns_is_told_so(site: Site) ->
         client.submit_workflow({"a": {"content": 'echo 1 > "$TASK_RETURN"'}}, "no-returns")
         client.wait_for_workflow("no-returns", 120)
     assert "only for a task with `returns`" in site.request("GET", "/api/v1/tasks/no-returns.a").json()["error"]
+
+
+def test_only_the_masked_parts_of_a_value_are_refused(site: Site) -> None:
+    secrets = {"secrets": {"U": "registry"}}
+    tasks: dict[str, dict[str, Any]] = {
+        "text": {"content": 'echo "$U/web:1.4" > "$TASK_RETURN"', "returns": "text", **secrets},
+        "lines": {"content": 'printf "%s\\n" "***" "$U" > "$TASK_RETURN"', "returns": "lines", **secrets},
+        "large": {"content": '(echo "$U"; seq 30000) > "$TASK_RETURN"', "returns": "lines", **secrets},
+        "call": {"type": "CALL", "content": "os:getenv", "args": ["U"], **secrets},
+        "honest": {"content": 'test "$PARAM_X" = "***"', "params": {"x": {"task": "lines", "at": "/0"}}},
+        "file": {"content": 'cat "$TASK_NEEDS/text/returned" "$TASK_NEEDS/text/masked"', "needs": ["text"]},
+    }
+    for name, at in {"text": "", "lines": "/1", "large": "/0", "call": ""}.items():
+        tasks[f"use-{name}"] = {"content": "true", "params": {"x": {"task": name, "at": at}}}
+    with site.client() as client:
+        client.put_secret("registry", "battery-staple", any_task=True)
+        client.submit_workflow(tasks, "masked")
+        client.wait_for_workflow("masked", 120)
+    ends = {name: site.request("GET", f"/api/v1/tasks/masked.{name}").json() for name in tasks}
+    failed = {name: "had a secret in it" in end["error"] for name, end in ends.items() if end["status"] != "SUCCESS"}
+    assert failed == {name: True for name in tasks if name.startswith("use-")}
+    assert "text/returned has *** in place of a secret" in ends["file"]["error"]

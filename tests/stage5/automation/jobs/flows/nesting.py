@@ -1,8 +1,6 @@
 """An office in which the test also plays the task-manager that starts child runs and followers."""
 
-import json
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
@@ -10,7 +8,7 @@ from typing import Any, cast
 import pytest
 from redis import Redis
 
-from common.domain.result import Reason, failure, success
+from common.domain.result import Reason, failure
 from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
 from stage5_ops.automation.jobs.flows.services import create_kinds
@@ -18,7 +16,7 @@ from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.system.problems.finding.followers import stuck
 from stage5_ops.system.problems.finding.survey import Survey
 from tests.stage5.access.trust.office import Office
-from tests.stage5.automation.jobs.flows.stepped import workflow
+from tests.stage5.automation.jobs.flows.stepped import returning, workflow
 from tests.support.store_invariants import assert_consistent
 
 RETURNS: dict[str, Any] = {"content": "./plain", "returns": "json"}
@@ -41,7 +39,7 @@ class Nesting(Office):
     def finish(self, task_id: str, returned: Any = None, *, ok: bool = True) -> None:
         """Run a task to its end. No task-manager has seen that end yet."""
         self.settle()
-        good = replace(success(), returned_json="" if returned is None else json.dumps(returned))
+        good = returning(returned)
         self.backend.ends(self.backend.run(task_id), good if ok else failure(Reason.EXIT_CODE, "failed", exit_code=1))
 
     def runs_of(self, job: str) -> list[str]:

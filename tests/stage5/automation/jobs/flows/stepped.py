@@ -6,13 +6,16 @@ from typing import Any
 
 from redis import Redis
 
-from common.domain.result import Reason, failure, success
+from common.domain.result import Reason, Result, failure, success
 from common.domain.status import Answer
 from common.domain.task import Task
 from common.domain.versions import FEATURES, STAGE_5_FEATURES
 from common.domain.workflows.workflow import Workflow
 from common.service.admission import admit, store_workflow
 from common.store.tasks import TaskStore
+from dts_tools.doctor.history.checker import CheckSettings
+from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
+from stage5_ops.agents.secrets.results import ResultMasker
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
 from stage5_ops.automation.jobs.flows.services import create_kinds
@@ -20,6 +23,7 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.console.conftest import ConsoleBackend
 
+SECRET = "correct-horse"
 ANN, BOB, ROOT = "api-1/ann", "api-1/bob", "api-1/root"
 
 
@@ -28,6 +32,11 @@ def workflow(tasks: dict[str, dict[str, Any]]) -> dict[str, Any]:
     return {
         "tasks": {name: task if "job" in task else {"content": f"./{name}", **task} for name, task in tasks.items()}
     }
+
+
+def returning(value: Any) -> Result:
+    """Return a success as an agent reports it for a task with the secret SECRET."""
+    return ResultMasker([SECRET]).result(replace(success(), returned_json="" if value is None else json.dumps(value)))
 
 
 def set_limits(store: TaskStore, **limits: Any) -> None:
@@ -89,7 +98,7 @@ class Flows:
     def finish(self, task_id: str, returned: Any = None, *, ok: bool = True, settle: bool = True) -> None:
         """Run a ready task to its end."""
         assert task_id in self.ready()
-        good = replace(success(), returned_json="" if returned is None else json.dumps(returned))
+        good = returning(returned)
         self.backend.ends(
             self.backend.run(task_id), good if ok else failure(Reason.EXIT_CODE, "exit code 1", exit_code=1)
         )
@@ -108,6 +117,10 @@ class Flows:
     def error(self, task_id: str) -> str:
         result = self.task(task_id).result
         return result.error if result else ""
+
+    def violations(self) -> list[str]:
+        report = check_all_histories((self.redis, self.keys), CheckSettings(0), RecordPaths())
+        return [f"{found.invariant.name} {found.seen}" for outcome in report.outcomes for found in outcome.violations]
 
     def let_time_pass(self) -> None:
         """Make all delayed tasks due."""

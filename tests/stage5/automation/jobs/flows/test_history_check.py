@@ -5,9 +5,7 @@ from typing import Any
 
 import pytest
 
-from dts_tools.doctor.history.checker import CheckSettings
 from dts_tools.doctor.history.records import Group, StoredApproval, TaskRecords
-from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
 from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.flows.followers import Followers
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows, workflow
@@ -114,8 +112,7 @@ def test_the_older_rules_allow_no_more_than_that(expected: str, tasks: list[Task
 
 
 def violations(flows: Flows) -> list[str]:
-    report = check_all_histories((flows.redis, flows.keys), CheckSettings(0), RecordPaths())
-    return [f"{found.invariant.name} {found.seen}" for outcome in report.outcomes for found in outcome.violations]
+    return flows.violations()
 
 
 def start(flows: Flows) -> str:

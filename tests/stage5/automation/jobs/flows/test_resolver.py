@@ -42,7 +42,8 @@ def test_a_false_condition_skips_the_step_and_those_that_refer_to_it(flows: Flow
     flows.submit({"build": BUILD, "install": BUILD | {"onlyIf": CHANGED}, "user": user, "next": {"needs": ["install"]}})
     flows.finish("w.build", {"changed": False})
     assert flows.ready() == ["w.next"]
-    assert flows.error("w.install") == flows.error("w.user") == "skipped: the onlyIf of w.install does not hold"
+    why = "skipped: the onlyIf of w.install does not hold, because the value is false"
+    assert flows.error("w.install") == flows.error("w.user") == why
     flows.finish("w.next")
     assert flows.store.workflow_status("w") is Status.SUCCESS
 

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from common.domain.attempt import Attempt
+from common.domain.stage5.parameter_values import as_text
 from common.store.attempts import Assignment
 from common.store.leases import Leases
 from dts_tools.doctor.history.checker import CheckSettings
@@ -83,3 +84,11 @@ def test_a_secret_in_the_wrong_hands_is_found(system: System, rules: dict[str, A
     found = violations(system, "I23")
     assert seen in found
     assert bool(found) == bool(seen)
+
+
+def test_a_mistake_in_the_code_that_builds_runs_is_found(system: System, monkeypatch: pytest.MonkeyPatch) -> None:
+    system.put_job("sync", params={"dry": {"type": "boolean", "default": False}}, task={"content": "./sync"})
+    # Replacing its code reaches every module that has imported the function.
+    monkeypatch.setattr(as_text, "__code__", (lambda value: f"{value}").__code__)
+    system.jobs.run_job("sync", {}, "bob")
+    assert "another env" in violations(system, "I22")

@@ -134,7 +134,8 @@ def test_the_item_has_one_name() -> None:
 
 def test_null_is_a_value_and_one_is_not_true() -> None:
     assert Reference(task="a", at="/a~1b/0").select({"a/b": [None]}) is None
-    assert not Condition(task="a", equals=True).holds(1)
+    with pytest.raises(ValueError, match="same type"):
+        Condition(task="a", equals=True).holds(1)
     with pytest.raises(BadValue, match="nothing at /1"):
         Reference(task="a", at="/1").select(["x"])
 

@@ -1,0 +1,67 @@
+"""For `dts doctor`: the references that are treated differently since 0.10.0. Internal."""
+
+from collections.abc import Iterator
+
+from common.domain.schedules.schedule import Schedule
+from common.domain.workflows.workflow import Workflow
+from common.store.tasks import TaskStore
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.references.checks import stored_jobs
+from stage5_ops.automation.jobs.references.runs import Lookup
+
+
+def changed_references(store: TaskStore, definition: Job | Schedule) -> Iterator[str]:
+    """Yield the places that the definitions alone reveal. Masked values and wrong types show only in a run."""
+    if definition.workflow:
+        yield from _of_workflow(definition.workflow)
+    if isinstance(definition, Job):
+        yield from _of_follower(stored_jobs(store), definition)
+
+
+def _of_workflow(workflow: Workflow) -> Iterator[str]:
+    skippable = _skippable(workflow)
+    for name, step in workflow.tasks.items():
+        for place, reference in step.references.items():
+            lacks = reference.task in skippable and not reference.has_default and place[-1] != "default"
+            if lacks and step.when == "always":
+                where = ".".join(("workflow", "tasks", name, *place))
+                yield f"{where}: if {reference.task!r} is skipped, so is this step, with a warning; add a `default`"
+
+
+def _of_follower(lookup: Lookup, job: Job) -> Iterator[str]:
+    if not (job.after and (first := lookup(job.after.job))):
+        return
+    skippable = _skippable(first.job.workflow) if first.job.workflow else ()
+    for name, reference in job.after.references.items():
+        if reference.task in skippable and not reference.has_default:
+            yield f"after.params.{name}: if {reference.task!r} is skipped, this job does not start; add a `default`"
+        elif reference.param and not job.any_input and (origin := _untrusted_origin(lookup, job, name)):
+            yield (
+                f"after.params.{name}: the value comes from the untrusted job {origin!r}, so this job runs untrusted, "
+                f"or does not start if it is protected; an admin can store {origin!r}"
+            )
+
+
+def _skippable(workflow: Workflow) -> set[str]:
+    """Return the steps that can be skipped in a run that succeeds."""
+    found = set[str]()
+    for name in workflow.in_order():
+        step = workflow.tasks[name]
+        follows = any(to.task in found and not to.has_default for to in step.references.values())
+        if follows or step.when == "failure" or step.only_if not in (None, True):
+            found.add(name)
+    return found
+
+
+def _untrusted_origin(lookup: Lookup, job: Job, name: str) -> str:
+    """Return the untrusted job that returns the value of this parameter, through any number of followers; or ''."""
+    seen = set[str]()
+    while job.after and job.after.job not in seen:
+        seen.add(job.after.job)
+        reference, first = job.after.references.get(name), lookup(job.after.job)
+        if not (reference and first):
+            break
+        if reference.task:
+            return "" if first.trusted else first.job_id
+        job, name = first.job, reference.param
+    return ""

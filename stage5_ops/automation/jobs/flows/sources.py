@@ -1,0 +1,143 @@
+"""Decides what a reference gets from a value that may have gaps. Steps, items and followers all ask here. Internal."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import cache
+from typing import Any
+
+from common.domain.phrases import phrase
+from common.domain.result import Reason
+from common.domain.stage5.gaps import (
+    CANCELLED,
+    FAILED,
+    MASKED,
+    MISSING,
+    SKIPPED,
+    Gaps,
+    decode_gaps,
+    gaps_of_parts,
+    has_mask,
+)
+from common.domain.stage5.references import BadValue, Reference, children_at, unescaped
+from common.domain.status import Status
+
+
+class NoValue(BadValue):
+    """The value is missing, and the reference has no default."""
+
+
+class Skipped(NoValue):
+    """The step with the value was skipped, so whatever uses the value is skipped too."""
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """A value with its gaps."""
+
+    value: Any
+    gaps: Gaps = ""
+
+    @classmethod
+    def of_list(cls, parts: Sequence["Source"]) -> "Source":
+        """Join the values of shards, machines or items. If all of them were skipped, their step was."""
+        skipped = parts and all(part.gaps == SKIPPED for part in parts)
+        gaps = SKIPPED if skipped else gaps_of_parts(enumerate(part.gaps for part in parts))
+        return cls([part.value for part in parts], gaps)
+
+    def gaps_at(self, key: str | int) -> Gaps:
+        """Return the gaps of one of its parts."""
+        return self.gaps.get(str(key), "") if isinstance(self.gaps, dict) else self.gaps
+
+    def part(self, key: str | int) -> "Source":
+        """Return the part with this key or position, which must exist."""
+        return Source(self.value[key], self.gaps_at(key))
+
+    @property
+    def is_masked(self) -> bool:
+        """Whether a secret was replaced anywhere in it."""
+        if not (self.gaps and isinstance(self.gaps, dict) and isinstance(self.value, list | dict)):
+            return self.gaps == MASKED and has_mask(self.value)
+        keys = self.value if isinstance(self.value, dict) else range(len(self.value))
+        return any(self.part(key).is_masked for key in keys)
+
+
+Read = Callable[[Reference], Source]
+"""Returns the whole value of the step, parameter or item that a reference names."""
+
+
+def gaps_of_task(status: str, reason: str | None, gaps_json: str) -> Gaps:
+    """Return the gaps in the value of a task that has ended."""
+    if status == Status.SUCCESS:
+        return decode_gaps(gaps_json)
+    return SKIPPED if reason == Reason.SKIPPED else FAILED if status == Status.FAILED else CANCELLED
+
+
+def ended_by_items(reason: str | None) -> bool:
+    """Return whether a forEach step has ended because of its items, some of which may have succeeded."""
+    return reason in (Reason.EXECUTOR_ERROR, Reason.CANCELLED)
+
+
+def value_for(reference: Reference, read: Read) -> Any:
+    """Return the value that a reference stands for. Raises BadValue, which may be Skipped."""
+    if (found := resolve(reference, read)).is_masked:
+        raise _masked(reference)
+    return found.value
+
+
+def resolve(reference: Reference, read: Read) -> Source:
+    """Like `value_for`, but parts of the result may be masked."""
+
+    @cache
+    def default() -> Source:
+        return resolve(reference.fallback, read) if reference.fallback else Source(reference.default)
+
+    def instead(missing: NoValue) -> Source:
+        if not reference.has_default:
+            raise missing
+        try:
+            return default()
+        except Skipped:
+            # A failure or a wrong pointer must not turn into a skip.
+            raise missing from None
+
+    try:
+        found = _select(reference, read(reference))
+    except NoValue as error:
+        return instead(error)
+    if not (found.gaps and isinstance(found.gaps, dict) and isinstance(found.value, list)):
+        return found
+    if SKIPPED in found.gaps.values() and not reference.has_default:
+        raise _missing(reference, SKIPPED)
+    parts = map(found.part, range(len(found.value)))
+    return Source.of_list([instead(_missing(reference, part.gaps)) if part.gaps in MISSING else part for part in parts])
+
+
+def _select(reference: Reference, source: Source) -> Source:
+    for part in reference.at.split("/")[1:]:
+        gaps, found = source.gaps_at(unescaped(part)), children_at(source.value, part)
+        if not found and gaps not in MISSING:
+            # A mask may have replaced the key, or the whole object.
+            names = list(source.value) if isinstance(source.value, dict) else source.value
+            hidden = gaps == MASKED and not isinstance(source.value, list) and has_mask(names)
+            raise _masked(reference) if hidden else NoValue(reference.finds_nothing)
+        source = Source(found[0] if found else None, gaps)
+    if source.gaps in MISSING:
+        raise _missing(reference, source.gaps)
+    return source
+
+
+def _missing(reference: Reference, how: Gaps) -> NoValue:
+    name = repr(reference.task)
+    if how == SKIPPED:
+        return Skipped(phrase("flow.skipped", "{} has no value, because its step was skipped", str(reference)))
+    if how == FAILED:
+        return NoValue(phrase("flow.failed", "{} has no value, because it failed", name))
+    return NoValue(phrase("flow.cancelled", "{} has no value, because it was cancelled", name))
+
+
+def _masked(reference: Reference) -> BadValue:
+    english = (
+        "the value of {} had a secret in it, which was replaced by ***. "
+        "Return the value without the secret, and give the secret to the task that needs it"
+    )
+    return BadValue(phrase("flow.masked", english, str(reference)))
