@@ -61,7 +61,7 @@ def _rows(report: Report) -> Iterator[tuple[str, ...]]:
         for checked in checks:
             if checked.name not in found:
                 yield checked.verdict, checked.name, "", checked.seen, checked.advice
-            for finding in found[checked.name]:
+            for finding in found.get(checked.name, ()):
                 yield _verdict(finding), checked.name, finding.subject, finding.seen, finding.done or checked.advice
 
 

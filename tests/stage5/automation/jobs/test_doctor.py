@@ -1,10 +1,13 @@
 """`dts doctor` names the stored workflows whose steps get no results, and what is not trusted."""
 
+import pytest
 from redis import Redis
 
 from common.domain.schedules.schedule import Schedule
 from common.domain.tracing import acting_as
 from common.process.settings import Settings
+from dts_tools.cli.views.doctor import show
+from dts_tools.doctor.report import Report
 from stage5_ops.automation.jobs.doctor import checks
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.system.problems.doctor import checks as problem_checks
@@ -36,3 +39,10 @@ def test_a_likely_mistake_in_a_stored_job_is_named(redis: Redis) -> None:
     (found,) = [result for result in checks(store.store, Settings()) if result.verdict == "warn"]
     assert found.name == "job greet"
     assert found.seen.endswith("did you mean PARAM_NAME?")
+
+
+def test_a_pipe_gets_all_mistakes_of_one_job(redis: Redis, capsys: pytest.CaptureFixture[str]) -> None:
+    store = Store(redis)
+    store.jobs.put_job("greet", Job.of({"task": {"content": "echo $PARAM_A $PARAM_B"}}), ANN)
+    show(Report([], more={"jobs": list(checks(store.store, Settings()))}))
+    assert capsys.readouterr().out.count("the job does not set") == 2
