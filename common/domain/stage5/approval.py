@@ -11,6 +11,9 @@ ONLY_JOBS = phrase(
     "approval.only-jobs", "; write it at the top of a job, or in a task of a job's workflow. Jobs need stage 5"
 )
 """The end of the error for the field `approval` in another place."""
+LONGEST, LONGEST_WRITTEN, EXCERPT = 10_000, 200_000, 200
+"""An approver sees up to LONGEST characters of a step's parameter, and LONGEST_WRITTEN of another variable or keyword
+argument. Of a longer value, the first EXCERPT characters are shown."""
 _EMPTY = dict.fromkeys(("askedAt", "until", "decidedBy", "decidedAt", "comment", "retriedBy"))
 
 
@@ -56,3 +59,21 @@ def approval_decision(task_id: str, approval: Mapping[str, Any], status: str) ->
         because = phrase("approval.rejected", "rejected by {}", approval["decidedBy"])
         return {"because": because, "at": approval["decidedAt"], "comment": approval["comment"]}
     return None
+
+
+def shortened(value: object, note: str = "{n} characters", longest: int = LONGEST) -> object:
+    """Return a value, or the start of a long one with a note. In the note, {n} stands for the value's length."""
+    text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+    return value if len(text) <= longest else f"{text[:EXCERPT]}... ({note.format(n=f'{len(text):,}')})"
+
+
+def with_short_values(task: Mapping[str, Any], note: str) -> dict[str, Any]:
+    """Return a task of a request as people see it: its long values are `shortened`, and its command is whole."""
+    params = task.get("step", {}).get("params", {})
+    shown = dict(task)
+    for field, passed in (("kwargs", set(params)), ("env", {f"PARAM_{name.upper()}" for name in params})):
+        shown[field] = {
+            name: shortened(value, note, LONGEST if name in passed else LONGEST_WRITTEN)
+            for name, value in task.get(field, {}).items()
+        }
+    return shown

@@ -114,7 +114,8 @@ local function reopen(id, follows)
   local found = fields(task, 'status', 'attempt', 'reason', 'exitCode', 'error', 'result', 'needs', 'workflow',
     'returned', 'approval', 'job')
   local status, needs, workflow = found[1], found[7], found[8]
-  local held_back, note = stage5.on_retry(task, workflow, found[10], found[11], ARGV[3], follows and not together)
+  local held_back, note = stage5.on_retry(task, workflow, found[10], found[11], ARGV[3], follows and not together,
+    ARGV[count + 6])
   -- The old result leaves the hash; the history keeps it, except for a large value.
   local detail = ',"was":{"reason":' .. cjson.encode(found[3] or '') .. ',"exitCode":' .. cjson.encode(found[4] or '')
     .. ',"error":' .. cjson.encode(found[5] or '') .. ',"result":' .. cjson.encode(found[6] or '')

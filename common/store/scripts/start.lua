@@ -16,7 +16,7 @@ local k, any_started = 10, false
 
 local function start(task, history, id, attempt)
   local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'startedAt', 'expiresAt', 'onAgentLost', 'watches',
-    'unapproved', 'workflow')
+    'unapproved', 'workflow', 'job')
   local status, its_attempt, its_agent, its_boot = found[1], found[2], found[3], found[4]
   if not status then
     return 'NOT_FOUND'
@@ -36,6 +36,8 @@ local function start(task, history, id, attempt)
     let_go(KEYS[9], id)
     expire(id, task, history, status, attempt, found[6])
     return 'TERMINAL'
+  elseif found[11] and stage5.uses_approvals() and stage5.take_back_for_approval(id, KEYS[9]) then
+    return 'STALE_STATE'
   end
   if tonumber(attempt) > 1 then
     forget_result(task)

@@ -23,7 +23,10 @@ def check_approvals(life: TaskRecords) -> Iterator[Violation]:
     # A retry adds the approval that the job has got meanwhile. Earlier attempts needed none.
     first = next((at for at, entry in enumerate(life.entries) if entry.more.get("approvalAdded")), 0)
     since_retry: set[Verb] = set()
-    for entry in life.entries[first:]:
+    # With a retry, a step can get more people from the runs around it or inside it. They could approve it before.
+    retries = [at for at, entry in enumerate(life.entries) if entry.verb is Verb.RETRY]
+    people_since = retries[-1] if retries and life.stored.workflow else 0
+    for at, entry in enumerate(life.entries[first:], first):
         since_retry.add(entry.verb)
         if entry.verb is Verb.RETRY:
             retried, asked, approved, since_retry = entry, None, False, set()
@@ -35,7 +38,8 @@ def check_approvals(life: TaskRecords) -> Iterator[Violation]:
             asked, approved = entry if renewed else asked, False
         elif entry.verb is Verb.APPROVE:
             approved = True
-            wrong = [*_wrong_person(entry, life.stored.approval, life.stored.started_by, retried)]
+            people = life.stored.approval if at >= people_since else StoredApproval(0)
+            wrong = [*_wrong_person(entry, people, life.stored.started_by, retried)]
             wrong += _wrong_time(entry, life.stored.approval, asked, life.stored, since_retry)
             wrong += _wrong_role(entry, asked)
             evidence = tuple(one.raw for one in (retried, asked, entry) if one)
@@ -121,7 +125,8 @@ def _wrong_role(approve: Entry, asked: Entry | None) -> Iterator[str]:
 def _wrong_time(
     approve: Entry, rule: StoredApproval, asked: Entry | None, task: StoredTask, since_retry: Set[Verb]
 ) -> Iterator[str]:
-    if task.workflow and rule.after is not None:
+    replaced = asked is None or (asked.more.get("role"), rule.role) == ("operator", "admin")
+    if task.workflow and rule.after is not None and replaced and not (asked and approve.more.get("byOperator")):
         # All steps get a new rule at once, and only the history of the first must show the new request.
         return
     if asked is None:

@@ -209,7 +209,8 @@ def _approval(text: str, after: str) -> StoredApproval:
     try:
         rule = json.loads(text)
         schedulers, authors = (tuple(map(str, rule.get(name) or ())) for name in ("scheduledBy", "writtenBy"))
-        return StoredApproval(float(rule["within"]), schedulers, authors, int(after) if after else None)
+        last_free = int(after) if after else None
+        return StoredApproval(float(rule["within"]), schedulers, authors, last_free, str(rule.get("role", "")))
     except (KeyError, TypeError) as error:
         raise ValueError(f"its approval is invalid: {error!r}") from error
 

@@ -74,6 +74,8 @@ class StoredApproval:
     """Who wrote the jobs and the workflow of its run."""
     after: int | None = None
     """If its job added the rule or made it stricter while the task waited: the last attempt that needed no approval."""
+    role: str = ""
+    """The lowest role that may decide now."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,8 @@ import json
 from collections.abc import Callable, Iterator, Sequence, Set
 from contextlib import suppress
 from functools import lru_cache
+from itertools import takewhile
+from typing import NamedTuple
 
 from common.domain.result import Reason
 from common.domain.stage5.trust import ANY, NOTHING
@@ -18,6 +20,16 @@ from dts_tools.doctor.history.records import StoredTask, TaskRecords
 Lookup = Callable[..., Sequence[str]]
 """Gets the key of a hash and names, and returns those fields; '' for missing ones. Raises Unavailable."""
 _OF_A_COMMAND = (Reason.EXIT_CODE, Reason.TIMEOUT)
+_BEGINS = {Verb.ASSIGN: "assigned", Verb.START: "started"}
+
+
+class _OuterStep(NamedTuple):
+    """A step that has started a child run. `role` is that of its approval, or ''."""
+
+    task_id: str
+    workflow: str
+    role: str
+    started: float
 
 
 class TrustCheck:
@@ -34,14 +46,19 @@ class TrustCheck:
         with suppress(ValueError, TypeError, AttributeError):
             if task.job and task.approval is None:
                 yield from self._missed_approvals(life, task)
+            if task.job and task.workflow:
+                yield from self._missed_inheritance(life, task)
             if task.trusted and task.needs and task.input != NOTHING and (seen := self._wrong_input(life, task)):
                 yield Violation(I29, life.task_id, seen)
 
     def _missed_approvals(self, life: TaskRecords, task: StoredTask) -> Iterator[Violation]:
-        """Yield the first attempts after the newest revision of its job, or its workflow's, which needs an approval."""
-        step = life.task_id.removeprefix(f"{task.workflow}.").partition(".")[0] if task.workflow else ""
-        outer = self._at_creation(life, f"workflow:{task.workflow}", "job") if task.workflow else None
-        for job in filter(None, dict.fromkeys((task.job, outer))):
+        """Yield the first attempts after the newest revision of its job, or of a job around it, if that has a rule."""
+        name = _step_name(life.task_id, task.workflow)
+        runs = [(task.workflow, name)] if task.workflow else []
+        around = takewhile(lambda step: not step.role, self._steps_around(life, task))
+        runs += [(step.workflow, _step_name(step.task_id, step.workflow)) for step in around]
+        jobs = {self._at_creation(life, f"workflow:{run}", "job"): step for run, step in runs} | {task.job: name}
+        for job, step in ((job, step) for job, step in jobs.items() if job):
             changed, summary = self._lookup(f"job:{job}", "updatedAt", "summary")
             # Only jobs with an approval have `freeSteps`, and not those that 0.5.0 has stored.
             free = json.loads(summary or "{}").get("freeSteps")
@@ -49,10 +66,39 @@ class TrustCheck:
                 continue
             started = False
             for entry in life.entries:
-                started = entry.after is Status.RUNNING or (started and entry.verb is not Verb.RETRY)
-                if entry.verb is Verb.ASSIGN and not started and since < entry.at < self._now:
-                    seen = f"attempt {entry.attempt} was assigned without the approval that the job {job} has got"
+                if entry.verb in _BEGINS and not started and since < entry.at < self._now:
+                    began = f"attempt {entry.attempt} was {_BEGINS[entry.verb]}"
+                    seen = f"{began} without the approval that the job {job} has got"
                     yield Violation(I25, life.task_id, seen, (f"job: changed at {changed}", entry.raw))
+                    break
+                started = entry.after is Status.RUNNING or (started and entry.verb is not Verb.RETRY)
+
+    def _missed_inheritance(self, life: TaskRecords, task: StoredTask) -> Iterator[Violation]:
+        """Compare a task of a child run with the approvals of the steps around it, since those steps last started."""
+        for step in (step for step in self._steps_around(life, task) if step.role and step.started):
+            by_operator = None
+            for entry in (entry for entry in life.entries if step.started < entry.at < self._now):
+                if entry.verb is Verb.APPROVE:
+                    by_operator = entry.more.get("byOperator")
+                if entry.verb is Verb.ASSIGN and by_operator and step.role == "admin":
+                    seen = f"an operator has approved it, but the step {step.task_id} around it needs an admin"
+                elif entry.verb is Verb.RETRY and entry.more.get("alone") and task.approval is None:
+                    seen = f"it was retried without the approval that the step {step.task_id} around it needs"
+                else:
+                    continue
+                yield Violation(I25, life.task_id, seen, (entry.raw,))
+
+    def _steps_around(self, life: TaskRecords, task: StoredTask) -> Iterator[_OuterStep]:
+        """Yield the steps whose child runs contain a task, the innermost first."""
+        workflow, seen = task.workflow, {""}
+        while workflow not in seen and (step_id := self._at_creation(life, f"workflow:{workflow}", "parent")):
+            seen.add(workflow)
+            fields = ("workflow", "approval", "startedAt", "stub")
+            workflow, approval, started, archived = self._lookup(f"task:{step_id}", *fields)
+            if archived or not self._at_creation(life, f"task:{step_id}", "workflow"):
+                return
+            role = json.loads(approval or "{}").get("role", "")
+            yield _OuterStep(step_id, workflow, role, to_seconds_or_zero(started))
 
     def _wrong_input(self, life: TaskRecords, task: StoredTask) -> str:
         (spec,) = self._lookup(f"job:{task.job}:revisions", str(task.revision)) if task.job else ("{}",)
@@ -73,6 +119,10 @@ class TrustCheck:
         """Return a field of a workflow or task; None if that is gone, or if its id belongs to a later one by now."""
         created, value = self._lookup(key, "createdAt", name)
         return value if 0 < to_seconds_or_zero(created) <= life.created else None
+
+
+def _step_name(task_id: str, workflow: str) -> str:
+    return task_id.removeprefix(f"{workflow}.").partition(".")[0] if workflow else ""
 
 
 def check_refusals(life: TaskRecords, refusing: Set[tuple[str, str]]) -> Iterator[Violation]:

@@ -9,6 +9,7 @@ from functools import partial
 from flask import Response, request
 
 from common.domain.errors import InvalidTask
+from common.domain.stage5.approval import with_short_values
 from common.service.operations import Document, retry_once, role_of
 from stage4_api.api.problems import BAD_REQUEST, INVALID_BODY, Problem, task_not_found
 from stage4_api.api.requests import parse_path
@@ -34,7 +35,9 @@ def show_approval(visit: PageRequest) -> Response:
     """Show all that a decision is for."""
     task_id = _id(visit)
     found = StoreApprovals.on(visit.context.service).approval(task_id, visit.by, visit.may("admin"))
-    return visit.page("approval.html", asked=request_of(found, task_id), longest=LONGEST_COMMENT)
+    asked, note = request_of(found, task_id), visit.words("approvals.shortened", n="{n}", id=task_id)
+    tasks = [with_short_values(task, note) for task in asked["tasks"]]
+    return visit.page("approval.html", asked=asked | {"tasks": tasks}, longest=LONGEST_COMMENT)
 
 
 def approve(visit: PageRequest) -> Response:

@@ -5,34 +5,14 @@ from contextlib import suppress
 from typing import Any
 
 from common.domain.stage5.approval import LATER, WAITING, WITHDRAWN, decode_approval
-from common.domain.stage5.job_run import JobRun
 from common.domain.task import Task
-from common.domain.workflows.expansion import AGENT_LABEL, SHARD, SHARDS, name_of
 from common.service.operations import Document
 from common.store.tasks import TaskStore
+from stage5_ops.automation.approvals.covered_tasks import CoveredTasks, run_of, step_name
 from stage5_ops.automation.approvals.store import ApprovalStore
-from stage5_ops.automation.jobs.flows.review import review_step
-from stage5_ops.automation.jobs.values import variable_of
 
 MOST_WAITING = 10_000
 """How many waiting tasks are read for a list: those that expire first."""
-_SHOWN = (
-    "type",
-    "content",
-    "files",
-    "dependencies",
-    "args",
-    "kwargs",
-    "env",
-    "cwd",
-    "user",
-    "labels",
-    "secrets",
-    "secret_files",
-    "needs",
-    "when",
-)
-"""The fields that say what a task does, and where."""
 
 
 class RequestReader:
@@ -86,14 +66,8 @@ class RequestReader:
                 members = [one for one in members if not one.status.final and _approval(one)["state"] != "approved"]
             else:
                 members = [one for one in members if _approval(one)["askedAt"] in (approval["askedAt"], None)]
-        steps: dict[str, list[Task]] = {}
-        for one in members:
-            steps.setdefault(_name(one), []).append(one)
-        for alike in steps.values():
-            if alike[0].truncated:
-                # Only a task that is read alone is sure to have its shared values.
-                alike[0] = self._store.get(alike[0].task_id) or alike[0]
-        tasks = [_what(alike) | {"step": review_step(self._store, alike[0].task_id)} for alike in steps.values()]
+        # After the decision, today's jobs would not be what the approver has seen.
+        tasks = list(CoveredTasks(self._store, with_child_runs=approval["state"] in (WAITING, LATER)).of(members))
         return self._summary(task, members) | {"tasks": tasks}
 
     def _still_waiting(self, cancelled: Task) -> Task | None:
@@ -109,7 +83,7 @@ class RequestReader:
 
     def _summary(self, task: Task, members: Sequence[Task]) -> Document:
         approval = dict(_approval(task))
-        run = _run(task)
+        run = run_of(task)
         if approval["scope"] == "workflow" and (stored := self._store.workflows([task.workflow])[0]):
             # The task itself can be the run of another job.
             run = stored.job or run
@@ -119,7 +93,7 @@ class RequestReader:
         return {
             "taskId": task.task_id,
             "workflowId": task.workflow or None,
-            "name": run.job_id if approval["scope"] == "workflow" else _name(task),
+            "name": run.job_id if approval["scope"] == "workflow" else step_name(task),
             "jobId": run.job_id,
             "number": run.number or None,
             "revision": run.revision,
@@ -131,12 +105,8 @@ class RequestReader:
         }
 
 
-def _run(task: Task) -> JobRun:
-    return task.job or JobRun("", 0, {}, "")
-
-
 def _approval(task: Task) -> Any:
-    return _run(task).approval or {}
+    return run_of(task).approval or {}
 
 
 def _group(task_id: str, workflow_id: str, scope: str) -> tuple[str, str]:
@@ -146,32 +116,3 @@ def _group(task_id: str, workflow_id: str, scope: str) -> tuple[str, str]:
 
 def _group_of(task: Task) -> tuple[str, str]:
     return _group(task.task_id, task.workflow, _approval(task)["scope"])
-
-
-def _name(task: Task) -> str:
-    """Return its name in its workflow; shards have the same one."""
-    return name_of(task.task_id, task.workflow).partition(".")[0] if task.workflow else task.spec.name
-
-
-def _what(alike: Sequence[Task]) -> Document:
-    """Return what the tasks of one step would run."""
-    task, count = alike[0], len(alike)
-    agents = list(dict.fromkeys(one.spec.labels[AGENT_LABEL] for one in alike if AGENT_LABEL in one.spec.labels))
-    fields = task.spec.model_dump(by_alias=True, include=set(_SHOWN))
-    parameters = set(map(variable_of, _run(task).params))
-    hidden = {SHARD, SHARDS} if count > 1 else set()
-    return fields | {
-        "name": _name(task),
-        "taskId": task.task_id,
-        "jobId": _run(task).job_id,
-        "revision": _run(task).revision,
-        "params": dict(_run(task).params),
-        "count": count,
-        "agents": agents,
-        "labels": {name: value for name, value in fields["labels"].items() if name != AGENT_LABEL or not agents[1:]},
-        "env": {name: value for name, value in fields["env"].items() if name not in parameters | hidden},
-        "needs": list(dict.fromkeys(name_of(one, task.workflow).partition(".")[0] for one in fields["needs"])),
-        "attempts": task.spec.retries + 1,
-        "onAgentLost": task.spec.on_agent_lost,
-        "maxLost": task.spec.max_lost,
-    }

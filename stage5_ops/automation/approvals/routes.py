@@ -45,7 +45,10 @@ class ApprovalSummary(TaskApproval):
 
 
 class ApprovedCommand(ApiModel):
-    """What a task would run, with up to `attempts` attempts. `count` is the number of its shards or agents."""
+    """What a task would run, with up to `attempts` attempts. `count` is the number of its shards or agents.
+
+    A task of a child run has a `name` like deploy/install. Until it exists, `taskId` is that of the step around it.
+    """
 
     name: str
     task_id: str

@@ -8,6 +8,7 @@ from typing import Any
 
 import click
 
+from common.domain.stage5.approval import with_short_values
 from dts_client.approvals import Approvals
 from dts_client.errors import NotAllowed
 from dts_client.http import Document, Http
@@ -19,8 +20,7 @@ from stage5_ops.base.runs import RunRef
 
 COLUMNS = ("id", "job", "task", "parameters", "started by", "expires", "yours to decide")
 _WHY_NOT = {"OWN_APPROVAL": "no: your own", "FORBIDDEN": "no: your role"}
-LONGEST, EXCERPT = 10_000, 200
-"""Of a step's parameter with more than LONGEST characters, only the first EXCERPT are printed."""
+_SHORTENED = "{n} characters; --dry-run --json prints them all"
 _SETTINGS = ("dependencies", "args", "kwargs", "env", "cwd", "user", "labels", "secrets", "secretFiles")
 
 
@@ -71,7 +71,7 @@ def print_request(request: Mapping[str, Any], now: float) -> None:
     print_details(_request_details(request, now))
     for task in request["tasks"]:
         print_line("")
-        print_details(_task_details(task, request))
+        print_details(_task_details(with_short_values(task, _SHORTENED), request))
 
 
 def _name(request: Mapping[str, Any]) -> str:
@@ -124,28 +124,13 @@ def _task_details(task: Mapping[str, Any], request: Mapping[str, Any]) -> Iterat
     if task.get("files"):
         yield "files", f"{task['files']}  (`dts job files {task['jobId']} -r {task['revision']}` lists them)"
     for name in _SETTINGS:
-        if value := _setting(task, name):
+        if value := task.get(name):
             yield name, value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
     for name, value in task.get("step", {}).items():
         yield name, json.dumps(value, ensure_ascii=False)
     once = task["onAgentLost"] == "fail" or task.get("maxLost") == 1
     again = "" if once else "; it also starts again if its agent is lost"
     yield "attempts", f"up to {task['attempts']}{again}" if task["attempts"] > 1 else f"1{again}"
-
-
-def _setting(task: Mapping[str, Any], name: str) -> object:
-    """Return a field of a task. Only the step's parameters are shortened, whose sources have a row of their own."""
-    params = task.get("step", {}).get("params", {})
-    if passed := {"kwargs": set(params), "env": {f"PARAM_{param.upper()}" for param in params}}.get(name):
-        return {key: _shortened(value) if key in passed else value for key, value in task.get(name, {}).items()}
-    return task.get(name)
-
-
-def _shortened(value: object) -> object:
-    text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
-    if len(text) <= LONGEST:
-        return value
-    return f"{text[:EXCERPT]}... ({len(text):,} characters; --dry-run --json prints them all)"
 
 
 def _parameters(params: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

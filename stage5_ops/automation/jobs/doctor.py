@@ -15,13 +15,14 @@ from stage5_ops.automation.jobs.flows.doctor import changed_references
 from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
-from stage5_ops.automation.jobs.protection import current_job
+from stage5_ops.automation.jobs.protection import current_job, raised_roles
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
 
 SECTION = "jobs"
 CHANGED_RULES: tuple[Callable[[TaskStore, Job | Schedule], Iterable[str]], ...] = (
     lambda _, definition: [mistake.message for mistake in mistakes_in(definition)],
     changed_references,
+    raised_roles,
 )
 """Each function says what this release would refuse, warn of or treat differently in a stored definition.
 

@@ -1,12 +1,13 @@
 """Which jobs only admins may change, and which jobs of earlier releases are trusted. Internal."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from functools import cached_property
+from functools import cache, cached_property
 
 from common.domain.notify import NotifyValue, secrets_of_receivers
 from common.domain.phrases import phrase
+from common.domain.schedules.schedule import Schedule
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.checks import why_refused
 from stage5_ops.access.secrets.store import SecretStore
@@ -87,6 +88,20 @@ def current_job(store: TaskStore, job_id: str) -> StoredJob | None:
             trusted.update([one.job_id], job.workflow.jobs if job.workflow else ())
     jobs.decide({name: one.digest if name in trusted else "" for name, one in old.items()})
     return jobs.get(job_id)
+
+
+def raised_roles(store: TaskStore, definition: Job | Schedule) -> Iterator[str]:
+    """For `dts doctor`: yield the jobs in the child runs of this one whose approval an operator can't give there."""
+    if not (isinstance(definition, Job) and definition.workflow):
+        return
+    read = cache(lambda job_id: _readable(JobStore(store).get(job_id)))
+    for name, step in definition.workflow.tasks.items():
+        needs_admin = any(rule and rule.role == "admin" for rule in (definition.approval, step.approval))
+        if not (needs_admin and step.job and (child := read(step.job)) and child.workflow):
+            continue
+        for job_id in (step.job, *paths_from(step.job, lambda at: job.step_jobs if (job := read(at)) else ())):
+            if (inner := read(job_id)) and any(rule.role == "operator" for rule in inner.approvals):
+                yield f"its step {name} needs an admin, so only an admin can approve the job {job_id} inside that step"
 
 
 def _has_allowed_receiver(store: TaskStore, job_id: str, job: Job) -> bool:

@@ -99,7 +99,12 @@ def find_subject(store: TaskStore, note: Mapping[str, Any]) -> Subject:
         ]
     # Many jobs name their receivers only there, also for runs that people start.
     notify += [(_job(store, job).get("schedule", {}).get("notify"), job) for job in jobs]
-    return Subject(kind, own_id, data, [parse_receivers(one) for one, _ in notify], [job for _, job in notify])
+    levels, owners = [parse_receivers(one) for one, _ in notify], [job for _, job in notify]
+    if workflow_id and stored and stored.parent and note["event"] in ("approval", "rejected"):
+        # A child run may have inherited its approval, and then often has no receivers of its own.
+        outer = find_subject(store, {**note, "taskId": stored.parent})
+        levels, owners = [*levels, *outer.levels], [*owners, *outer.owners]
+    return Subject(kind, own_id, data, levels, owners)
 
 
 def _schedule_of(run_id: str, tags: Mapping[str, str]) -> str:

@@ -24,7 +24,7 @@ GUARDS = (
     ),
     *tested_by(
         "stage5/access/trust/test_todays_job.py",
-        ("trust: a waiting step gets the approval", f"{STAGE_5}/tasks.lua", "uses_approvals == 1", "false"),
+        ("trust: a waiting step gets the approval", f"{STAGE_5}/tasks.lua", "approvals_used == 1", "false"),
         ("trust: a removed job keeps its approval", APPROVALS, "if not summary.approval then", "if false then"),
         ("trust: no secret for an old retry", GATE, 'stored.vouched == "0"', "False"),
         ("trust: no secret after a long wait", GATE, "(workflow.trust.trusted or", "(True or"),
@@ -70,6 +70,14 @@ GUARDS = (
         ("approval: only with the role", DECIDE, "and rule.role ~= 'operator'", "and false"),
         ("approval: not by the schedule's author", f"{STAGE_5}/runs.lua", "    note_people(task)\n", ""),
         ("approval: also after its needs", f"{STORE}/resolve_dependencies.lua", "if found[9] then", "if false then"),
+    ),
+    *tested_by(
+        "stage5/automation/approvals/test_child_runs.py",
+        ("child run: a retry asks again", APPROVALS, "(lacking or retried_alone)", "lacking"),
+        ("child run: a new approval holds it", APPROVALS, "(lacking or retried_alone)", "retried_alone"),
+        ("child run: no lower role", f"{STAGE_5}/runs.lua", "    inherit_role(task, workflow)\n", ""),
+        ("child run: its authors count", f"{STAGE_5}/ends.lua", "{ 'writtenBy', 'retriers' }", "{ 'retriers' }"),
+        ("approval: it holds an assigned task", APPROVALS, "if not stricter_rule(id) then", "if true then"),
     ),
     *tested_by(
         "stage5/automation/late_runs/test_runs.py",

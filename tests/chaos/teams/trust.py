@@ -9,6 +9,7 @@ from dts_client import Client, Refused, Status, Task
 from dts_client.errors import NotAllowed
 from dts_tools.doctor.history.reader import TaskRecordsReader
 from dts_tools.doctor.history.trust import TrustCheck, check_refusals
+from dts_tools.lab.until import until
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.joined import REFUSING_SEAT
 from tests.chaos.load import answered
@@ -83,6 +84,9 @@ class TrustLoad(BackgroundLoad):
         """A run fails, the admin changes its job, and Ann retries the run. Its second attempt would succeed."""
         job_id, gets_approval = f"{SHIP}-{number}", number % 2
         task = self._task("test $TASK_ATTEMPT -gt 1", secrets={} if gets_approval else {"KEY": SECRET})
+        if number % 4 == 1:
+            self._retry_in_child_run(job_id, task)
+            return
         self._put_job(job_id, 0, task=task)
         task_id = answered(lambda: self._ann.run_job(job_id, request_id="1")).run_id
         self._task_ids.append(task_id)
@@ -98,6 +102,21 @@ class TrustLoad(BackgroundLoad):
                 answered(lambda: self._ann.retry([task_id]))
             if self._ended(task_id).status is not Status.FAILED:
                 self.wrong.append(f"the operator's retry of {task_id} has given the secret to an older revision")
+
+    def _retry_in_child_run(self, job_id: str, task: dict[str, Any]) -> None:
+        """Only the outer job gets the approval. A delayed task keeps the child run from ending."""
+        outer, workflow = f"{job_id}-outer", {"tasks": {"go": {"job": job_id}}}
+        self._put_job(job_id, 0, workflow={"tasks": {"ship": task, "later": self._task(":", delay=3600)}})
+        self._put_job(outer, 0, workflow=workflow)
+        step_id = f"{answered(lambda: self._ann.run_job(outer, request_id='1')).run_id}.go"
+        runs = until(lambda: answered(lambda: list(self._admin.job_runs(job_id))), within=WITHIN)
+        task_id, delayed = (f"{runs[0].run_id}.{name}" for name in ("ship", "later"))
+        self._task_ids += [step_id, task_id, delayed]
+        if self._ended(task_id).status is not Status.SUCCESS:
+            self._put_job(outer, 1, workflow=workflow, approval={"within": "1h"})
+            self._retry_with_approval(task_id)
+        answered(lambda: self._ann.cancel([delayed]))
+        self._ended(step_id)
 
     def _retry_with_approval(self, task_id: str) -> None:
         answered(lambda: self._ann.retry([task_id]))

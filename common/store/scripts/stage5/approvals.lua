@@ -109,6 +109,10 @@ local function ask_approval(id, task, approval)
   end
   approval.state, approval.askedAt, approval['until'] = 'waiting', open.askedAt, open['until']
   approval.decidedBy, approval.decidedAt, approval.comment = nil, nil, nil
+  -- Child runs may have added authors since the task was created.
+  local workflow = fields(task, 'workflow')[1]
+  approval.writtenBy = union(approval.writtenBy or {},
+    decoded(workflow and fields(space .. 'workflow:' .. workflow, 'writtenBy')[1]))
   note_approval(id, task, approval, 'ask', ',"role":' .. cjson.encode(approval.role or 'admin')
     .. ',"until":' .. cjson.encode(open['until']))
 end
@@ -173,52 +177,132 @@ local function newer_rule(run, step)
   return not (step and (summary.freeSteps or {})[step]) and summary.approval or nil
 end
 
--- Makes a task unapproved under the stricter of the rule that it had (`text`) and those that its jobs have now. Returns
--- whether there is any. Without `retried_by`, it changes only a task whose rule is too weak.
-local function require_approval(task, workflow, text, retried_by, step)
-  local own, whole = newer_rule(task, step), workflow and newer_rule(space .. 'workflow:' .. workflow, step)
-  local rule = text and decoded(text) or whole or own
-  local admin = own and own.role == 'admin' or whole and whole.role == 'admin'
-  if not rule or not retried_by and text and (rule.role == 'admin' or not admin) then
-    return false
+-- Returns how strict a rule is: 0 without one, 1 if an operator may decide, and 2 if only an admin may.
+local function strictness(rule)
+  return not (rule and rule.role) and 0 or rule.role == 'operator' and 1 or 2
+end
+
+-- Returns the name that a task has in the definition of its workflow. Shards and items have that of their step.
+local function step_name(id, workflow)
+  return workflow and string.match(string.sub(id, #workflow + 2), '^[^.]*')
+end
+
+-- Returns the rule that a child run inherits: the strictest one of the steps around it, and of their jobs as they are
+-- now. Also returns whether one of these jobs now needs an approval that the steps did not get.
+local function inherited_rule(workflow)
+  local rule, given, lacking, seen = nil, 0, false, {}
+  local step = workflow and fields(space .. 'workflow:' .. workflow, 'parent')[1]
+  while step and not seen[step] do
+    local text, outer = unpack(fields(space .. 'task:' .. step, 'approval', 'workflow'), 1, 2)
+    local had, newer = decoded(text), outer and newer_rule(space .. 'workflow:' .. outer, step_name(step, outer))
+    given = math.max(given, had.state == 'approved' and strictness(had) or 0)
+    lacking = lacking or strictness(newer) > given
+    for _, found in ipairs({ had, newer or nil }) do
+      if strictness(found) > strictness(rule) then
+        rule = { role = found.role, within = found.within }
+      end
+    end
+    seen[step] = true
+    step = outer and fields(space .. 'workflow:' .. outer, 'parent')[1]
   end
-  local is_item = fields(task, 'itemOf')[1]
-  redis.call('HSET', task, 'unapproved', 1, 'linked', 1, 'stage5', 1, 'approval', cjson.encode({ within = rule.within,
-    role = admin and 'admin' or rule.role, scope = not text and (whole and 'workflow' or is_item and 'shards') or rule.scope,
-    scheduledBy = rule.scheduledBy, writtenBy = rule.writtenBy,
-    retriedBy = retried_by or rule.retriedBy or fields(task, 'retriedBy')[1] or nil }))
+  return rule, lacking
+end
+
+-- Called with a new task that has its own approval. In a child run, that approval can't lower the role of the runs around it.
+local function inherit_role(task, workflow)
+  if strictness((inherited_rule(workflow))) == 2 then
+    local approval = decoded(fields(task, 'approval')[1])
+    approval.role = 'admin'
+    redis.call('HSET', task, 'approval', cjson.encode(approval))
+  end
+end
+
+-- Returns the strictest of the rule that a task had (`text`), those that its jobs have now, and the one that its run
+-- inherits; nil if it needs no approval. The approval of a step covers its child run, except for a task that was
+-- `retried_alone`, without that step.
+local function present_rule(task, workflow, text, step, retried_alone)
+  local own, whole = newer_rule(task, step), workflow and newer_rule(space .. 'workflow:' .. workflow, step)
+  local inherited, lacking = inherited_rule(workflow)
+  whole = whole or (lacking or retried_alone) and inherited
+  local rule = text and decoded(text) or whole or own
+  if not rule then
+    return
+  end
+  local admin = math.max(strictness(own), strictness(whole), strictness(inherited)) == 2
+  return { within = rule.within, role = admin and 'admin' or rule.role,
+    scope = not text and (whole and 'workflow' or fields(task, 'itemOf')[1] and 'shards') or rule.scope,
+    scheduledBy = rule.scheduledBy, writtenBy = rule.writtenBy, retriedBy = fields(task, 'retriedBy')[1] or rule.retriedBy }
+end
+
+-- Returns the present rule of a task that has not started, if that is stricter than the one that the task has.
+local function stricter_rule(id)
+  local task = space .. 'task:' .. id
+  local started, text, job, workflow = unpack(fields(task, 'startedAt', 'approval', 'job', 'workflow'), 1, 4)
+  local rule = job and not started and present_rule(task, workflow, text, step_name(id, workflow))
+  return strictness(rule) > strictness(decoded(text)) and rule
+end
+
+-- Makes a task unapproved under this rule.
+local function require_approval(task, rule)
+  redis.call('HSET', task, 'unapproved', 1, 'linked', 1, 'stage5', 1, 'approval', cjson.encode(rule))
   note_people(task)
-  return true
 end
 
 -- Gives a task that has not started the approval that its job has got meanwhile. Returns whether it needs that. The
 -- other steps of its workflow get it too, so that one decision is for all.
 local function follow_present_rule(id)
   local workflow = fields(space .. 'task:' .. id, 'workflow')[1]
-  local function follow(task, name)
-    local status, started, text, job, attempt = unpack(fields(task, 'status', 'startedAt', 'approval', 'job', 'attempt'), 1, 5)
-    local changed = status == 'PENDING' and job and not started
-      and require_approval(task, workflow, text, nil, name and string.match(name, '^[^.]*'))
-    if changed then
+  local function follow(task_id)
+    local task = space .. 'task:' .. task_id
+    local status, text, job, attempt = unpack(fields(task, 'status', 'approval', 'job', 'attempt'), 1, 4)
+    local rule = status == 'PENDING' and stricter_rule(task_id)
+    if rule then
+      require_approval(task, rule)
       -- For the history checker: the last attempt that needed no approval.
       redis.call('HSETNX', task, 'approvalAfter', text and 0 or attempt or 0)
       guard_input(task, workflow, job)
       -- It may already have values that it must not get any more.
       resolve_again(task)
     end
-    return changed
+    return rule
   end
-  local needed = follow(space .. 'task:' .. id, workflow and string.sub(id, #workflow + 2))
+  local needed = follow(id)
   for name in string.gmatch(needed and workflow and fields(space .. 'workflow:' .. workflow, 'tasks')[1] or '', '%S+') do
-    follow(space .. 'task:' .. workflow .. '.' .. name, name)
+    follow(workflow .. '.' .. name)
   end
   return needed
 end
 
+-- Takes an assigned task back from its agent if it needs an approval that it did not need at its assignment. Returns
+-- whether it does. `held` is the agent's list of tasks.
+local function take_back_for_approval(id, held)
+  if not stricter_rule(id) then
+    return false
+  end
+  local task = space .. 'task:' .. id
+  local status, attempt, agent, boot, watches, cancelled =
+    unpack(fields(task, 'status', 'attempt', 'agent', 'boot', 'watches', 'cancelRequested'), 1, 6)
+  if cancelled == '1' then
+    -- `requeue` ends it.
+    return true
+  end
+  move(id, task, status, 'PENDING')
+  let_go(held, id)
+  redis.call('RPUSH', task .. ':history',
+    entry('requeue', status, 'PENDING', attempt, ',"reason":"UNAPPROVED"' .. where_of(agent, boot)))
+  settle(task, id, 'PENDING')
+  follow_present_rule(id)
+  wait_in_turn(space .. 'queue:delayed', nil, nil, id, iso(now + 1))
+  if watches then
+    wake(id, task, watches)
+  end
+  return true
+end
+
 -- Called when somebody retries a task: an old run must not be a way around the present rules of its `job`. `text` is its
--- approval, and `named` is '1' if an admin has named it, its workflow, or the task that it `follows`. Returns whether it
--- needs an approval, and members for its history entry if that is new.
-local function on_retry(task, workflow, text, job, named, follows)
+-- approval, and `named` is '1' if an admin has named it, its workflow, or the task that it `follows`. `with_step` is set
+-- if a step retries its child run. Returns whether it needs an approval, and members for its history entry.
+local function on_retry(task, workflow, text, job, named, follows, with_step)
   note_retry(task, workflow)
   if not job then
     return
@@ -231,6 +315,10 @@ local function on_retry(task, workflow, text, job, named, follows)
   local revision = fields(space .. 'job:' .. job, 'revision')[1] or ''
   redis.call('HSET', task, 'vouched', named, 'vouchedRevision', revision, 'retriedBy', by)
   guard_input(task, workflow, job)
-  local needed = require_approval(task, workflow, text, by)
-  return needed, needed and not text and ',"approvalAdded":true'
+  local rule = present_rule(task, workflow, text, nil, not with_step)
+  if rule then
+    require_approval(task, rule)
+  end
+  local alone = workflow and not with_step and fields(space .. 'workflow:' .. workflow, 'parent')[1]
+  return rule, (rule and not text and ',"approvalAdded":true' or '') .. (alone and ',"alone":true' or '')
 end

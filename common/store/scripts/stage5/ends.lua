@@ -55,6 +55,17 @@ local function lineage_after(run)
     authors = union(before.authors or {}, decoded(found[5]), { author_of(run) }) })
 end
 
+-- Adds those who wrote or retried a child run to the run of its `step`, which passes them on at its own end.
+local function pass_people_up(run, step)
+  local outer = space .. 'workflow:' .. (fields(step, 'workflow')[1] or '')
+  for _, name in ipairs(redis.call('HEXISTS', outer, 'spec') == 1 and { 'writtenBy', 'retriers' } or {}) do
+    local people = union(decoded(fields(outer, name)[1]), decoded(fields(run, name)[1]))
+    if people then
+      redis.call('HSET', outer, name, cjson.encode(people))
+    end
+  end
+end
+
 -- The fields of a job's run begin at ARGV[from]. If another run causes it, the third is `follows` (a member of
 -- after:due), or `parent` (a step) with `parentRound` behind it. Returns whether that cause is used up or withdrawn.
 local function cause_is_gone(from)
@@ -82,6 +93,7 @@ local function link_run(run, id, from)
     local step = space .. 'task:' .. cause
     redis.call('HSET', step, 'child', id, 'childRound', round)
     redis.call('HSET', run, 'lineage', lineage_after(space .. 'workflow:' .. fields(step, 'workflow')[1]))
+    pass_people_up(run, step)
     return wake_step(cause)
   elseif kind == 'follows' then
     redis.call('HSET', run, 'lineage', decoded(fields(space .. 'after:ends', cause)[1]).lineage or '{}')
@@ -125,6 +137,7 @@ local function on_run_end(name, status)
     if status == 'SUCCESS' then
       pass_warnings_up(run, space .. 'task:' .. found[1])
     end
+    pass_people_up(run, space .. 'task:' .. found[1])
     return wake_step(found[1])
   end
   for follower in string.gmatch(found[2] or '', '%S+') do

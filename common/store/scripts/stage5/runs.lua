@@ -81,6 +81,7 @@ local function on_create(task, id, from, asked)
   end
   if asked.unapproved then
     note_people(task)
+    inherit_role(task, workflow)
   end
   return asked.unapproved
 end

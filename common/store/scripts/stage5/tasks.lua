@@ -90,13 +90,18 @@ local function name_is_reserved(key, from)
   return reserved
 end
 
+-- Returns whether any job has ever had an approval.
+local approvals_used
+local function uses_approvals()
+  approvals_used = approvals_used or redis.call('SISMEMBER', space .. 'features:used', 'approval')
+  return approvals_used == 1
+end
+
 -- Returns whether a task that was in the queue still needs an approval. `promote` then looks after it. `job` is that of
 -- a task that has not started yet.
-local uses_approvals
 local function keeps_waiting(id, unapproved, job)
   if job and not unapproved then
-    uses_approvals = uses_approvals or redis.call('SISMEMBER', space .. 'features:used', 'approval')
-    unapproved = uses_approvals == 1 and follow_present_rule(id)
+    unapproved = uses_approvals() and follow_present_rule(id)
   end
   return unapproved and redis.call('ZADD', space .. 'queue:delayed', now, id)
 end

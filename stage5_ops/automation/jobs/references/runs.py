@@ -26,6 +26,8 @@ from stage5_ops.automation.jobs.values import check_values, without_late
 Lookup = Callable[[str], Revision | None]
 """Returns the newest revision of a job, or None if there is no such job."""
 Spec = TypeVar("Spec", bound=TaskSpec)
+CHILD_STEP = "# job "
+"""How the content of a step begins that starts a child run."""
 
 
 class ResolvedWorkflow(Workflow):
@@ -177,7 +179,7 @@ def _child_step(revision: Revision, named: WorkflowTaskSpec, request: RunRequest
     declared, late = revision.job.params, named.late_names
     known = {name: parameter for name, parameter in declared.items() if name not in late}
     check_values(known, without_late(declared, request.params, late))
-    return named.model_copy(update={"content": f"# job {named.job}", "params": dict(request.params), "env": {}})
+    return named.model_copy(update={"content": f"{CHILD_STEP}{named.job}", "params": dict(request.params), "env": {}})
 
 
 def _child_trust(lookup: Lookup, named: WorkflowTaskSpec, workflow: Workflow) -> Trust:

@@ -6,6 +6,7 @@ revision   its job, which has a secret, was changed: the new revision runs, or t
 files      which ones it gets after those of its job were changed. Work without a job keeps its own
 receivers  it has lost its right to a receiver that is a secret
 approval   its job has got an approval
+outer      the job around its child run, or the job that it follows, has got an approval by an admin. `asks`: once
 features   a scheduler lacks a feature of the task. `earlier`: its definition or first run was refused already
 limits     the queue is full. `waits`: the task is created when there is room. `exempt`: it is not a new task,
            or the one item for which a step always has room
@@ -29,41 +30,47 @@ from tests.stage5.automation.notifications.receiver import WebhookReceiver, rece
 from tests.stage5.console.conftest import BOOT
 
 TABLE = """
-way             of    role       secrets  revision  files  receivers  approval  features  limits   trust
-submit          task  operator   refused  no-job    old    refused    no-job    refused   refused  sender
-batch           task  operator   refused  no-job    old    refused    no-job    refused   refused  sender
-workflow        task  operator   refused  no-job    old    refused    no-job    refused   refused  sender
-workflow        job   operator   refused  new       new    not-sent   asks      earlier   refused  author
-run             job   runner     refused  new       new    not-sent   asks      earlier   refused  author
-run_steps       job   runner     refused  new       new    not-sent   asks      earlier   refused  author
-hook            job   signature  refused  new       new    not-sent   asks      earlier   refused  always
-after           job   no-caller  refused  new       new    not-sent   asks      earlier   waits    author
-child           job   no-caller  refused  new       new    not-sent   asks      earlier   waits    author
-item            task  no-caller  fails    no-job    old    not-sent   no-job    earlier   exempt   author
-item            job   no-caller  fails    old       old    not-sent   asks      earlier   exempt   author
-schedule_time   task  no-caller  fails    no-job    old    not-sent   no-job    earlier   waits    author
-schedule_time   job   no-caller  fails    new       new    not-sent   asks      earlier   waits    author
-schedule_run    task  operator   refused  no-job    old    not-sent   no-job    earlier   waits    author
-schedule_run    job   operator   refused  new       new    not-sent   asks      earlier   waits    author
-backfill        task  operator   refused  no-job    old    not-sent   no-job    earlier   waits    author
-backfill        job   operator   refused  new       new    not-sent   asks      earlier   waits    author
-retry           task  operator   refused  no-job    old    not-sent   no-job    earlier   exempt   author
-retry           job   operator   refused  refused   old    not-sent   asks      earlier   exempt   author
-retry_ids       task  operator   fails    no-job    old    not-sent   no-job    earlier   exempt   author
-retry_ids       job   operator   fails    fails     old    not-sent   asks      earlier   exempt   author
-retry_filter    job   operator   refused  refused   old    not-sent   asks      earlier   exempt   author
-retry_archived  task  operator   refused  no-job    old    not-sent   no-job    earlier   exempt   author
-retry_archived  job   operator   refused  refused   old    not-sent   asks      earlier   exempt   author
-retry_workflow  task  operator   refused  no-job    old    not-sent   no-job    earlier   exempt   author
-retry_workflow  job   operator   refused  refused   old    not-sent   asks      earlier   exempt   author
-retry_steps     job   operator   refused  refused   old    not-sent   asks      earlier   exempt   author
-retry_item      task  operator   refused  no-job    old    not-sent   no-job    earlier   exempt   author
-retry_child     job   operator   refused  refused   old    not-sent   asks      earlier   exempt   author
-copy_workflow   task  operator   refused  no-job    old    not-sent   no-job    earlier   refused  author
-copy_workflow   job   operator   refused  new       new    not-sent   asks      earlier   refused  author
-copy_steps      job   operator   refused  new       new    not-sent   asks      earlier   refused  author
-push            task  no-caller  refused  no-job    old    refused    no-job    refused   waits    always
-replay          task  admin      refused  no-job    old    refused    no-job    refused   waits    always
+way             of    role       secrets  revision  files  receivers  approval  outer   features  limits   trust
+submit          task  operator   refused  no-job    old    refused    no-job    no-job  refused   refused  sender
+batch           task  operator   refused  no-job    old    refused    no-job    no-job  refused   refused  sender
+workflow        task  operator   refused  no-job    old    refused    no-job    no-job  refused   refused  sender
+workflow        job   operator   refused  new       new    not-sent   asks      no-job  earlier   refused  author
+run             job   runner     refused  new       new    not-sent   asks      no-job  earlier   refused  author
+run_steps       job   runner     refused  new       new    not-sent   asks      no-job  earlier   refused  author
+hook            job   signature  refused  new       new    not-sent   asks      no-job  earlier   refused  always
+after           job   no-caller  refused  new       new    not-sent   asks      runs    earlier   waits    author
+child           job   no-caller  refused  new       new    not-sent   asks      no-job  earlier   waits    author
+grandchild      job   no-caller  refused  new       new    not-sent   asks      asks    earlier   waits    author
+item_child      job   no-caller  refused  new       new    not-sent   asks      asks    earlier   waits    author
+after_child     job   no-caller  refused  new       new    not-sent   asks      asks    earlier   waits    author
+item            task  no-caller  fails    no-job    old    not-sent   no-job    no-job  earlier   exempt   author
+item            job   no-caller  fails    old       old    not-sent   asks      no-job  earlier   exempt   author
+schedule_time   task  no-caller  fails    no-job    old    not-sent   no-job    no-job  earlier   waits    author
+schedule_time   job   no-caller  fails    new       new    not-sent   asks      no-job  earlier   waits    author
+schedule_run    task  operator   refused  no-job    old    not-sent   no-job    no-job  earlier   waits    author
+schedule_run    job   operator   refused  new       new    not-sent   asks      no-job  earlier   waits    author
+backfill        task  operator   refused  no-job    old    not-sent   no-job    no-job  earlier   waits    author
+backfill        job   operator   refused  new       new    not-sent   asks      no-job  earlier   waits    author
+retry           task  operator   refused  no-job    old    not-sent   no-job    no-job  earlier   exempt   author
+retry           job   operator   refused  refused   old    not-sent   asks      no-job  earlier   exempt   author
+retry_ids       task  operator   fails    no-job    old    not-sent   no-job    no-job  earlier   exempt   author
+retry_ids       job   operator   fails    fails     old    not-sent   asks      no-job  earlier   exempt   author
+retry_filter    job   operator   refused  refused   old    not-sent   asks      no-job  earlier   exempt   author
+retry_archived  task  operator   refused  no-job    old    not-sent   no-job    no-job  earlier   exempt   author
+retry_archived  job   operator   refused  refused   old    not-sent   asks      no-job  earlier   exempt   author
+retry_workflow  task  operator   refused  no-job    old    not-sent   no-job    no-job  earlier   exempt   author
+retry_workflow  job   operator   refused  refused   old    not-sent   asks      no-job  earlier   exempt   author
+retry_steps     job   operator   refused  refused   old    not-sent   asks      no-job  earlier   exempt   author
+retry_item      task  operator   refused  no-job    old    not-sent   no-job    no-job  earlier   exempt   author
+retry_child     job   operator   refused  refused   old    not-sent   asks      no-job  earlier   exempt   author
+retry_nested    job   operator   refused  refused   old    not-sent   asks      asks    earlier   exempt   author
+retry_in_child  job   operator   refused  refused   old    not-sent   asks      asks    earlier   exempt   author
+retry_follower  job   operator   refused  refused   old    not-sent   asks      runs    earlier   exempt   author
+copy_workflow   task  operator   refused  no-job    old    not-sent   no-job    no-job  earlier   refused  author
+copy_workflow   job   operator   refused  new       new    not-sent   asks      no-job  earlier   refused  author
+copy_steps      job   operator   refused  new       new    not-sent   asks      no-job  earlier   refused  author
+push            task  no-caller  refused  no-job    old    refused    no-job    no-job  refused   waits    always
+replay          task  admin      refused  no-job    old    refused    no-job    no-job  refused   waits    always
 """
 HEAD, *ROWS = (line.split() for line in TABLE.strip().splitlines())
 QUICK = {"submit-task", "workflow-job", "run-job", "schedule_run-job", "retry-job", "copy_steps-job", "push-task"}
@@ -108,15 +115,17 @@ CALLERS = {
     "common/service/schedules.py backfill_schedule": "backfill",
     "common/service/schedules.py run_schedule": "schedule_run",
     "common/service/store_service.py replay_letters": "replay",
-    "common/service/task_operations.py retry": "retry retry_ids retry_filter retry_archived retry_item",
+    "common/service/task_operations.py retry": (
+        "retry retry_ids retry_filter retry_archived retry_item retry_in_child retry_follower"
+    ),
     "common/service/task_operations.py submit_all": "submit batch",
     "common/service/workflows.py _put_copy": "copy_workflow copy_steps",
     "common/service/workflows.py repeat_workflow": "copy_workflow copy_steps",
-    "common/service/workflows.py retry_failed": "retry_workflow retry_steps retry_child",
+    "common/service/workflows.py retry_failed": "retry_workflow retry_steps retry_child retry_nested",
     "common/service/workflows.py submit_workflow": "workflow",
     "stage1_mvp/agent/intake.py _submit": "push replay",
     "stage2_zk/scheduler/scans/schedules.py _act": "schedule_time",
-    "stage5_ops/automation/jobs/flows/children.py _start": "child",
+    "stage5_ops/automation/jobs/flows/children.py _start": "child grandchild item_child after_child",
     "stage5_ops/automation/jobs/flows/followers.py _try": "after",
     "stage5_ops/automation/jobs/flows/items.py _expand": "item",
     "stage5_ops/automation/jobs/flows/items.py advance": "item",

@@ -7,6 +7,7 @@ from typing import Any
 
 from common.domain.result import success
 from common.domain.schedules.timing import format_time
+from common.domain.timestamps import to_seconds
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
 from stage5_ops.automation.jobs.flows.services import create_kinds
 from stage5_ops.automation.jobs.flows.store import StepStore
@@ -27,6 +28,13 @@ class Work:
     author: str
     in_job: bool
     job: dict[str, Any] | None = None
+    outer: dict[str, Any] | None = None
+    """The job whose run causes this work, as a child run or as a follower."""
+
+    def store_outer(self, **fields: Any) -> str:
+        self.outer = fields
+        self.site.do(ADMIN, "PUT", f"jobs/outer-{self.name}", **fields)
+        return f"outer-{self.name}"
 
     def store_job(self, **fields: Any) -> None:
         self.job = fields
@@ -75,8 +83,7 @@ def hook(work: Work) -> Enter:
 
 def after(work: Work) -> Enter:
     """The first run has gone to the archive before a task-manager sees its end."""
-    site, first = work.site, f"before-{work.name}"
-    site.do(ADMIN, "PUT", f"jobs/{first}", task={"content": "./first", "returns": "json"})
+    site, first = work.site, work.store_outer(task={"content": "./first", "returns": "json"})
     work.store_job(task=work.task, params={"tag": {}}, after={"job": first, "params": {"tag": {"task": first}}})
     task_id = site.do(work.author, "POST", f"jobs/{first}/runs", params={})["taskId"]
     site.backend.ends(site.backend.run(task_id), replace(success(), returned_json='"v1"'))
@@ -88,7 +95,57 @@ def after(work: Work) -> Enter:
 def child(work: Work) -> Enter:
     work.store_job(workflow={"tasks": {"step": work.task}})
     work.post("workflows", workflowId=work.name, tasks={"outer": {"job": work.name}})(work.author)
-    return lambda _who: _open_step(work)
+    return lambda _who: _open_steps(work)
+
+
+def grandchild(work: Work) -> Enter:
+    work.store_job(workflow={"tasks": {"step": work.task}})
+    work.site.do(ADMIN, "PUT", f"jobs/middle-{work.name}", workflow={"tasks": {"outer": {"job": work.name}}})
+    return _start_outer(work, job=f"middle-{work.name}")
+
+
+def item_child(work: Work) -> Enter:
+    work.store_job(workflow={"tasks": {"step": work.task}}, params={"item": {}})
+    return _start_outer(work, job=work.name, forEach=["only"])
+
+
+def after_child(work: Work) -> Enter:
+    """The child run of a follower."""
+    site, first = work.site, f"before-{work.name}"
+    site.do(ADMIN, "PUT", f"jobs/{first}", task={"content": "./first"})
+    work.store_job(workflow={"tasks": {"step": work.task}})
+    work.store_outer(workflow={"tasks": {"outer": {"job": work.name}}}, after={"job": first})
+    assert site.run(site.do(work.author, "POST", f"jobs/{first}/runs", params={})["taskId"])
+    site.lead()
+    return lambda _who: _open_steps(work)
+
+
+def _start_outer(work: Work, **step: Any) -> Enter:
+    work.post(f"jobs/{work.store_outer(workflow={'tasks': {'outer': step}})}/runs", params={})(work.author)
+    return lambda _who: _open_steps(work)
+
+
+def _open_steps(work: Work) -> None:
+    """Raises Refused if a step fails now, at any depth."""
+    site, since = work.site, work.site.store.now()
+    site.lead()
+    failed = site.do(ADMIN, "GET", "tasks?status=FAILED")["tasks"]
+    if errors := [task["error"] for task in failed if to_seconds(task["finishedAt"]) > since]:
+        raise Refused("; ".join(errors))
+
+
+def retry_in_child(work: Work) -> Enter:
+    """Another task of the child run still runs."""
+    work.store_job(workflow={"tasks": {"step": work.task, "other": {"content": "./other"}}})
+    _start_outer(work, job=work.name)(work.author)
+    other, task_id = sorted(work.site.pending())
+    work.site.backend.run(other)
+    assert work.site.run(task_id, fails=True)
+    return work.post(f"tasks/{task_id}/retry")
+
+
+def retry_follower(work: Work) -> Enter:
+    return work.post(f"tasks/{_failed(work, after)}/retry")
 
 
 def item(work: Work) -> Enter:
@@ -117,25 +174,25 @@ def retry_item(work: Work) -> Enter:
     return retry_step
 
 
-def retry_child(work: Work) -> Enter:
-    """Both runs are in the archive."""
-    run_id = _failed(work, child)
+def retry_nested(work: Work) -> Enter:
+    return retry_child(work, grandchild)
+
+
+def retry_child(work: Work, way: Callable[[Work], Enter] = child) -> Enter:
+    """All runs are in the archive."""
+    run_id, outer = _failed(work, way), work.name
+    if work.outer:
+        outer = work.site.do(ADMIN, "GET", f"jobs/outer-{work.name}/runs")["runs"][0]["workflowId"]
     work.site.lead()
     work.site.notify()
     work.site.mover.settle()
     assert not work.site.redis.hexists(work.site.keys.task(f"{run_id}.step"), "content")
 
     def retry_outer(who: str) -> None:
-        work.post(f"workflows/{work.name}/retry")(who)
-        _open_step(work)
+        work.post(f"workflows/{outer}/retry")(who)
+        _open_steps(work)
 
     return retry_outer
-
-
-def _open_step(work: Work) -> None:
-    work.site.lead()
-    if error := work.site.do(ADMIN, "GET", f"tasks/{work.name}.outer")["error"]:
-        raise Refused(error)
 
 
 def _schedule(work: Work) -> int:

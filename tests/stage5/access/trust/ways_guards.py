@@ -79,6 +79,23 @@ class Guards:
         assert self.site.run(task_id)
         return "asks"
 
+    def outer(self) -> str:
+        work, enter = self._prepare()
+        if work.outer:
+            work.store_outer(**work.outer, approval={"role": "admin"})
+        enter(self._usual)
+        if any(map(self.site.run, self.site.pending())):
+            return "runs" if work.outer else "no-job"
+        self.site.lead()
+        (request,) = self.site.do("bob", "GET", "approvals")["approvals"]
+        assert request["refusal"]["code"] == "FORBIDDEN"
+        shown = self.site.do("boss", "GET", f"tasks/{request['taskId']}/approval")["tasks"]
+        assert [task["content"] for task in shown].count("./old") == 1
+        self.site.do("boss", "POST", f"tasks/{request['taskId']}/approve")
+        self.site.lead()
+        assert self.site.run(*self.site.pending())
+        return "asks"
+
     def features(self) -> str:
         self.site.store.announce("scheduler s0", {*STAGE_5_FEATURES, *FEATURES} - {LATE_AFTER}, [], 10**6)
         try:

@@ -70,6 +70,12 @@ GOOD = {
     "asked again for a stricter approval": [gated(ASK, BY_OPERATOR, *ADMIN_ASKED, CANCELLED)],
     "asked for a stricter approval meanwhile": [gated(ASK, *ADMIN_ASKED, CANCELLED)],
     "given an approval with another step": [gated(BY_BOB, CANCELLED, workflow="w", approval=LATER)],
+    "given a stricter approval with another step": [
+        gated(f"{ASK} role=operator", ADMIN_ASKED[1], CANCELLED, workflow="w", approval=replace(LATER, role="admin"))
+    ],
+    "approved by who later wrote one of its child runs": [
+        gated(ASK, BY_OPERATOR, *RUN, *RETRIED, "7 cancel PENDING CANCELLED 1", workflow="w", approval=BOBS_RULE)
+    ],
     "rejected": [gated(ASK, "9 reject PENDING CANCELLED 0")],
     "waiting for an approval": [gated(f"0 ask PENDING PENDING 0 until={stamp(5000)}", approval=StoredApproval(5000))],
     "late while it ran": [timed(*RUN, DONE, marks=(3.5,))],
@@ -100,6 +106,9 @@ BAD = {
     ],
     "I25 t: it was approved by api-1/bob, who wrote a part of it": [
         gated(ASK, BY_OPERATOR, *RUN, DONE, approval=BOBS_RULE)
+    ],
+    "I25 t: it was approved 30.0 s after the request had expired": [
+        gated(f"{ASK} role=admin", ADMIN_ASKED[1], CANCELLED, workflow="w", approval=LATER)
     ],
     "I25 t: it needed an admin, and was approved by an operator": [gated(f"{ASK} role=admin", BY_OPERATOR, *RUN, DONE)],
     "I25 t: attempt 2 was assigned without an approval": [gated(*TAKEN_BACK, *AGAIN, DONE_AGAIN, approval=LATER)],

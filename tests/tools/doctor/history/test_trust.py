@@ -22,7 +22,7 @@ from tests.stage5.access.secrets.conftest import Manager, key_file
 from tests.stage5.automation.approvals.conftest import ANN, BOB, CAT, Store, steps
 from tests.stage5.console.conftest import BOOT
 from tests.tools.doctor.history.notation import AGAIN, DONE, DONE_AGAIN, FAILED, RUN, SUBMIT, stamp, task, violations_of
-from tests.tools.doctor.history.test_team_features import RETRIED, in_store
+from tests.tools.doctor.history.test_team_features import ASK, BY_OPERATOR, RETRIED, gated, in_store
 
 Hashes = Mapping[str, Mapping[str, str]]
 JUDGED = "0.5 judge PENDING PENDING 0"
@@ -49,16 +49,41 @@ def approval_since(seconds: float, **summary: Any) -> Hashes:
         (task(SUBMIT, *RUN, DONE, job="j"), approval_since(0.5), 1),
         (task(SUBMIT, *RUN, DONE, task_id="w.a", workflow="w", job="other"), approval_since(0.5), 1),
         (task(SUBMIT, *RUN, *RETRIED, *AGAIN, DONE_AGAIN, job="j"), approval_since(8), 2),
-        (task(SUBMIT, *RUN, DONE, job="j"), approval_since(1.5), 0),
+        (task(SUBMIT, *RUN, DONE, job="j"), approval_since(4), 0),
         (task(SUBMIT, *RUN, FAILED, *AGAIN, DONE_AGAIN, job="j", retries=1), approval_since(8), 0),
         (task(SUBMIT, *RUN, DONE, task_id="w.free.0", workflow="w", job="j"), approval_since(0.5), 0),
         (task(SUBMIT, *RUN, DONE, job="j"), approval_since(0.5, kind="task"), 0),
     ],
-    ids=["a run", "a step", "a retry", "assigned before", "an automatic retry", "a free step", "a job of 0.5.0"],
+    ids=["a run", "a step", "a retry", "started before", "an automatic retry", "a free step", "a job of 0.5.0"],
 )
 def test_a_run_needs_the_approval_that_its_job_has_got(life: TaskRecords, hashes: Hashes, attempt: int) -> None:
     seen = f"I25 {life.task_id}: attempt {attempt} was assigned without the approval that the job j has got"
     assert found(life, hashes) == ([seen] if attempt else [])
+
+
+def test_an_assigned_task_needs_the_approval_that_its_job_has_got_before_its_start() -> None:
+    seen = "I25 t: attempt 1 was started without the approval that the job j has got"
+    assert found(task(SUBMIT, *RUN, DONE, job="j"), approval_since(1.5)) == [seen]
+
+
+IN_CHILD: dict[str, Any] = {"task_id": "c.a", "workflow": "c", "job": "inner"}
+
+
+@pytest.mark.parametrize(
+    ("life", "role", "seen"),
+    [
+        (task(SUBMIT, *RUN, DONE, **IN_CHILD), "", "attempt 1 was assigned without the approval that the job j has"),
+        (task(SUBMIT, *RUN, *RETRIED, *AGAIN, DONE_AGAIN, **IN_CHILD), "admin", ""),
+        (task(SUBMIT, *RUN, RETRIED[0], f"{RETRIED[1]} alone=1", *AGAIN, DONE_AGAIN, **IN_CHILD), "admin", "retried"),
+        (gated(ASK, BY_OPERATOR, *RUN, DONE, **IN_CHILD), "admin", "the step w.go around it needs an admin"),
+        (gated(ASK, BY_OPERATOR, *RUN, DONE, **IN_CHILD), "operator", ""),
+    ],
+    ids=["a new approval", "a retry with its step", "a retry alone", "a lower role", "the same role"],
+)
+def test_a_child_run_needs_the_approval_of_the_run_around_it(life: TaskRecords, role: str, seen: str) -> None:
+    step = OLD | {"workflow": "w", "startedAt": stamp(0), "approval": role and json.dumps({"role": role})}
+    hashes = {**approval_since(0.5), "workflow:c": OLD | {"job": "inner", "parent": "w.go"}, "task:w.go": step}
+    assert [seen in text for text in found(life, hashes)] == ([True] if seen else [])
 
 
 @pytest.mark.parametrize(
