@@ -20,6 +20,7 @@ from dts_client.bundle_files import Selected, select
 from dts_client.bundles import Bundles
 from dts_client.errors import Rejected, Unavailable
 from dts_client.http import Document, Refused
+from dts_client.project_checks import check_project
 
 _DATA = re.compile(r"\.data\.\w+$")
 _EXPOSED = "`files` covers this definition, so viewers can read any URL or header of its `notify`; keep them in secrets"
@@ -74,10 +75,12 @@ def prepare(body: Document, send: Callable[[Document], object]) -> Prepared:
                 raise Rejected("the paths can't be read in this form; write a plain list, like [run.sh, sql/]")
             folder = Path(name).resolve().parent if Path(name).is_file() else Path.cwd()
             selected = select_once(json.dumps(selection), folder)
+            doubts = check_project(selected) if place.get("project") else []
         except Rejected as error:
             errors.append({"file": name, "line": line, "message": f"files: {str(error).removeprefix('files: ')}"})
             continue
         ids.setdefault(name, []).append({"selection": selection, "bundleId": selected.bundle_id})
+        prepared.warnings += [f"{name}:{line}: {doubt}" for doubt in doubts]
         covered |= _covered(selection, selected)
         if selected.bundle_id not in prepared.bundles:
             prepared.bundles[selected.bundle_id] = selected

@@ -14,9 +14,13 @@ from dts_client.bundle_ignored import Ignored, work_tree
 
 _FORMS = "write a list of paths, like [report.py, sql/], or {root: ../src, include: [report.py]}"
 _NAMED = "sent because it is named, although {}. Everyone who can view the task can read it; keep passwords in secrets"
-_UNCHECKED = "sent because it is named; git is missing or failed, so it may be an ignored file"
-_LEFT_OUT = "left out, like all hidden files and installed packages outside a git repository; name it to send it"
+_UNCHECKED = "sent because it is named; git failed, so it may be an ignored file"
+_LEFT_OUT = "left out, like all hidden files and installed packages without git or a repository; name it to send it"
 _LINKED = "left out, because it is a link to an ignored file; name it to send it"
+_IGNORED = "left out, because git ignores it; name each file that the task needs"
+_EMPTY = "left out, because the folder has no file to send; let the task create it"
+_NEVER_MISSED = (".*", "*~", "*.py[co]", "*.log", "*.egg-info", "__pycache__", "node_modules", "htmlcov")
+"""Ignored files and folders that are left out without a warning."""
 _CRLF = "has Windows line ends (CRLF), with which a script fails on Linux; convert them to LF"
 _NOT_EXECUTABLE = "is not executable; if a task starts it by its path, run `chmod +x` on it"
 
@@ -26,9 +30,9 @@ class Selected:
     """The files of a bundle on this machine."""
 
     root: Path
-    entries: Sequence[Entry]
+    entries: Sequence[Entry] = field(hash=False)
     bundle_id: str
-    warnings: Sequence[str]
+    warnings: Sequence[str] = field(hash=False)
     listings: Mapping[Path, set[str]] = field(default_factory=dict, compare=False, repr=False)
     """The names in each folder that was searched."""
     packed: bytes = field(default=b"", compare=False, repr=False)
@@ -135,10 +139,15 @@ class _Search:
 
     def warnings(self) -> list[str]:
         # Another path of the selection may have named what a folder left out.
-        sent = {self._name(path) for file in self._files for path in (file, file.parent)}
-        warned = {text: paths - sent if text in (_LEFT_OUT, _LINKED) else paths for text, paths in self._warned.items()}
+        sent = {
+            path.as_posix() for file in map(PurePath, map(self._name, self._files)) for path in (file, *file.parents)
+        }
+        left_out = (_LEFT_OUT, _LINKED, _IGNORED, _EMPTY)
+        warned = {text: paths - sent if text in left_out else paths for text, paths in self._warned.items()}
         return [
-            ", ".join(sorted(paths)[:5]) + (f" and {len(paths) - 5} more" if len(paths) > 5 else "") + f": {text}"
+            ", ".join(path if path.isprintable() else repr(path) for path in sorted(paths)[:5])
+            + (f" and {len(paths) - 5} more" if len(paths) > 5 else "")
+            + f": {text}"
             for text, paths in warned.items()
             if paths
         ]
@@ -166,14 +175,20 @@ class _Search:
             yield from self._matches(path, rest)
         folder, children = _real(path), sorted(path.iterdir())
         self.listings.setdefault(path, {child.name for child in children})
+        if not pattern and [child.name for child in children] != ["__pycache__"]:
+            # `warnings` drops this if a file below the folder is sent.
+            self._warn(path, _EMPTY)
         for child in children:
             wanted = child.name != ".git" and fnmatchcase(child.name, first) and (not rest or child.is_dir())
-            if wanted and not self._leaves_out(child, folder / child.name):
+            if wanted and not self._leaves_out(child, folder / child.name, matched=not rest):
                 yield from self._matches(child, pattern if any_depth else rest)
 
-    def _leaves_out(self, path: Path, place: Path) -> bool:
-        """`place` is the same path without links among its folders."""
+    def _leaves_out(self, path: Path, place: Path, *, matched: bool) -> bool:
+        """`place` is the same path without links among its folders. A folder that is only searched is not `matched`."""
         if self._ignored.by_git(place):
+            expected = any(fnmatchcase(path.name, name) for name in _NEVER_MISSED)
+            if matched and not expected and not os.path.lexists(path / "pyvenv.cfg"):
+                self._warn(path, _IGNORED)
             return True
         if self._ignored.by_default(place):
             if path.name not in ("__pycache__", ".gitignore", ".DS_Store"):
@@ -211,8 +226,7 @@ class _Search:
         return entry._replace(size=len(data), sha256=hashlib.sha256(data).hexdigest())
 
     def _warn(self, path: Path, text: str) -> None:
-        name = self._name(path)
-        self._warned.setdefault(text, set()).add(name if name.isprintable() else repr(name))
+        self._warned.setdefault(text, set()).add(self._name(path))
 
     def _name(self, path: Path) -> str:
         return path.relative_to(self._root).as_posix()

@@ -1,6 +1,7 @@
 """Decides which files the folders and patterns of `files` leave out. Internal."""
 
 import os
+import shutil
 import subprocess
 import tempfile
 from contextlib import ExitStack
@@ -8,6 +9,7 @@ from functools import cache
 from pathlib import Path
 
 from dts_client.bundle_format import InvalidBundle
+from dts_client.gitignore import IgnoreFiles
 
 _OF_ANOTHER_COMMAND = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_COMMON_DIR", "GIT_LITERAL_PATHSPECS")
 """Git sets these for its hooks. They may name another repository."""
@@ -24,7 +26,7 @@ class Ignored:
     def __init__(self, root: Path, cleanup: ExitStack) -> None:
         self._root = root
         self._work_tree = cache(work_tree)
-        self._git = cache(lambda top: _Git(top, cleanup))
+        self._git = cache(lambda top: _rules(top, cleanup))
 
     def by_git(self, path: Path) -> bool:
         """Whether git ignores it. A .gitignore also counts outside a repository. Raises InvalidBundle if git fails."""
@@ -34,12 +36,30 @@ class Ignored:
         return top is not None and self._git(top).ignores(path.relative_to(top))
 
     def by_default(self, path: Path) -> bool:
-        """Whether it is outside a repository, and is hidden, a cache or a folder of installed packages."""
-        return not self._work_tree(path.parent) and (
+        """Whether it is hidden, a cache or a folder of installed packages, and in no repository that git can read."""
+        top = self._work_tree(path.parent)
+        return (not top or isinstance(self._git(top), IgnoreFiles)) and (
             path.name.startswith(".")
             or path.name in ("__pycache__", "node_modules")
             or os.path.lexists(path / "pyvenv.cfg")
         )
+
+
+def _rules(top: Path, cleanup: ExitStack) -> "_Git | IgnoreFiles":
+    """Return git, unless it is missing or refuses a deployed checkout."""
+    if not shutil.which("git"):
+        return IgnoreFiles(top)
+    git = _Git(top, cleanup)
+    try:
+        git.ignores(Path(".gitignore"))
+    except InvalidBundle:
+        # Git distrusts the settings of another user's repository, so dts does not set `safe.directory`.
+        own = os.name == "posix" and all(path.stat().st_uid == os.geteuid() for path in (top, *top.glob(".git")))
+        # In a copy of a submodule or a linked work tree, the file .git names a folder that was not copied.
+        if own and not (top / ".git").is_file():
+            raise
+        return IgnoreFiles(top)
+    return git
 
 
 class _Git:

@@ -13,6 +13,7 @@ from dts_client.bundle_files import Selected
 from dts_client.errors import Unanswered, Unready
 from dts_client.fields import Selection
 from dts_client.http import Document, Http, Refused
+from dts_client.project_checks import check_project
 from dts_client.resources import item_path, read_item
 
 PATH = "/api/v1/bundles"
@@ -33,14 +34,15 @@ class Bundles:
     def __init__(self, http: Http) -> None:
         self._http = http
 
-    def upload(self, files: Selected | Selection, progress: Progress | None = None) -> str:
+    def upload(self, files: Selected | Selection, progress: Progress | None = None, *, project: bool = False) -> str:
         """Upload files, like ["report.py", "sql/"], and return the id of their bundle, which `files=` also takes.
 
         Nothing is sent if the server has the bundle, and a second call continues an interrupted upload.
+        With `project`, the files are first checked for tasks with `dependencies: project`.
         """
         if not isinstance(files, Selected):
             files = select_and_pack(files)
-            for text in files.warnings:
+            for text in (*files.warnings, *(check_project(files) if project else ())):
                 warnings.warn(text, FilesWarning, stacklevel=2)
         send_pieces(files, self._put_piece, progress)
         return files.bundle_id

@@ -10,23 +10,24 @@ if TYPE_CHECKING:
     from dts_client.http import Http
 
 
-def uploader(http: "Http") -> Callable[[Any], str]:
+def uploader(http: "Http") -> Callable[[Any, bool], str]:
     """Return a `bundle_id` for `with_bundle_ids`. It uploads each distinct selection once, so use it for one call."""
-    ids: dict[str, str] = {}
+    ids: dict[tuple[str, bool], str] = {}
 
-    def upload(selection: Any) -> str:
+    def upload(selection: Any, project: bool) -> str:
         from dts_client.bundles import Bundles
 
-        if (key := repr(selection)) not in ids:
-            ids[key] = Bundles(http).upload(selection)
+        if (key := (repr(selection), project)) not in ids:
+            ids[key] = Bundles(http).upload(selection, project=project)
         return ids[key]
 
     return upload
 
 
-def with_bundle_ids(definition: Any, bundle_id: Callable[[Any], str], where: str = "") -> Any:
-    """Return a task, workflow, schedule or job in which `bundle_id(selection)` replaces each selection of files.
+def with_bundle_ids(definition: Any, bundle_id: Callable[[Any, bool], str], where: str = "") -> Any:
+    """Return a task, workflow, schedule or job in which `bundle_id(selection, project)` replaces each selection.
 
+    `project` says whether a task with `dependencies: project` gets these files.
     Ids and all other fields stay as they are, and without a selection the same object is returned. Raises InvalidTask,
     with the name of the field, if the files can't be packed.
     """
@@ -45,10 +46,21 @@ def with_bundle_ids(definition: Any, bundle_id: Callable[[Any], str], where: str
         from dts_client.bundle_format import InvalidBundle
 
         try:
-            parts["files"] = bundle_id(files)
+            parts["files"] = bundle_id(files, _is_project(definition))
         except InvalidBundle as error:
             raise InvalidTask(f"{where}files: {error}") from None
     return _updated(definition, parts)
+
+
+def _is_project(definition: Mapping[str, Any]) -> bool:
+    tasks = definition.get("tasks")
+    parts = [
+        definition.get("task"),
+        definition.get("workflow"),
+        *(tasks.values() if isinstance(tasks, Mapping) else ()),
+    ]
+    inheriting = (part for part in parts if isinstance(part, Mapping) and not part.get("files"))
+    return definition.get("dependencies") == "project" or any(map(_is_project, inheriting))
 
 
 def _updated(old: Mapping[str, Any], parts: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -19,6 +19,7 @@ class Uploads:
 
     def __init__(self) -> None:
         self._selected: dict[tuple[str, Path], Selected] = {}
+        self._warned = set[str]()
 
     def beside(self, file_name: str) -> Callable[[Any], Any]:
         """Return `with_ids` for the definitions in this file. For a pipe, paths start at the current directory."""
@@ -27,21 +28,24 @@ class Uploads:
 
     def with_ids(self, definition: Any, folder: Path = Path()) -> Any:
         """Return the definition with bundle ids in place of paths, and print warnings. Raises InvalidTask."""
-        return with_bundle_ids(definition, lambda selection: self._bundle_id(to_plain(selection), folder))
+        return with_bundle_ids(definition, lambda files, project: self._bundle_id(to_plain(files), folder, project))
 
     def send(self, place: "TaskConnection") -> None:
         """Upload the bundles that the server lacks."""
         for selected in self._selected.values():
             upload(place, selected)
 
-    def _bundle_id(self, selection: object, folder: Path) -> str:
+    def _bundle_id(self, selection: object, folder: Path, project: bool) -> str:
         from dts_client.bundle_files import select
+        from dts_client.project_checks import check_project
 
         if selection is None:
             return ""
         if (key := (repr(selection), folder)) not in self._selected:
             self._selected[key] = select(selection, folder)
-            for warning in self._selected[key].warnings:
+        for warning in (*self._selected[key].warnings, *(check_project(self._selected[key]) if project else ())):
+            if warning not in self._warned:
+                self._warned.add(warning)
                 print_note(f"warning: {warning}")
         return self._selected[key].bundle_id
 

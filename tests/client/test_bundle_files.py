@@ -140,12 +140,50 @@ def test_outside_a_repository_hidden_files_and_packages_are_left_out(tmp_path: P
     assert named.startswith(".env: sent because it is named")
 
 
-def test_without_git_only_named_files_of_a_repository_are_sent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    write(tmp_path, "a.py", ".git/HEAD")
-    monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(InvalidBundle, match="Install git, or name each file"):
-        select(["."], tmp_path)
-    assert "may be an ignored file" in select(["a.py"], tmp_path).warnings[0]
+@pytest.mark.parametrize("trouble", ["no git", "another owner", "a copied submodule"])
+def test_a_deployed_checkout_sends_folders(repository: Path, trouble: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    write(repository, "src/a.log", "src/keep.log", "src/build/a", "src/.token")
+    monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
+    monkeypatch.setenv("GIT_CONFIG_NOSYSTEM", "1")
+    if trouble == "no git":
+        monkeypatch.setenv("PATH", str(repository))
+    elif trouble == "another owner":
+        os.chown(repository, 1, 1)
+    else:
+        (repository / ".git").rename(repository.parent / "elsewhere")
+        write(repository, ".git", text="gitdir: ../.git/modules/shop\n")
+    assert paths(["src"], repository) == ["src/a.py", "src/keep.log"]
+    assert [text.split(":")[0] for text in select(["src"], repository).warnings] == ["src/.token", "src/build"]
+
+
+@pytest.mark.long
+def test_the_same_files_are_ignored_with_and_without_git(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    names = ("a", "b.csv", "B.CSV", "#c", "!d", "e ", "f1", "报表", "x/a", "x/y/b.csv", "y/x")
+    write(repository, *(f"data/{folder}{name}" for name in names for folder in ("", "z/")))
+    write(repository, ".git/info/exclude", text="f1\n")
+    rules = ["a", "/a", "x/", "x/a", "**/x/a", "z/**", "z/**/b.csv", "*/a", "*.csv\r\n!/b.csv\r\n", "x\n!x/a", "a  "]
+    rules += ["#c", r"\#c", r"\!d", "e\\ ", "!f[0-9]", "[^a]", "\ufeff报*", "*\n!*/\n!a", "z/*\n!z/x/", "/", "**/y/"]
+    for rule in rules:
+        write(repository, "data/.gitignore", text=f"{rule}\n.gitignore")
+        expected = paths(["data"], repository)
+        with monkeypatch.context() as patch:
+            patch.setenv("PATH", str(repository))
+            assert paths(["data"], repository) == expected, rule
+
+
+def test_ignored_data_and_empty_folders_get_a_warning(repository: Path) -> None:
+    write(repository, "src/prices.csv", "src/old/__pycache__/a.pyc", "src/a.egg-info/x", "src/deep/er/a", "build/x")
+    write(repository, "src/.gitignore", text="*.csv\n__pycache__\n*.egg-info")
+    (repository / "src/out").mkdir()
+    empty, ignored = select(["src/"], repository).warnings
+    assert empty.startswith("src/out: left out, because the folder has no file")
+    assert ignored.startswith("src/prices.csv: left out, because git ignores it")
+    assert ignored not in select(["src/", "src/prices.csv"], repository).warnings
+    assert select(["**/*.py"], repository).warnings == []
+
+
+def test_the_files_of_git_are_never_sent(tmp_path: Path) -> None:
+    write(tmp_path, ".git/HEAD")
     with pytest.raises(InvalidBundle, match="never sent"):
         select([".git/HEAD"], tmp_path)
 

@@ -59,7 +59,7 @@ def test_selections_are_replaced_at_each_level_and_nowhere_else() -> None:
         return {"files": files, "params": {"files": {}}, "workflow": {"files": files, "tasks": steps}}
 
     written = job(["a"])
-    assert with_bundle_ids(written, lambda _: "id") == job("id")
+    assert with_bundle_ids(written, lambda *_: "id") == job("id")
     assert written == job(["a"])
 
 
@@ -129,7 +129,8 @@ def test_without_an_archive_files_are_refused_with_the_reason() -> None:
 @pytest.mark.long
 def test_include_sends_files_from_the_current_directory(command: Command, client: Any) -> None:
     Path("run.sh").touch()
-    done = command("submit --task-id t --include a --include '*.sh' --dependencies project true")
+    Path("requirements.txt").touch()
+    done = command("submit --task-id t --include a --include '*.sh' --include '*.txt' --dependencies project true")
     assert "warning: run.sh: is not executable" in done.stderr
     assert client.task("t").spec.type == "SHELL"
     assert client.bundles.read(client.task("t").spec.files, "a") == b"a"

@@ -13,6 +13,8 @@ from common.executors.directory import remove_directory
 from dts_client.bundle_format import Reader
 
 _NEW_FILE = os.O_WRONLY | os.O_CREAT | os.O_EXCL
+_OUR_PACKAGES = ("common", "simulation")
+"""The packages of dts whose names other projects use too."""
 _removing = threading.Lock()
 
 
@@ -39,6 +41,17 @@ def unpack(bundle_id: str, packed: IO[bytes], work_dir: Path) -> str:
         remove(copy)
         raise
     return copy
+
+
+def prefer_own_packages(copy: str) -> None:
+    """Add `__init__.py` to folders of modules that are named like a package of dts.
+
+    Python takes a folder without that file only if no package of its name is installed, whatever the search order is.
+    """
+    for name in _OUR_PACKAGES:
+        package = Path(copy, name)
+        if package.is_dir() and any(package.rglob("*.py")) and not package.with_suffix(".py").exists():
+            (package / "__init__.py").touch()
 
 
 def remove(path: str | Path) -> None:

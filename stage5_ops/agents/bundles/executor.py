@@ -13,7 +13,7 @@ from common.executors.failures import machine_failure
 from dts_client.bundle_format import InvalidBundle
 from stage5_ops.agents.artifacts.server import Server
 from stage5_ops.agents.bundles.cache import BundleCache
-from stage5_ops.agents.bundles.copies import remove, remove_soon
+from stage5_ops.agents.bundles.copies import prefer_own_packages, remove, remove_soon
 from stage5_ops.agents.bundles.download import Download, DownloadCancelled
 from stage5_ops.base.agent_api.protocol import Refused
 
@@ -48,8 +48,7 @@ class FilesExecutor:
             where = f"writing the task's files to {self.cache.folder} and {self.work_dir}"
             return machine_failure(OSError(error.errno, error.strerror, where))
         try:
-            given = replace(task, paths=replace(task.paths.writing(copy), files=copy))
-            result = self.executor.run(given, cancelled, output)
+            result = self.executor.run(_with_copy(task, copy), cancelled, output)
         except BaseException:
             remove(copy)
             raise
@@ -68,3 +67,10 @@ class FilesExecutor:
             with suppress(InvalidBundle):
                 return self.cache.add(bundle_id, download.pieces(), self.work_dir)
             return self.cache.add(bundle_id, download.pieces(), self.work_dir)
+
+
+def _with_copy(task: Task, copy: str) -> Task:
+    # The environment of a task with `dependencies` does not have the packages of dts.
+    if not task.spec.dependencies:
+        prefer_own_packages(copy)
+    return replace(task, paths=replace(task.paths.writing(copy), files=copy))

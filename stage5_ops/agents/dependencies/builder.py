@@ -19,9 +19,16 @@ from common.domain.script_header import ScriptHeader
 from common.domain.stage5.attempt_paths import AttemptPaths
 from common.executors.commands import inherited_environment
 from common.executors.context import ExecutorContext
+from dts_client.project import CLIENT, Project, package_name, without_client
 from stage5_ops.agents.dependencies.environments import Environments
-from stage5_ops.agents.dependencies.project import Project
-from stage5_ops.agents.dependencies.project_install import build_files, client_wheel, install_calls
+from stage5_ops.agents.dependencies.project_install import (
+    OVERRIDES,
+    build_files,
+    client_files,
+    client_wheel,
+    install_calls,
+    install_own_wheels,
+)
 from stage5_ops.agents.dependencies.steps import BuildFailed, BuildSteps, HeldOutput, UvCall
 
 _NETWORK = ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR", "SSL_CLIENT_CERT")
@@ -67,7 +74,9 @@ class Builder:
     ) -> Iterator[Path]:
         """Yield the environment, which is not removed meanwhile. Raises BuildFailed, ValueError and OSError."""
         python, version = self._choose_python(wanted.requires_python, steps)
-        content = (wanted.digest(), zlib.crc32(client_wheel())) if isinstance(wanted, Project) else astuple(wanted)
+        content = (wanted.digest(),) if isinstance(wanted, Project) else astuple(wanted)
+        if isinstance(wanted, Project) or CLIENT in map(package_name, wanted.dependencies):
+            content = (*content, zlib.crc32(client_wheel()))
         key = hashlib.blake2b(json.dumps([content, python, version]).encode(), digest_size=12).hexdigest()
         with self._environments.using(key, steps.pause):
             fill, pause = partial(self._fill, wanted, python, steps, output), _Waiting(steps, output).pause
@@ -78,7 +87,8 @@ class Builder:
                 yield self._environments.build(key, build_files(wanted), fill, pause, read_only=True)
             else:
                 # A file, because a URL may have a password, and all users can see the arguments of a process.
-                files = {_REQUIREMENTS: "".join(f"{line}\n" for line in wanted.dependencies).encode()}
+                lines = [f"{line}\n" for listed in wanted.dependencies for line in without_client(listed)]
+                files = {_REQUIREMENTS: "".join(lines).encode(), **client_files()}
                 yield self._environments.build(key, files, fill, pause)
 
     def _choose_python(self, required: str, steps: BuildSteps) -> tuple[str, str]:
@@ -93,7 +103,7 @@ class Builder:
                 raise BuildFailed(failure(Reason.SPAWN_ERROR, f"can't start {self._python}: {result.error}. {advice}"))
         if self._version and self._version in SpecifierSet(required):
             return self._python, self._version
-        return required or "3", ""
+        return str(SpecifierSet(required)) or "3", ""
 
     def _fill(  # noqa: PLR0917
         self, wanted: ScriptHeader | Project, python: str, steps: BuildSteps, output: Output, venv: Path, tmp: Path
@@ -113,12 +123,18 @@ class Builder:
             calls += install_calls(wanted, venv, tmp)
         elif wanted.dependencies:
             options = [f"--python={venv}/bin/python", f"--requirement={tmp / _REQUIREMENTS}"]
+            options.append(f"--overrides={(tmp / OVERRIDES).as_uri()}")
             options += [f"--exclude-newer={wanted.exclude_newer}"] if wanted.exclude_newer else []
             calls.append(UvCall(("pip", "install", *options), "uv could not install the script's dependencies"))
+            calls.append(install_own_wheels(venv, tmp))
         plain = {name: value for name, value in variables.items() if name in _ALWAYS or not name.startswith("UV_")}
         plain.update(XDG_CONFIG_HOME=str(tmp), XDG_CONFIG_DIRS=str(tmp))
         for call in calls:
-            result = steps.run([*uv, *call.arguments], variables if call.agent_settings else plain, output, paths)
+            arguments = list(call.arguments)
+            if any(argument.startswith("--overrides") for argument in arguments):
+                # The option would replace the agent's variable.
+                arguments += [f"--overrides={path}" for path in variables.get("UV_OVERRIDE", "").split()]
+            result = steps.run([*uv, *arguments], variables if call.agent_settings else plain, output, paths)
             if result.reason is not None:
                 error = f"{call.problem} ({result.error}); the output has its messages. {call.advice}"
                 raise BuildFailed(replace(failure(Reason.SPAWN_ERROR, error), proof=result.proof))

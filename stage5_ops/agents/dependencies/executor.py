@@ -1,7 +1,8 @@
 """DependenciesExecutor: runs a task in the environment that its header or its project asks for. Internal."""
 
+import re
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
@@ -13,10 +14,13 @@ from common.domain.task import Task
 from common.executors.context import ExecutorContext
 from common.executors.failures import machine_failure
 from common.executors.task_files import VIRTUAL_ENV, with_python_path
+from dts_client.project import Project
+from dts_client.project_checks import unused_settings
 from stage5_ops.agents.dependencies.builder import Builder
 from stage5_ops.agents.dependencies.environments import Environments
-from stage5_ops.agents.dependencies.project import Project
 from stage5_ops.agents.dependencies.steps import BuildFailed, BuildSteps, HeldOutput
+
+OTHER_PACKAGES = "other-packages"
 
 
 class DependenciesExecutor:
@@ -50,6 +54,8 @@ class DependenciesExecutor:
         with ExitStack() as in_use:
             try:
                 project = Project(Path(task.paths.files)) if spec.dependencies == "project" else None
+                # New bundles with these faults are refused. Stored ones keep running.
+                unused = [*unused_settings(project), *_replaced_index(project, context)] if project else []
                 # Later tasks of a workflow read this output, so it must not depend on who builds the environment.
                 messages = held if project or task.workflow else output
                 wanted = project or read_header(str(spec.content))
@@ -65,6 +71,8 @@ class DependenciesExecutor:
             paths = task.paths.reading(str(venv), *builder.pythons)
             given = replace(task, spec=spec.model_copy(update={"env": env, "timeout": time_left}), paths=paths)
             result = self._inner.run(_importing(given, project) if project else given, cancelled, output)
+        for message in unused:
+            result = result.warn(OTHER_PACKAGES, message)
         if result.reason is Reason.TIMEOUT:
             rest, whole = (stopped_result(Reason.TIMEOUT, None, one).error for one in (time_left, spec.timeout))
             return replace(result, error=result.error.replace(rest, whole))
@@ -79,6 +87,15 @@ class DependenciesExecutor:
                 environments = Environments(self._root, context.user, suffix)
                 self._builders[key] = Builder(context, self._uv, environments, python_is_set=self._python_is_set)
             return self._builders[key]
+
+
+def _replaced_index(project: Project, context: ExecutorContext) -> Iterator[str]:
+    """The agent's index replaces the one in requirements.txt. With hashes, another package would fail the task."""
+    own = context.environ.get("UV_DEFAULT_INDEX") or context.environ.get("UV_INDEX_URL")
+    text = "\n".join(project.requirements)
+    named = re.search(r"(?m)^(?:-i|--index-url)[\s=]*\w+://(?:\S*@)?(\S+?)/?$", text)
+    if own and named and named[1] not in f"{own} pypi.org/simple" and "--hash" not in text:
+        yield "the agent's index replaced `--index-url` of requirements.txt. Remove it, or use `--extra-index-url`"
 
 
 def _importing(task: Task, project: Project) -> Task:

@@ -9,13 +9,27 @@ from pathlib import Path
 
 from packaging.markers import Marker
 from packaging.requirements import Requirement
+from packaging.version import Version
 
 import dts_client
-from stage5_ops.agents.dependencies.project import LOCK, PYPROJECT, REQUIREMENTS, LocalPackage, Project
+from common.process.release import release
+from dts_client.project import (
+    CLIENT,
+    LOCK,
+    MALFORMED,
+    PYLOCK,
+    PYPROJECT,
+    REQUIREMENTS,
+    LocalPackage,
+    Project,
+    without_client,
+)
+from stage5_ops.agents.dependencies.project_files import NO_CLIENT, PINNED, files_for_uv, lock_options
 from stage5_ops.agents.dependencies.steps import UvCall
 
 _FOLDER = "project"
-_CLIENT = LocalPackage("dts-client-fallback", "0", {})
+_CLIENT = LocalPackage(CLIENT, release(), {})
+OVERRIDES = "overrides.txt"
 _BOUNDARY = {"uv.toml": b"", "uv/uv.toml": b"", PYPROJECT: b'[project]\nname = "boundary"\nversion = "0"\n'}
 """uv searches the folders above a project for settings and a workspace. These files end that search."""
 _PROBLEM = "uv could not install the project's dependencies"
@@ -23,13 +37,18 @@ _PROBLEM = "uv could not install the project's dependencies"
 
 def build_files(project: Project) -> dict[str, bytes]:
     """Return the content of the build's temporary directory. Raises ValueError."""
-    files = {f"{_FOLDER}/{path}": data for path, data in project.files.items()}
     try:
-        wheels = {package.wheel: _wheel(package, {}) for package in project.packages.values()}
-    except (AttributeError, TypeError, ValueError):
-        raise ValueError(f"[project] in a {PYPROJECT} is not valid. `uv lock` shows the mistake") from None
-    overrides = "".join(f"{package.name} @ ../{package.wheel}\n" for package in project.packages.values())
-    return {**_BOUNDARY, **files, **wheels, _CLIENT.wheel: client_wheel(), "local.txt": overrides.encode()}
+        files = {f"{_FOLDER}/{path}": data for path, data in files_for_uv(project).items()}
+        wheels = {_wheel_name(package): _wheel(package, {}) for package in project.packages.values()}
+    except (ValueError, *MALFORMED):
+        raise ValueError(f"the lock or [project] in a {PYPROJECT} is not valid. `uv lock` shows the mistake") from None
+    local = "".join(f"{package.name} @ ../{_wheel_name(package)}\n" for package in project.packages.values())
+    return {**_BOUNDARY, **files, **wheels, **client_files(), "local.txt": local.encode()}
+
+
+def client_files() -> dict[str, bytes]:
+    """Return the files with which a build gets the agent's client, and no other one."""
+    return {_wheel_name(_CLIENT): client_wheel(), OVERRIDES: NO_CLIENT.encode()}
 
 
 def install_calls(project: Project, venv: Path, tmp: Path) -> Iterator[UvCall]:
@@ -42,35 +61,52 @@ def install_calls(project: Project, venv: Path, tmp: Path) -> Iterator[UvCall]:
         offline = () if b"source = { url" in lock else ("--offline",)
         advice = f"Run `uv lock`, and check that `files` has the {PYPROJECT} of each local package"
         problem = f"uv could not confirm that {LOCK} matches {PYPROJECT}"
-        yield UvCall(("lock", "--check", *offline, *place), problem, advice, agent_settings=False)
+        yield UvCall(
+            ("lock", "--check", *offline, *lock_options(project), *place), problem, advice, agent_settings=False
+        )
     if project.source == REQUIREMENTS:
         # The constraints keep uv from taking a local package's name from an index.
-        yield UvCall(("pip", "install", *place, "-r", REQUIREMENTS, "-c", "../local.txt"), _PROBLEM)
+        limits = ("-c", "../local.txt", f"--overrides=../{OVERRIDES}")
+        yield UvCall(("pip", "install", *place, "-r", REQUIREMENTS, *limits), _PROBLEM)
+    elif project.source == PYLOCK:
+        for part in (PYLOCK, PINNED):
+            yield UvCall(("pip", "install", *place, "--no-deps", "-r", part), _PROBLEM)
     elif set(re.findall(rb'registry = "(.*?)/?"', lock)) == {b"https://pypi.org/simple"}:
         # `uv sync` would use the URLs in the lock, and not the agent's mirror. The hashes are checked either way.
         skipped = [f"--no-emit-package={name}" for name in names]
-        yield UvCall(("export", "--quiet", "--frozen", *chosen, *skipped, "-o", "../locked.txt"), _PROBLEM)
-        yield UvCall(("pip", "install", *place, "--no-deps", "-r", "../locked.txt"), _PROBLEM)
+        yield UvCall(("export", "--quiet", "--frozen", *chosen, *skipped, "-o", f"../{PINNED}"), _PROBLEM)
+        yield UvCall(("pip", "install", *place, "--no-deps", "-r", f"../{PINNED}"), _PROBLEM)
     else:
         skipped = [f"--no-install-package={name}" for name in names]
         yield UvCall(("sync", *(["--frozen"] if lock else []), *chosen, *skipped), _PROBLEM)
-    wheels = [str(tmp / package.wheel) for package in (_CLIENT, *project.packages.values())]
-    yield UvCall(("pip", "install", place[1], "--no-deps", *wheels), _PROBLEM, agent_settings=False)
+    yield install_own_wheels(venv, tmp, *project.packages.values())
+
+
+def install_own_wheels(venv: Path, tmp: Path, *packages: LocalPackage) -> UvCall:
+    """Return the call that installs the agent's client and these local packages."""
+    wheels = [str(tmp / _wheel_name(package)) for package in (_CLIENT, *packages)]
+    arguments = ("pip", "install", "--quiet", f"--python={venv}/bin/python", "--no-deps", *wheels)
+    return UvCall(arguments, "uv could not install dts-client and the local packages", agent_settings=False)
 
 
 @cache
 def client_wheel() -> bytes:
-    """Return the agent's `dts_client`, for modules that use its decorator. A project's own version comes first."""
-    modules = sorted(Path(dts_client.__file__).parent.glob("*.py"))
-    files = {f"_dts/dts_client/{module.name}": module.read_text("utf-8") for module in modules}
+    """Return the agent's `dts_client`. It has its own folder, because the package of all of dts has these files too."""
+    folder = Path(dts_client.__file__).parent
+    modules = sorted([*folder.glob("*.py"), *folder.glob("testing/*.py")])
+    files = {f"_dts/dts_client/{module.relative_to(folder)}": module.read_text("utf-8") for module in modules}
     return _wheel(_CLIENT, {**files, "_dts.pth": "_dts\n"})
+
+
+def _wheel_name(package: LocalPackage) -> str:
+    return f"{package.name.replace('-', '_')}-{Version(package.version)}-py3-none-any.whl"
 
 
 def _wheel(package: LocalPackage, code: dict[str, str]) -> bytes:
     """Return a wheel with the package's version, dependencies and entry points."""
     table = package.metadata
-    lines = ["Metadata-Version: 2.2", f"Name: {package.name}", f"Version: {package.version}"]
-    lines += [f"Requires-Dist: {text}" for text in table.get("dependencies", ())]
+    lines = ["Metadata-Version: 2.2", f"Name: {package.name}", f"Version: {Version(package.version)}"]
+    lines += [f"Requires-Dist: {text}" for listed in table.get("dependencies", ()) for text in without_client(listed)]
     for extra, texts in table.get("optional-dependencies", {}).items():
         lines.append(f"Provides-Extra: {extra}")
         for needed in map(Requirement, texts):
@@ -79,7 +115,7 @@ def _wheel(package: LocalPackage, code: dict[str, str]) -> bytes:
     entry_points = ""
     for group, entries in {"console_scripts": table.get("scripts", {}), **table.get("entry-points", {})}.items():
         entry_points += f"[{group}]\n" + "".join(f"{name} = {target}\n" for name, target in entries.items())
-    info = package.wheel.replace("-py3-none-any.whl", ".dist-info")
+    info = _wheel_name(package).replace("-py3-none-any.whl", ".dist-info")
     files = {
         **code,
         f"{info}/METADATA": "\n".join(lines) + "\n",

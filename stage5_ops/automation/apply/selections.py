@@ -20,20 +20,24 @@ class Selection(TypedDict):
     file: str
     line: int
     selection: Any
+    project: bool
+    """Whether a task with `dependencies: project` gets these files."""
 
 
 def with_sent_bundles(values: Mapping[str, Any], file: AppliedFile) -> tuple[Any, list[Selection]]:
     """Return the fields, and the selections without a bundle. These get a stand-in, so that the rest can be checked."""
     missing: list[Selection] = []
 
-    def bundle_id(written: Any) -> str:
+    def bundle_id(written: Any, project: bool) -> str:
         if to_plain(written) is None:
             return ""
         selection = _as_text(written)
         for sent in file.bundles:
             if sent.selection == selection:
                 return sent.bundle_id
-        missing.append(Selection(file=file.name, line=_line(values, written) or 1, selection=selection))
+        missing.append(
+            Selection(file=file.name, line=_line(values, written) or 1, selection=selection, project=project)
+        )
         return _STAND_IN
 
     return with_bundle_ids(values, bundle_id), missing

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from functools import partial
 
 from common.domain.errors import Rejected
 from common.domain.formatting import json_object
@@ -11,6 +12,7 @@ from common.process.settings import Settings
 from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
 from dts_tools.doctor.verdicts import CheckResult, ok, warn
+from stage5_ops.agents.dependencies.stored_projects import project_findings
 from stage5_ops.automation.jobs.flows.doctor import changed_references
 from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.mistakes import mistakes_in
@@ -30,16 +32,18 @@ These are no problems and send no messages, because the definition may be right.
 """
 
 
-def checks(store: TaskStore, _settings: Settings) -> Iterator[CheckResult]:
+def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
     """An admin needs the names of the untrusted ones before choosing DTS_UNTRUSTED. Raises Unavailable."""
     jobs = (current_job(store, job_id) for job_id in JobStore(store).ids())
     by_name: dict[str, StoredJob | StoredSchedule] = {f"job {job.job_id}": job for job in jobs if job}
     by_name |= {f"schedule {one.schedule_id}": one for one in store.schedules(sorted(store.schedule_ids())) if one}
+    rules = list(CHANGED_RULES)
+    rules.append(partial(project_findings, settings))
     for name, stored in by_name.items():
         # Another check reports a damaged definition.
         with suppress(Rejected):
             definition = stored.job if isinstance(stored, StoredJob) else stored.schedule
-            for rule in CHANGED_RULES:
+            for rule in rules:
                 for finding in rule(store, definition):
                     yield warn(name, finding, "if that is not what you mean, correct it and store it again")
     if JOBS in store.used_features():

@@ -61,6 +61,17 @@ def test_a_warm_script_imports_what_a_new_python_would(agent: FilesAgent) -> Non
     assert agent.output({"signal.py": "print('mine')"}, "import signal", type="PYTHON") == "mine"
 
 
+@pytest.mark.parametrize("name", ["common", "simulation"])
+def test_a_folder_without_init_comes_before_a_package_of_dts(agent: FilesAgent, public: Path, name: str) -> None:  # noqa: F811
+    (public / name).mkdir()
+    (public / name / "__init__.py").touch()
+    files, env = {f"{name}/tools/text.py": "def main(): print('mine')"}, {"PYTHONPATH": str(public)}
+    for kind in (CALL, REUSE):
+        assert agent.output(files, f"{name}.tools.text:main", env=env, **kind) == "mine"
+    assert agent.output(files, f"from {name}.tools import text; text.main()", env=env, type="PYTHON") == "mine"
+    assert agent.output({f"{name}/a.sql": ""}, f"ls {name}") == "a.sql"
+
+
 def test_a_forgotten_module_is_not_taken_from_the_agent(agent: FilesAgent) -> None:
     for kind in (CALL, REUSE):
         assert "files have no module report" in agent.start({"a": ""}, "report:main", **kind).result().error

@@ -12,8 +12,8 @@ import pytest
 from common.domain.result import Reason, Result
 from common.domain.stage5.attempt_paths import AttemptPaths
 from common.process.settings import Settings
+from dts_client.project import Project
 from stage5_ops.agents.dependencies.cleanup import sweep
-from stage5_ops.agents.dependencies.project import Project
 from stage5_ops.agents.dependencies.wiring import find_uv
 from tests.common.executors.conftest import Attempt, task_of
 from tests.stage5.agents.dependencies.conftest import UvAgent

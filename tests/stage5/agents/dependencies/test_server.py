@@ -137,3 +137,16 @@ def test_a_package_from_git_runs_on_a_new_machine_and_a_retry_keeps_its_code(
     assert len(list(work.glob(f"{FOLDER}/*/*.*/venv"))) == 1
     assert site.dts("job", "remove", "link-check").returncode == 0
     agent.stop()
+
+
+@pytest.mark.long
+def test_the_doctor_names_stored_projects_whose_lock_was_not_used(site: Site, tmp_path: Path) -> None:
+    (tmp_path / "pyproject.toml").write_text('[project]\nname = "shop"')
+    with site.client() as client:
+        for lock, dependencies in {"poetry.lock": "project", "pylock.toml": "project", "pdm.lock": None}.items():
+            (tmp_path / lock).touch()
+            files = client.bundles.upload({"root": str(tmp_path), "include": ["pyproject.toml", lock]})
+            job = {"files": files, "task": {"content": "true", "dependencies": dependencies}}
+            assert site.request("PUT", f"/api/v1/jobs/{Path(lock).stem}", job).status < 300
+    report = site.dts("doctor", "--json", "--data", site.server.data).stdout
+    assert [text in report for text in ("poetry export", "versions in pylock.toml", "pdm.lock")] == [True, True, False]

@@ -39,12 +39,12 @@ def settings_for(folder: Path) -> dict[str, str]:
     return {"UV_FIND_LINKS": str(folder), "UV_OFFLINE": "1", "UV_NO_CONFIG": "1"}
 
 
-def add_wheel(folder: Path, name: str, version: str = "1.0") -> Path:
+def add_wheel(folder: Path, name: str, version: str = "1.0", metadata: str = "") -> Path:
     """Create a package with a module that has VERSION, and a program that prints it."""
     info = f"{name}-{version}.dist-info"
     files = {
         f"{name}.py": f"VERSION = {version!r}\ndef main(): print('{name}', VERSION)\n",
-        f"{info}/METADATA": f"Metadata-Version: 2.2\nName: {name}\nVersion: {version}\n",
+        f"{info}/METADATA": f"Metadata-Version: 2.2\nName: {name}\nVersion: {version}\n{metadata}",
         f"{info}/WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
         f"{info}/entry_points.txt": f"[console_scripts]\n{name} = {name}:main\n",
     }
