@@ -6,7 +6,7 @@ from itertools import accumulate
 from common.domain.errors import InvalidWorkflow
 from common.domain.formatting import compact_json
 from common.domain.stage5.approval import LONGEST, shortened
-from common.domain.stage5.references import Reference, reference_in
+from common.domain.stage5.references import BadValue, Reference, reference_in
 from common.domain.stage5.steps import VALUES
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.flows.store import StepStore
@@ -28,8 +28,8 @@ def review_step(store: TaskStore, task_id: str) -> dict[str, object]:
         if not isinstance(value, Reference):
             return value
         if value.task and step.stored.phase != VALUES:
-            with suppress(InvalidWorkflow):
-                if len(compact_json(known := values.read(step, value))) <= LONGEST:
+            with suppress(InvalidWorkflow, BadValue):
+                if len(compact_json(known := values.resolve(step, value).value)) <= LONGEST:
                     return known
                 too_long[param] = known
         return value.document()

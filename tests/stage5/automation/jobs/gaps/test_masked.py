@@ -3,6 +3,7 @@
 from typing import Any
 
 from common.domain.status import Status
+from stage5_ops.automation.jobs.flows.review import review_step
 from tests.stage5.automation.jobs.flows.nesting import RETURNS
 from tests.stage5.automation.jobs.flows.stepped import ANN, SECRET, Flows
 
@@ -48,3 +49,11 @@ def test_a_retry_forgets_the_mask(flows: Flows) -> None:
     flows.store.retry(["w.first"], ANN)
     flows.finish_all("***")
     assert flows.store.workflow_status("w") is Status.SUCCESS
+
+
+def test_an_approver_sees_items_with_a_masked_part_that_is_not_used(flows: Flows) -> None:
+    each = {"forEach": {"task": "a"}, "params": {"x": {"from": "item", "at": "/0"}}, "approval": True}
+    flows.put_flow("ship", {"a": RETURNS, "each": each})
+    run = flows.run("ship")
+    flows.finish(f"{run}.a", [["db", SECRET]])
+    assert review_step(flows.store, f"{run}.each")["forEach"] == [["db", "***"]]
