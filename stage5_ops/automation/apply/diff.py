@@ -10,6 +10,8 @@ from common.domain.passwords import hide_passwords, is_password
 from stage5_ops.automation.apply.models import FieldChange
 
 Path = tuple[str, ...]
+_NULL = object()
+"""A null that a task gets as a value. In any other field, null is the same as leaving the field out."""
 
 
 def changed_fields(old: Mapping[str, Any], new: Mapping[str, Any]) -> list[FieldChange]:
@@ -37,11 +39,13 @@ def _leaves(value: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:
         for name, one in value.items():
             yield from _leaves(one, (*path, name))
     else:
-        yield path, value
+        yield path, _NULL if value is None and {"params", "kwargs", "forEach", "onlyIf", "args"} & {*path} else value
 
 
 def _shown(path: Path, value: Any) -> Any:
     """Diffs end up in the logs of CI systems, which more people read than the server's jobs."""
+    if value is _NULL:
+        return "null"
     if isinstance(value, list):
         return [_shown(path, one) for one in value]
     if not isinstance(value, str):

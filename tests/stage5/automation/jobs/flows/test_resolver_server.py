@@ -30,3 +30,8 @@ def test_a_step_gets_a_value_and_another_is_skipped(site: Site, tmp_path: Path) 
             "CANCELLED",
             "SUCCESS",
         ]
+
+
+def test_a_step_gets_the_value_of_the_branch_that_ran(site: Site, tmp_path: Path) -> None:
+    submit_example(site, tmp_path, "manual-default", "default: unknown")
+    assert site.request("GET", "/api/v1/tasks/manual-default.report").json()["result"] == "the version is v1.4\n"

@@ -117,3 +117,11 @@ def test_the_jobs_that_a_follower_passes_an_untrusted_value_to_are_untrusted(off
     office.finish(office.start("load"), "v1")
     (run,), (child,) = office.runs_of("middle"), office.runs_of("inner")
     assert [office.trusted(task_id) for task_id in (f"{run}.one", f"{child}.a", f"{run}.fixed")] == [False, False, True]
+
+
+def test_apply_stores_a_default_of_null_that_is_the_only_change(office: Nesting) -> None:
+    office.put("root", "jobs/load", task=RETURNS)
+    job = {"jobId": "next", "task": PLAIN, "params": {"tag": {"type": "text", "optional": True}}}
+    office.apply("root", job | {"after": after("load", {"task": "load"})})
+    changed = job | {"after": after("load", {"task": "load", "default": None})}
+    assert [len(office.apply("root", changed)[1]["changes"]) for _ in range(2)] == [1, 0]
