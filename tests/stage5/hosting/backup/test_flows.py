@@ -15,7 +15,7 @@ jobId: part
 params: {item: {}}
 workflow:
   tasks:
-    read: {content: 'echo read $PARAM_ITEM >> LOG; echo $PARAM_ITEM $KEY > $TASK_RETURN',
+    read: {content: 'echo read $PARAM_ITEM >> LOG; echo $PARAM_ITEM ${#KEY} > $TASK_RETURN',
            returns: text, secrets: {KEY: key}}
     write: {content: 'echo write "$PARAM_TEXT" >> LOG', params: {text: {task: read}}, approval: {}}
 ---
@@ -56,4 +56,4 @@ def test_a_restored_run_goes_on_and_repeats_nothing(file: Path, tmp_path: Path) 
                 bob.approve(request["taskId"])
         until(lambda: "report" in log.read_text(), within=60)
 
-    assert log.read_text().splitlines() == ["read 1", "write 1 ***", "read 2", "write 2 ***", "report 2 ***"]
+    assert log.read_text().splitlines() == ["read 1", "write 1 20", "read 2", "write 2 20", "report 2 20"]
