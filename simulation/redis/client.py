@@ -55,6 +55,9 @@ class RedisCommands:
     def hgetall(self, key: str) -> Any:
         return self._do(("HGETALL", key), _pairs)
 
+    def hscan_iter(self, key: str, count: int = 0) -> Any:
+        return self.hgetall(key).items()
+
     def hget(self, key: str, name: str) -> Any:
         return self._do(("HGET", key, name))
 

@@ -360,6 +360,13 @@ return function()
     local hash = find(key, 'hash')
     return hash and { unpack(hash.names) } or {}
   end
+  function commands.HVALS(key)
+    local values = {}
+    for i, name in ipairs(commands.HKEYS(key)) do
+      values[i] = commands.HGET(key, name)
+    end
+    return values
+  end
   function commands.HLEN(key)
     local hash = find(key, 'hash')
     return hash and #hash.names or 0

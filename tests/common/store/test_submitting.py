@@ -118,7 +118,8 @@ def test_each_task_of_a_large_batch_gets_its_answer(redis: Redis, driver: TaskDr
     assert driver.store.submit([], "tester", driver.ids) == []
     names = [f"t-{number}" for number in range(450)]
     assert driver.store.cancel(names, "tester") == [Answer.OK] * 430 + [Answer.NOT_FOUND] * 20
-    assert driver.store.retry(names, "tester") == [Answer.OK] * 430 + [Answer.NOT_FOUND] * 20
+    # A bulk retry leaves a quarter of the bound free.
+    assert driver.store.retry(names, "tester") == [Answer.OK] * 322 + [Answer.FULL] * 108 + [Answer.NOT_FOUND] * 20
 
 
 def test_after_a_failed_part_of_a_batch_the_rest_is_not_sent(
