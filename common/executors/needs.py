@@ -31,6 +31,12 @@ class _CancelledError(Exception):
     """The attempt was cancelled while its directory was filled."""
 
 
+class _MaskedInput(str):
+    """A warning that the command reads a value in which a secret was masked. The run gets it, too."""
+
+    __slots__ = ()
+
+
 def granted_results(task: Task) -> list[NeededResult]:
     """Return the results that came with the task, for executors that run without a store."""
 
@@ -44,6 +50,8 @@ def with_warning(result: Result, warnings: Sequence[str]) -> Result:
     """Add to the result's error that the task got incomplete input. The status stays."""
     if not warnings:
         return result
+    if masked := next((warning for warning in warnings if isinstance(warning, _MaskedInput)), ""):
+        result = result.warn("masked-input", f"{masked}; give this task the secret instead")
     more = f" (and {len(warnings) - 1} more)" if len(warnings) > 1 else ""
     return replace(result, error="; ".join(filter(None, (result.error, f"warning: {warnings[0]}{more}"))))
 
@@ -103,7 +111,7 @@ class NeedsWriter:
             (directory / "masked").touch()
         if not missing:
             used = result.masked and f"{result.name}/returned" in self._command
-            return f"$TASK_NEEDS/{result.name}/returned has *** in place of a secret" if used else ""
+            return _MaskedInput(f"$TASK_NEEDS/{result.name}/returned has *** in place of a secret") if used else ""
         (directory / "truncated").write_text(f"{missing}\n")
         return f"$TASK_NEEDS/{result.name}/output is incomplete: {missing}"
 

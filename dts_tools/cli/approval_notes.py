@@ -4,11 +4,17 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
+from common.domain.workflows.steps import listed_tasks
 from dts_client.errors import DtsError
 from dts_tools.cli.api_task import json_of
 from dts_tools.cli.connection import TaskConnection
+from dts_tools.cli.errors import NotFound
+from dts_tools.cli.steps import read_steps
 from dts_tools.cli.views.times import ago
 from dts_tools.output.console import print_note
+
+MOST_CHILD_RUNS, READ_EVERY = 5, 5.0
+"""How many unended child runs of a workflow are searched for requests, and after how many seconds again."""
 
 
 class ApprovalNotes:
@@ -17,6 +23,8 @@ class ApprovalNotes:
     def __init__(self, place: TaskConnection) -> None:
         self._place = place
         self._noted: set[str] = set()
+        self._children: dict[str, ApprovalNotes] = {}
+        self._read_at = 0.0
 
     def of_workflow(self, workflow: Mapping[str, Any]) -> None:
         """Print the requests of a workflow's steps that are new."""
@@ -27,6 +35,21 @@ class ApprovalNotes:
             if name not in self._noted:
                 self._noted.add(name)
                 self.of_task(task["taskId"], name)
+        if (now := self._place.clock.monotonic()) >= self._read_at:
+            self._read_at = now + READ_EVERY
+            self._of_child_runs(workflow)
+
+    def _of_child_runs(self, workflow: Mapping[str, Any]) -> None:
+        running = [
+            task["child"] for task in listed_tasks(workflow["steps"]) if task.get("child") and not task["finishedAt"]
+        ]
+        self._children = {
+            run: self._children.get(run) or ApprovalNotes(self._place) for run in running[:MOST_CHILD_RUNS]
+        }
+        for run, notes in self._children.items():
+            # A runner may not see the child run.
+            with suppress(DtsError, NotFound):
+                notes.of_workflow(read_steps(self._place, run))
 
     def of_task(self, task_id: str, name: str = "The run") -> None:
         """Print the request of a task, if it waits."""

@@ -36,7 +36,8 @@ local function start(task, history, id, attempt)
     let_go(KEYS[9], id)
     expire(id, task, history, status, attempt, found[6])
     return 'TERMINAL'
-  elseif found[11] and stage5.uses_approvals() and stage5.take_back_for_approval(id, KEYS[9]) then
+  end
+  if found[11] and stage5.uses_approvals() and stage5.take_back_for_approval(id, KEYS[9]) then
     return 'STALE_STATE'
   end
   if tonumber(attempt) > 1 then

@@ -172,6 +172,9 @@ class JobShown(JobFields):
     schedule: dict[str, Any] | None = None
     approval: dict[str, Any] | None = None
     after: dict[str, Any] | None = None
+    last_skip: dict[str, str] | None = Field(
+        None, description="the last start that was skipped: `at`, `after`, `reason`"
+    )
     hook: dict[str, Any] | None = None
     any_input: bool = False
     keep: str | None = None

@@ -57,6 +57,14 @@ class JobParameters(TypedDict):
     allowedAgents: NotRequired[dict[str, list[AllowedAgent]]]
 
 
+class SkippedStart(TypedDict):
+    """A follower did not start `after` a run, because a step with one of its values was skipped."""
+
+    at: str
+    after: str
+    reason: str
+
+
 class JobDocument(_Job, JobParameters):
     """One job. It also has the other fields of its definition; `Job.of_document` reads them."""
 
@@ -65,6 +73,7 @@ class JobDocument(_Job, JobParameters):
     timezone: NotRequired[str]
     schedule: dict[str, Any] | None
     runs: list[RunDocument]
+    lastSkip: NotRequired[SkippedStart]
     stuck: NotRequired[str]
     """Why its run can't go on. Only `dts job show` adds it."""
 

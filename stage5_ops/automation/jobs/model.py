@@ -53,6 +53,7 @@ RESPONSE_FIELDS = frozenset(
         "trouble",
         "runs",
         "allowedAgents",
+        "lastSkip",
     }
 )
 """The fields that answers have beside the definition."""

@@ -1,5 +1,6 @@
 """The operations on jobs."""
 
+import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any, cast
@@ -98,6 +99,8 @@ class StoreJobs(Operations):
         found = {"jobId": job_id, **_definition(stored.job), **_origin(stored), **timetable, "runs": runs}
         if agents := allowed_agents(self._store, stored.job.params):
             found["allowedAgents"] = agents
+        if stored.last_skip_json and stored.job.after:
+            found["lastSkip"] = json.loads(stored.last_skip_json)
         return cast(documents.JobDocument, found)
 
     @reads(Role.VIEWER, f"GET {PATH}/revisions")

@@ -29,6 +29,7 @@ class JobHash:
     created_at = text_field("createdAt")
     updated_at = text_field("updatedAt")
     updated_by = text_field("updatedBy")
+    last_skip_json = text_field("lastSkip")
     needs_admin = flag_field("secrets")
     """Whether it has secrets, an approval or a hook."""
     trusted_digest = optional_field("trusted")

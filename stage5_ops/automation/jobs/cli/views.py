@@ -52,6 +52,7 @@ def job_details(job: JobDocument, now: float) -> Iterator[tuple[str, Cell | str]
         "source": job.get("source"),
         "approval": _approval(job),
         "next": _next(job, now),
+        "lastSkip": "{at}, after {after}: {reason}".format_map(job["lastSkip"]) if "lastSkip" in job else None,
         "stuck": job.get("stuck") and Cell(job["stuck"], "bold red"),
         "trouble": (trouble := job.get("trouble")) and Cell(trouble, "red"),
     }

@@ -1,11 +1,13 @@
 """FollowerStore: the starts of jobs with `after` that are due. Internal."""
 
+import json
 from typing import Any
 
 from common.domain.phrases import encode_phrases
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
+from stage5_ops.automation.jobs.documents import SkippedStart
 from stage5_ops.base.job_keys import JobKeys
 
 
@@ -34,3 +36,8 @@ class FollowerStore:
         keys = [self._keys.after_due, self._keys.after_ends, self._keys.after_troubles]
         args: list[str | int] = [member, encode_phrases([why]) or why, int(seconds * 1000)]
         return bool(self._scripts.call("postpone_follower", self._by, keys, args))
+
+    def skip(self, member: str, job_id: str, skip: SkippedStart) -> None:
+        """Forget a start, and keep its reason with the job."""
+        keys = [self._keys.after_due, self._keys.job(job_id)]
+        self._scripts.call("skip_follower", self._by, keys, [member, json.dumps(skip)])

@@ -16,7 +16,7 @@ from common.domain.errors import DtsError, InvalidJob
 from common.domain.phrases import phrase
 from common.domain.stage5.references import BadValue, Reference
 from common.domain.status import Answer
-from common.domain.timestamps import to_seconds
+from common.domain.timestamps import from_seconds, to_seconds
 from common.domain.versions import AFTER
 from common.process.failpoints import failpoint
 from common.process.service import UNTIL_WOKEN, Service
@@ -117,6 +117,9 @@ class Followers(Service):
             params, untrusted = self._params(after, due, end)
         except Skipped as error:
             log.warning("%s is skipped after %s: %s", due.follower, due.run.id, error)
+            self._starts.skip(
+                member, due.follower, {"at": from_seconds(end.time), "after": due.run.id, "reason": str(error)}
+            )
             return ""
         cause = Cause(("follows", member), end.jobs, end.time, untrusted=untrusted)
         start = Start(due.follower, params, end.started_by, revision=stored.revision)

@@ -68,3 +68,4 @@ def test_only_the_masked_parts_of_a_value_are_refused(site: Site) -> None:
     failed = {name: "had a secret in it" in end["error"] for name, end in ends.items() if end["status"] != "SUCCESS"}
     assert failed == {name: True for name in tasks if name.startswith("use-")}
     assert "text/returned has *** in place of a secret" in ends["file"]["error"]
+    assert [warning["kind"] for warning in ends["file"]["warnings"]] == ["masked-input"]

@@ -22,7 +22,7 @@ from tests.stage5.automation.approvals.conftest import ANN, BOB, CAT, Store, ste
 from tests.stage5.automation.notifications.receiver import receiving
 from tests.stage5.history.archive.moving.world import STUB_LEAVES, World
 from tests.stage5.hosting.backup.helpers import dts
-from tests.stage5.processes import PROGRAM
+from tests.stage5.processes import PROGRAM, start
 from tests.support.doc_pages import ROOT
 
 
@@ -89,3 +89,16 @@ def test_the_example_waits_through_a_restart_until_a_colleague_approves(tmp_path
         )
         audited = json.loads(site.dts("audit", "--id", approve[1], "--json").stdout)["entries"]
         assert [(one["verb"], one["user"]) for one in audited] == [("task.approve", "bob"), ("refused", "admin")]
+
+
+@pytest.mark.long
+def test_whoever_waits_for_an_outer_run_learns_of_the_request_of_its_child(own_site: Site, tmp_path: Path) -> None:
+    with own_site.client() as client:
+        client.put_job("inner", workflow={"tasks": {"put": {"content": "true"}}}, approval=True)
+        client.put_job("outer", workflow={"tasks": {"go": {"job": "inner"}}})
+    waits = start(["dts", "run", "outer", "--wait"], own_site.server.env, tmp_path, log := tmp_path / "waits")
+    try:
+        until(lambda: "dts approve inner-" in log.read_text(), within=60)
+    finally:
+        waits.kill()
+        waits.wait()
