@@ -1,7 +1,7 @@
 """Finds likely mistakes in valid tasks and steps. Each may be meant as it is, so none is refused. Internal."""
 
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Container, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import islice
 from typing import Any
@@ -14,11 +14,15 @@ from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
 
 MOST = 20
 Path = tuple[str, ...]
-Sources = Mapping[str, Collection[str]]
+Sources = Mapping[str, Container[str]]
 """The names that a reference could have after `task`, and after `from`."""
 COMMENT = re.compile(r"^[ \t]*+#.*", re.MULTILINE)
+_LAST_COMMENT = re.compile(r"""^([^'"#\n]*+)(?<!\S)#.*""", re.MULTILINE)
+"""A comment that follows a command without quotes, or stands alone."""
 _SOURCE_KEY = re.compile(
-    r"\$?(?:from[_-]?)?(?:task|step|job|need|output|result|ref|param|parameter|input)s?|(?:value_?)?from", re.IGNORECASE
+    r"\$?(?:from[_-]?)?(?:task|step|job|need|output|result|ref|param|parameter|input)s?|(?:value_?)?from"
+    r"|form|taks|tsak",
+    re.IGNORECASE,
 )
 _BESIDE_SOURCE = frozenset({"at", "default", "path", "key", "field", "output"})
 _IN_QUOTES = re.compile(r"""\{ ?["']?(\w{1,20})["']?: ?["']?([\w.-]{1,100})["']?(?:, ?["']?at\b[^{}]{1,200})? ?\}""")
@@ -74,11 +78,15 @@ def task_mistakes(tasks: Mapping[Path, TaskSpec], parameters: Collection[str] = 
         sources = {"task": steps.difference(path[-1:]), "from": parameters}
         if isinstance(task, WorkflowTaskSpec):
             data |= {"params": task.constants, "forEach": task.for_each}
+            data |= {
+                ".".join((*place, "default")): to.default for place, to in task.references.items() if not to.fallback
+            }
+            data["onlyIf.equals"] = getattr(task.only_if, "equals", None)
             sources["from"] = parameters if task.for_each is None else [*parameters, ITEM]
             if isinstance(task.on_each, list):
                 yield from label_mistakes((*path, "onEach"), dict.fromkeys(task.on_each, ""))
         for field, values in data.items():
-            yield from plain_references((*path, field), values, sources)
+            yield from plain_references((*path, *field.split(".")), values, sources)
 
 
 def return_warning(task: TaskSpec) -> str:
@@ -86,7 +94,7 @@ def return_warning(task: TaskSpec) -> str:
     script = task.content if isinstance(task.content, str) else " ".join(task.content)
     if task.returns or "TASK_RETURN" not in script or "TASK_RETURN" in task.env:
         return ""
-    if not _USES_RETURN.search(COMMENT.sub("", script)) or _CHECKS_RETURN.search(script):
+    if not _USES_RETURN.search(_LAST_COMMENT.sub(r"\1", script)) or _CHECKS_RETURN.search(script):
         return ""
     english = "$TASK_RETURN is set only for a task with `returns`; set `returns` to json, text or lines"
     return phrase("job.no-returns", english)
@@ -106,7 +114,8 @@ def plain_references(path: Path, values: object, sources: Sources) -> Iterator[M
     """Yield the constants in a field that look like a reference to one of the sources, at any depth."""
     english = "is passed as plain data. To pass the value of {}, write `NAME: {}` directly in `params`"
     parts = values.items() if isinstance(values, dict) else enumerate(values) if isinstance(values, list) else ()
-    for place, value in [(path, values)] if isinstance(values, str) else (((*path, str(at)), to) for at, to in parts):
+    whole = isinstance(values, str) or (path[-1] == "default" and bool(_names_in(values)))
+    for place, value in [(path, values)] if whole else (((*path, str(at)), to) for at, to in parts):
         meant = [(key, name) for name in _names_in(value) for key in sources if name in sources[key]]
         for key, name in meant[:1]:
             why = phrase("job.plain-reference", english, repr(name), f"{{{key}: {name}}}")

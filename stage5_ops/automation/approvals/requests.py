@@ -2,15 +2,21 @@
 
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import cache
 from typing import Any
 
 from common.domain.stage5.approval import LATER, WAITING, WITHDRAWN, decode_approval
 from common.domain.task import Task
 from common.service.operations import Document
 from common.store.tasks import TaskStore
+from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.approvals.covered_tasks import CoveredTasks, run_of, step_name
 from stage5_ops.automation.approvals.store import ApprovalStore
+from stage5_ops.base.store.runs import read_workflows
+from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
+NEWEST_SEARCHED = 500
+"""How many open requests are searched for those of child runs."""
 MOST_WAITING = 10_000
 """How many waiting tasks are read for a list: those that expire first."""
 
@@ -41,7 +47,8 @@ class RequestReader:
         """Return the task with this id if it needs an approval; None if the id is unknown.
 
         For a workflow, or a task that waits for others under the workflow's approval, return one task of each open
-        request. If none is open, return one that shows how the workflow's approval stands.
+        request, or else of those in its child runs. If none is open,
+        return one that shows how the workflow's approval stands.
         """
         task = self._store.get(run_id)
         if task and _approval(task).get("state") == WITHDRAWN:
@@ -55,7 +62,20 @@ class RequestReader:
             members = [one for one in members if _group_of(one) == _group_of(task)]
         waiting = {_group_of(one): one for one in reversed(members) if _approval(one)["state"] == WAITING}
         newest = sorted(members, key=lambda one: _approval(one)["askedAt"] or "", reverse=True)
-        return list(reversed(waiting.values())) or newest[:1]
+        return list(reversed(waiting.values())) or ([] if task else self._waiting_inside(run_id)) or newest[:1]
+
+    def _waiting_inside(self, workflow_id: str) -> list[Task]:
+        """Return one task of each open request in the child runs of a workflow, at any depth."""
+
+        @cache
+        def is_inside(run: str) -> bool:
+            step = read_workflows(self._store, [run], StoredWorkflow.parent, strict=False)[0].parent
+            outer = step and read_tasks(self._store, [step], StoredTask.workflow_id, strict=False)[0].workflow_id
+            return bool(outer and (outer == workflow_id or is_inside(outer)))
+
+        tasks = self._store.summaries([task_id for _, task_id in self.waiting()[-NEWEST_SEARCHED:]])
+        inside = [task.task_id for task in tasks if task.workflow and is_inside(task.workflow)]
+        return list(filter(None, self._store.get_many(inside)))
 
     def details(self, task: Task) -> Document:
         """Return the request of a task, with all that a decision on it is for."""

@@ -1,5 +1,6 @@
 """For `dts doctor`: which jobs and schedules are not trusted, or may not do what they used to. Internal."""
 
+import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
@@ -46,6 +47,10 @@ def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
             for rule in rules:
                 for finding in rule(store, definition):
                     yield warn(name, finding, "if that is not what you mean, correct it and store it again")
+    leases = store.leases(store.agents()) if by_name else {}
+    if old := [name for name, lease in leases.items() if re.match(r"0\.\d\.", lease.get("version", ""))]:
+        seen = f"these agents let masked values pass to later steps, and ignore pylock.toml: {listed(old)}"
+        yield warn("older agents", seen, "upgrade them to 0.10.0 or newer: `dts docs upgrade`")
     if JOBS in store.used_features():
         untrusted = [name for name, stored in by_name.items() if not (stored.trusted or _only_starts_a_job(stored))]
         yield ok("trust", f"not stored by an admin: {listed(untrusted)}" if untrusted else "all were stored by admins")

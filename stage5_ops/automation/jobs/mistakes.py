@@ -34,6 +34,13 @@ _OF_THE_SYSTEM = frozenset({"HOME", "HOSTNAME", "LANG", "PATH", "PWD", "RANDOM",
 _LITERAL_FIELDS = ("name", "env", "args", "kwargs", "cwd", "labels", "tags", "limits", "params")
 
 
+class _AnyName:
+    """Stands for the steps of a followed job, which its follower's definition does not list."""
+
+    def __contains__(self, name: object) -> bool:
+        return True
+
+
 def mistakes_in(definition: Job | Schedule) -> list[Mistake]:
     """Return the first likely mistakes."""
     return list(dict.fromkeys(islice(_mistakes(definition), MOST)))
@@ -53,7 +60,7 @@ def _mistakes(definition: Job | Schedule) -> Iterator[Mistake]:
         yield from label_mistakes(("params", name, "labels"), parameter.labels)
     if isinstance(definition, Job) and (after := definition.after):
         constants = {name: value for name, value in after.params.items() if name not in after.references}
-        yield from plain_references(("after", "params"), constants, {"task": [after.job], "from": parameters})
+        yield from plain_references(("after", "params"), constants, {"from": parameters, "task": _AnyName()})
 
 
 def _unused_files(definition: Job | Schedule) -> Iterator[Mistake]:
@@ -71,6 +78,10 @@ def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator
         for place, text in _texts((*path, field), value):
             for written in (*(one[0] for one in _REFERENCE.finditer(text)), *_templates(text, variables)):
                 yield Mistake(place, written, _not_replaced(written, field))
+    equals = getattr(getattr(task, "only_if", None), "equals", None)
+    if isinstance(equals, str) and (_REFERENCE.search(equals) or any(_templates(equals, variables))):
+        english = "{} is compared as plain text. To compare two values, let a step return the result"
+        yield Mistake((*path, "onlyIf", "equals"), equals, phrase("job.literal-equals", english, equals[:200]))
     place, script = (*path, "content"), COMMENT.sub("", script)
     if task.type == "SHELL":
         yield from (Mistake(place, one, _not_replaced(one, "content")) for one in _templates(script, variables))

@@ -280,3 +280,13 @@ def test_the_page_and_the_command_show_the_start_and_size_of_a_large_value(
     for shown in (capsys.readouterr().out, office.browser("bob").get(f"/approvals/{run}").text):
         assert len(shown) < 20_000
         assert all(text in shown for text in ("needle", "100,006 characters"))
+
+
+@nestings
+def test_the_id_of_the_outer_run_leads_to_the_request_of_its_child(office: Nesting, shape: str) -> None:
+    run, child = start(office, shape)
+    office.finish(f"{child}.a", ok=False)
+    office.post("ann", f"tasks/{child}.a/retry")
+    assert request(office, run)["taskId"] == f"{child}.a"
+    approve(office, run)
+    assert not office.asks(f"{child}.a")
