@@ -94,6 +94,7 @@ _IN_OTHER_TOOLS = {
     "retryDelay": "defaultretrydelay retrydelayseconds",
     "retryOn": "autoretryfor",
     "returns": "output outputs register",
+    "schedule": "cron every scheduleinterval",
     "startAt": "eta runat runafter deferuntil",
     "startWithin": "expires startingdeadlineseconds",
     "stopAfter": "failfast anyerrorsfatal",

@@ -51,6 +51,7 @@ def raised(name: str, error: BaseException, retry_on: Sequence[str]) -> dict[str
     final = bool(retry_on) and not _is_retried(error, retry_on, name.partition(":")[0].partition(".")[0])
     if final:
         text += f". The task is not retried, because retryOn has only {_shortened(', '.join(retry_on), 500)}"
+        text += f". To retry this error too, add {exception['type']}"
     return {"error": text, "exception": exception, "final": final}
 
 

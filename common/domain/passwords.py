@@ -13,6 +13,20 @@ _IN_TEXT = re.compile(
     r"://[^\s:/@]*:(?P<in_url>[^\s/'\"]+)@"
     r"|(?<![\w$-])(?:--)?(?P<name>[A-Za-z_][\w-]{0,60})=(?P<value>'[^'\n]+'|\"[^\"\n]+\"|[^\s;&|'\"()]+)"
 )
+_WORD = r"""('[^'\n]+'|"[^"\n$`]+"|[^\s;&|'"()<>$`-][^\s;&|'"()<>]*)"""
+_IN_QUOTES = r"""([^\s;&|'"$`]+)(?![^\s;&|'"])"""
+_IN_OPTIONS = [
+    (name, re.compile(pattern))
+    for name, pattern in (
+        ("MYSQL_PASSWORD", rf"\b(?:mysql|mariadb)[\w-]*(?= )[^;&|\n]{{0,300}}? -p{_WORD}"),
+        ("SSH_PASSWORD", rf"\bsshpass +-p *{_WORD}"),
+        ("REDIS_PASSWORD", rf"\b(?:redis|valkey)-cli[^;&|\n]{{0,300}}? -a +{_WORD}"),
+        ("HTTP_PASSWORD", rf"\bcurl[^;&|\n]{{0,300}}? (?:-\w*u|--user) +[^\s:]+:{_IN_QUOTES}"),
+        ("HTTP_TOKEN", rf"(?i)\b(?:authorization: *(?:bearer|basic|token) +|x-api-key: *){_IN_QUOTES}"),
+        ("PASSWORD", rf" --password +{_WORD}"),
+    )
+]
+"""How well-known programs take a password, and a name for it."""
 
 
 def is_password(name: str, value: str) -> bool:
@@ -21,7 +35,10 @@ def is_password(name: str, value: str) -> bool:
 
 
 def passwords_in(text: str) -> list[tuple[str, int, int]]:
-    """Return the passwords in URLs and in words like PGPASSWORD=x: each with its name ('' in a URL), start and end."""
+    """Return the passwords in URLs, options and words like PGPASSWORD=x.
+
+    Each has its name ('' in a URL), its start and its end.
+    """
     found, at = [], 0
     while match := _IN_TEXT.search(text, at):
         group = "in_url" if match["in_url"] else "value"
@@ -33,7 +50,11 @@ def passwords_in(text: str) -> list[tuple[str, int, int]]:
         else:
             # Another variable's value may have a URL with a password.
             at = match.start(group)
-    return found
+    for name, pattern in _IN_OPTIONS:
+        for start, end in (option.span(1) for option in pattern.finditer(text)):
+            if all(end <= first or last <= start for _, first, last in found):
+                found.append((name, start, end))
+    return sorted(found, key=lambda password: password[1])
 
 
 def hide_passwords(text: str) -> str:

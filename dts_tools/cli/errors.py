@@ -55,7 +55,7 @@ _OUTCOMES: dict[type[BaseException], tuple[ExitCode, str]] = {
     Unready: (ExitCode.UNREACHABLE, ""),
     NoServer: (
         ExitCode.UNREACHABLE,
-        "Run `dts login URL`, or set DTS_REDIS_URL. Without a server, `dts up 1 -d` starts stage 1.",
+        "For a `dts server`, run `dts login URL`; or set DTS_REDIS_URL. With no server, `dts up 1 -d` starts stage 1.",
     ),
     Unavailable: (ExitCode.UNREACHABLE, CHECK_SERVER),
     DtsError: (ExitCode.USAGE, ""),

@@ -54,7 +54,9 @@ def _scheduler(store: TaskReader, registry: Registry, _: str) -> CheckResult:
         return warn(
             NAMES[0], seen, "an election takes some seconds: run this again. If that does not help, check their logs"
         )
-    advice = "start one: systemctl start dts-scheduler@scheduler-1, or `dts up` on one machine"
+    advice = (
+        "start `dts server` or its service; with a unit for each process: systemctl start dts-scheduler@scheduler-1"
+    )
     return bad(NAMES[0], "no scheduler runs: tasks are accepted but not started", advice)
 
 

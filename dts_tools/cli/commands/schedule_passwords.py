@@ -14,6 +14,8 @@ if TYPE_CHECKING:
     from dts_tools.crontab.passwords import Passwords
     from dts_tools.crontab.plan import ImportPlan
 
+SAVED = "crontab.txt"
+
 
 def with_secrets(
     entries: Sequence["CrontabEntry"], passwords: "Passwords", chosen: Sequence[str]
@@ -54,6 +56,8 @@ def note_passwords(ctx: click.Context, plan: "ImportPlan", passwords: "Passwords
         "Only a job can have a secret for itself. To turn the lines into jobs and the passwords into secrets, run this "
         "as an admin of a `dts server`. Each `set` asks for the value:"
     )
+    if getattr(ctx.params["crontab"], "name", "<stdin>") == "<stdin>":
+        print_note(f"  # First save this crontab as {SAVED}, for example with: crontab -l > {SAVED}")
     for one in left:
         jobs = " ".join(f"--job {ids[line]}" for line in one.lines if line in ids)
         print_note(f"  dts secret set {one.secret} {jobs}    # {one.variable}")
@@ -66,7 +70,7 @@ def _command(ctx: click.Context) -> list[str]:
     """Return this import again, so that it prints jobs. --redis is left out: it may have a password."""
     given = ctx.params
     name = str(getattr(given["crontab"], "name", "<stdin>"))
-    words = ["dts", "schedule", "import", "-" if name == "<stdin>" else name]
+    words = ["dts", "schedule", "import", SAVED if name == "<stdin>" else name]
     for option in ("timezone", "prefix", "source"):
         words += [f"--{option}", given[option]] if given[option] else []
     for key, value in dict(given["labels"]).items():

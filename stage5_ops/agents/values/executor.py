@@ -17,6 +17,7 @@ from common.domain.task import CALL, Task
 from common.domain.workflows.mistakes import return_warning
 from common.executors.directory import FREE, remove_directory
 from common.executors.failures import machine_failure
+from common.executors.needs import with_warning
 from stage5_ops.agents.secrets.files import Owner
 from stage5_ops.agents.values.return_file import read_return
 
@@ -36,6 +37,8 @@ class ValuesExecutor:
         result = self._run(task, cancelled, output)
         if getattr(result, "reason", None) is Reason.EXIT_CODE and (warning := return_warning(task.spec)):
             return replace(result, error=in_sequence([result.error, warning]))
+        if getattr(result, "status", None) is Status.SUCCESS and (warning := return_warning(task.spec)):
+            return with_warning(result, [warning])
         return result
 
     def _run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:

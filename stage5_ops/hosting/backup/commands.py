@@ -83,8 +83,9 @@ def backup(
     _print(saved_report(file, target, saved, list(secret_keys), secrets), as_json=as_json)
     if saved.manifest.archive and saved.manifest.archive.missing and not allow_missing:
         raise CommandError(
-            f"{file} can be restored, but lacks output or files of tasks. Check that DTS_ARCHIVE_FILES is that of the "
-            "task-managers. If they are lost for good, add --allow-missing"
+            f"{file} can be restored, but lacks output or files of tasks. Put them back into the archive; if you "
+            "have set DTS_ARCHIVE_FILES, check that the server has the same value. "
+            "If they are lost for good, add --allow-missing"
         )
 
 

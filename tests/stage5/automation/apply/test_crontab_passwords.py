@@ -23,10 +23,25 @@ def test_names_and_urls_show_what_is_a_password() -> None:
     assert is_password("DB", "redis://:hunter2@db")
     assert is_password("DSN", "host=db password=hunter2")
     assert not is_password("DB", "postgres://app@db:5432/app")
+    for command in ("mysql -p shop", 'mysql -p"$PW"', "mysql x; mkdir -pv a", "curl -u me:$PW", "sshpass -e ssh -p 22"):
+        assert not is_password("COMMAND", command), command
 
 
 @pytest.mark.parametrize(
-    "word", ["https://u:hunter2@h/x", "'https://u:hunter2@h/x'", '"u://u:hunter2@h"', "--password=hunter2"]
+    "word",
+    [
+        "https://u:hunter2@h/x",
+        "'https://u:hunter2@h/x'",
+        '"u://u:hunter2@h"',
+        "--password=hunter2",
+        "mysqldump -u root -phunter2 shop",
+        "mysql -p'hunter2'",
+        "sshpass -p hunter2 ssh",
+        "redis-cli -a hunter2",
+        "curl -su 'me:hunter2' h",
+        'curl -H "Authorization: Bearer hunter2"',
+        "mongodump --password hunter2",
+    ],
 )
 def test_a_command_does_the_same_with_a_secret_in_place_of_its_password(word: str) -> None:
     (entry,) = entries = parse_crontab(f"@daily echo 'a b' {word}", "UTC", system=False)
@@ -39,7 +54,7 @@ def test_a_command_does_the_same_with_a_secret_in_place_of_its_password(word: st
         ["/bin/sh", "-c", task["content"]], env=dict.fromkeys(task["secrets"], "hunter2") | {"HOME": "/"}, text=True
     )
     assert "hunter2" not in json.dumps(task)
-    assert printed == f"a b {shlex.split(word)[0]}\n"
+    assert printed == f"a b {' '.join(shlex.split(word))}\n"
 
 
 @pytest.mark.parametrize("terminal", [True, False])
@@ -66,12 +81,20 @@ def test_the_printed_commands_turn_passwords_into_secrets(own_site: Site, tmp_pa
     imported = own_site.server.succeeds("schedule", "import", crontab, "--user", "--source", "db1")
     assert "hunter2" not in imported
 
-    commands = [shlex.split(line, comments=True) for line in imported.splitlines() if line.startswith("  dts ")]
-    assert len(commands) == 4
-    for _, *words in commands:
-        own_site.server.succeeds(*words, given="a value")
+    commands = [line for line in imported.splitlines() if line.startswith("  dts ")]
+    assert len(commands) == 5
+    for command in commands:
+        subprocess.run(["/bin/sh", "-c", command], input=b"a value", env=own_site.server.env, cwd=tmp_path, check=True)
 
     listed = own_site.request("GET", "/api/v1/schedules")
     assert b"hunter2" not in listed.data
-    secrets = [one["task"]["secrets"]["PGPASSWORD"] for one in listed.json()["schedules"]]
+    jobs = [own_site.request("GET", f"/api/v1/jobs/{one['job']}").json() for one in listed.json()["schedules"]]
+    assert "hunter2" not in str(jobs)
+    secrets = [job["task"]["secrets"]["PGPASSWORD"] for job in jobs]
     assert secrets == ["db1-pgpassword.2", "db1-pgpassword"]
+
+
+def test_the_advice_for_a_piped_crontab_does_not_wait_for_input() -> None:
+    shown = CliRunner().invoke(import_crontab, ["-", "--user", "--dry-run"], input="PGPASSWORD=hunter2\n@daily dump\n")
+    assert "save this crontab as crontab.txt" in shown.stderr
+    assert "dts schedule import crontab.txt --user" in shown.stderr

@@ -37,6 +37,7 @@ def test_notify_at_the_top_of_a_job_is_that_of_what_it_runs(api: ApiClient, fiel
         ({"workflow": {"steps": {}}}, "did you mean 'tasks'"),
         ({"task": TASK | {"runs-on": "web"}}, "did you mean 'labels'"),
         ({"task": TASK | {"serial": 1}}, "write 'atOnce' in a task of a workflow"),
+        ({"task": TASK, "cron": "@daily"}, "did you mean 'schedule'"),
         ({"task": TASK, "hosts": "web"}, "write 'labels' inside the task"),
         ({"task": TASK, "timeout": 5}, "write 'timeout' inside the task"),
         ({"task": TASK, "after": "src"}, "like `after: {job: src}`"),
