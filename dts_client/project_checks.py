@@ -21,8 +21,9 @@ from dts_client.project import (
     package_name,
     setting,
 )
+from dts_client.project_exports import bounds_of, export_warnings, locked_versions, locks_of
 
-_LOCKS = (LOCK, PYLOCK, *EXPORTS)
+_REQUIREMENT = re.compile(r"[\w.-]+\s*(\[.*\])?[\s(]*((===?|[!~]=|[<>]=?)\s*\w[\w.*+!-]*\s*(,\s*|(?=\)|$)))*\)?")
 
 
 @lru_cache(maxsize=8)
@@ -30,10 +31,10 @@ def check_project(files: Selected) -> list[str]:
     """Return the warnings for a new bundle of tasks with `dependencies: project`. Raises InvalidBundle."""
     try:
         project = Project(files.root, [entry.path for entry in files.entries])
-        for check in (unused_settings, _changed_local_packages, _outdated_lock, _absolute_paths):
+        for check in (unused_settings, _changed_local_packages, _outdated_lock, _absolute_paths, _invalid_lines):
             if fault := next(check(project), None):
                 raise InvalidBundle(fault)
-        return [*_other_pins(project), *_outdated_export(project)]
+        return [*_other_pins(project), *export_warnings(project)]
     except (ValueError, OSError) as error:
         raise InvalidBundle(str(error)) from None
     except MALFORMED:
@@ -44,7 +45,7 @@ def unused_settings(project: Project) -> Iterator[str]:
     """Yield a message for each lock or source of packages that uv would not use. Raises OSError."""
     if project.source != PYPROJECT:
         return
-    for lock in _locks_of(project):
+    for lock in locks_of(project):
         why = f"dts can't install from {lock}" if lock in EXPORTS else f"{lock} is not in `files`"
         advice = export_advice(lock) if lock in EXPORTS else "Add it to `files`"
         yield f"{why}, so tasks get other versions than the locked ones. {advice}"
@@ -54,11 +55,6 @@ def unused_settings(project: Project) -> Iterator[str]:
     settings = project.root / "uv.toml"
     if settings.is_file() and not project.has("uv.toml") and re.search(rb"index|find-links", settings.read_bytes()):
         yield "uv.toml names an index, but is not in `files`, so its packages come from PyPI. Add it to `files`"
-
-
-def _locks_of(project: Project) -> list[str]:
-    """Return the locks in the project's folder, whether or not they are in its `files`."""
-    return [lock for lock in _LOCKS if (project.root / lock).is_file()]
 
 
 def _tools_with_sources(project: Project) -> Iterator[str]:
@@ -76,7 +72,7 @@ def _outdated_lock(project: Project) -> Iterator[str]:
     """Find the usual differences from pyproject.toml. Only uv on the agent can find all of them."""
     if project.source not in (LOCK, PYLOCK):
         return
-    versions = _locked_versions(project, project.source)
+    versions = locked_versions(project, project.source)
     advice = "Run `uv lock`" if project.source == LOCK else "Make it again"
     for package in project.packages.values():
         for needed in package.metadata.get("dependencies", ()):
@@ -96,23 +92,27 @@ def _changed_local_packages(project: Project) -> Iterator[str]:
             yield f"{LOCK} needs {folder}/{PYPROJECT}. Add its package to `files`, or run `uv lock`"
             continue
         recorded = setting(locked, "metadata", "requires-dist")
+        # uv records no versions for a path or a URL.
+        located = {entry["name"] for entry in recorded if {*entry} - {"name", "extras", "marker", "specifier", "index"}}
+        recorded = [entry for entry in recorded if entry["name"] not in located]
         for needed in setting(project.table(f"{folder}/{PYPROJECT}"), "project", "dependencies"):
             name = package_name(needed)
-            specifiers = [entry.get("specifier") for entry in recorded if entry["name"] == name != CLIENT]
-            if specifiers and all(specifiers) and ";" not in needed and _bounds(needed) not in map(_bounds, specifiers):
+            specifiers = [entry.get("specifier", "") for entry in recorded if entry["name"] == name != CLIENT]
+            if specifiers and ";" not in needed and bounds_of(needed) not in map(bounds_of, specifiers):
                 yield f"{LOCK} was made for other versions of {name} than {PYPROJECT} asks for. Run `uv lock`"
-
-
-def _bounds(requirement: str) -> set[tuple[str, str]]:
-    """Return the operators and release numbers of a requirement, without the zeros that don't count."""
-    bounds = re.findall(r"([<>=!~]+)\s*v?(\d+(?:\.\d+)*)", requirement.partition(";")[0].partition("--hash")[0])
-    return {(operator, re.sub(r"(\.0+)+$|\b0+(?=\d)", "", release)) for operator, release in bounds}
 
 
 def _absolute_paths(project: Project) -> Iterator[str]:
     """Poetry exports path dependencies like this."""
     if any(f"{project.root.as_uri()}/" in line for line in project.requirements):
         yield f"{REQUIREMENTS} has a path that agents don't have. Replace `{project.root.as_uri()}/` by `./` in it"
+
+
+def _invalid_lines(project: Project) -> Iterator[str]:
+    for line in project.requirements:
+        text = re.split(r";|\s-", line)[0].strip(" \t\\")
+        if (name := package_name(text)) and not re.search(r"[@/$]", text) and not _REQUIREMENT.fullmatch(text):
+            yield f"{REQUIREMENTS} has an invalid line for {name}. Write it like `{name}==1.2` or `{name}>=1.2,<2`"
 
 
 def _other_pins(project: Project) -> Iterator[str]:
@@ -124,42 +124,3 @@ def _other_pins(project: Project) -> Iterator[str]:
             with suppress(OSError):
                 if f'"{project.root.relative_to(above).as_posix()}" }}'.encode() in (above / LOCK).read_bytes():
                     yield f"tasks don't get the versions in {above / LOCK}. Make its folder the `root` of `files`"
-
-
-def _outdated_export(project: Project) -> Iterator[str]:
-    if project.source not in (REQUIREMENTS, PYLOCK):
-        return
-    for lock in _locks_of(project):
-        if lock != project.source and (names := _differences(project, lock)):
-            advice = export_advice(lock) if lock in EXPORTS else "To use that lock, name it in `files` instead"
-            yield f"tasks get {names[0]} from {project.source}, which does not pin the version in {lock}. {advice}"
-    lines = "\n".join(project.requirements)
-    if lines and not re.search(r"(?m)^-[if]|index-url|find-links|--hash|://|\./", lines):
-        for tool in _tools_with_sources(project):
-            yield f"{REQUIREMENTS} lacks the sources in [tool.{tool}]. {export_advice(f'{tool}.lock')}"
-
-
-def _differences(project: Project, lock: str) -> list[str]:
-    """Return the packages that the export names, but does not pin to a version in the lock."""
-    try:
-        versions = _locked_versions(project, lock)
-    except (ValueError, *MALFORMED):
-        # Tasks don't need this lock.
-        return []
-    lines = [(package_name(line), _bounds(line)) for line in project.requirements if "/" not in line]
-    for name, exported in _locked_versions(project, PYLOCK).items() if project.source == PYLOCK else ():
-        lines += [(name, _bounds(f"=={version}")) for version in exported if version]
-    pinned = {name for name, bounds in lines for version in versions.get(name, ()) if bounds == _bounds(f"=={version}")}
-    return [name for name, _ in lines if name in versions and name not in pinned]
-
-
-def _locked_versions(project: Project, lock: str) -> dict[str, list[str]]:
-    if lock == "Pipfile.lock":
-        entries = json.loads((project.root / lock).read_bytes())["default"]
-        packages = [{**entry, "name": name} for name, entry in entries.items()]
-    else:
-        packages = project.table(lock).get("packages" if lock == PYLOCK else "package", [])
-    versions: dict[str, list[str]] = {}
-    for package in packages:
-        versions.setdefault(package_name(package["name"]), []).append(package.get("version", "").lstrip("="))
-    return versions

@@ -2,6 +2,7 @@
 
 import sys
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any
 
 import click
@@ -12,6 +13,7 @@ from common.domain.syntax.values import BadSyntax, DuplicateKey
 from common.domain.task_limits import CALL, MAX_CONTENT
 from common.domain.text import LONGEST_NAME, read_script, script_type, task_name_from_file
 from dts_tools.cli.notify_options import notify_from
+from dts_tools.output.console import print_note
 
 if TYPE_CHECKING:
     from common.domain.task import Submission
@@ -40,6 +42,7 @@ def fields_of(options: Mapping[str, Any], task_id: str) -> dict[str, Any]:
         )
     if options["dependencies"] == "project" and not options.get("include"):
         raise click.UsageError("--dependencies project needs the project's files: add `--include .` in its folder.")
+    _warn_of_script_lock(options)
     type_ = options["type"] or ("PYTHON" if options["dependencies"] == "inline" else CALL if options["reuse"] else None)
     values = _command_fields(tuple(options["content"]), options["file"], type_, argv=options["argv"])
     values |= {name: options[name] for name in _SAME_NAME if options[name] is not None}
@@ -67,6 +70,13 @@ _SAME_NAME = (
     *("memory", "processes", "on_agent_lost", "strategy", "priority", "delay", "start_at", "task_id", "request_id"),
     *("cwd", "when", "user", "dependencies", "late_after", "max_lost", "returns"),
 )
+
+
+def _warn_of_script_lock(options: Mapping[str, Any]) -> None:
+    if options["dependencies"] == "inline" and options["file"]:
+        lock = Path(f"{options['file'].name}.lock")
+        if lock.is_file():
+            print_note(f"warning: the task doesn't get the versions in {lock}. Pin them in the script's header.")
 
 
 def _arguments(args: str | None, kwargs: str | None, *, given: bool) -> dict[str, Any]:

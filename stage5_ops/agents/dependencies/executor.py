@@ -14,8 +14,9 @@ from common.domain.task import Task
 from common.executors.context import ExecutorContext
 from common.executors.failures import machine_failure
 from common.executors.task_files import VIRTUAL_ENV, with_python_path
-from dts_client.project import Project
+from dts_client.project import Project, package_name
 from dts_client.project_checks import unused_settings
+from dts_client.project_exports import export_warnings
 from stage5_ops.agents.dependencies.builder import Builder
 from stage5_ops.agents.dependencies.environments import Environments
 from stage5_ops.agents.dependencies.steps import BuildFailed, BuildSteps, HeldOutput
@@ -54,12 +55,11 @@ class DependenciesExecutor:
         with ExitStack() as in_use:
             try:
                 project = Project(Path(task.paths.files)) if spec.dependencies == "project" else None
-                # New bundles with these faults are refused. Stored ones keep running.
-                unused = [*unused_settings(project), *_replaced_index(project, context)] if project else []
                 # Later tasks of a workflow read this output, so it must not depend on who builds the environment.
                 messages = held if project or task.workflow else output
                 wanted = project or read_header(str(spec.content))
                 venv = in_use.enter_context(builder.environment(wanted, steps, messages, reuse=spec.reuse))
+                unused = list(_other_packages(project, venv, context)) if project else []
                 time_left = steps.time_left()
             except ValueError as error:
                 return failure(Reason.SPAWN_ERROR, f"dependencies: {error}")
@@ -87,6 +87,15 @@ class DependenciesExecutor:
                 environments = Environments(self._root, context.user, suffix)
                 self._builders[key] = Builder(context, self._uv, environments, python_is_set=self._python_is_set)
             return self._builders[key]
+
+
+def _other_packages(project: Project, venv: Path, context: ExecutorContext) -> Iterator[str]:
+    # New bundles with unused settings are refused. Stored ones keep running.
+    yield from unused_settings(project)
+    yield from _replaced_index(project, context)
+    found = (path.stem.rpartition("-") for path in venv.glob("lib/*/site-packages/*.dist-info"))
+    indexes = " ".join(value for name, value in context.environ.items() if re.match("UV_.*INDEX", name))
+    yield from export_warnings(project, {package_name(name): [version] for name, _, version in found}, indexes)
 
 
 def _replaced_index(project: Project, context: ExecutorContext) -> Iterator[str]:

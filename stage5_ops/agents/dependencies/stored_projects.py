@@ -9,14 +9,16 @@ from typing import Protocol
 
 from common.domain.errors import Unavailable
 from common.domain.function_names import tasks_by_path
+from common.domain.script_header import read_header
 from common.domain.stage5.files import nearest_files
 from common.domain.task import TaskSpec
 from common.domain.workflows.workflow import Workflow
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
 from dts_client.bundle_format import InvalidBundle
-from dts_client.project import PYLOCK, PYPROJECT, Project
+from dts_client.project import PYLOCK, PYPROJECT, Project, refuse_scheduler
 from dts_client.project_checks import unused_settings
+from dts_client.project_exports import export_warnings
 from stage5_ops.agents.bundles.copies import unpack
 from stage5_ops.history.archive.objects.errors import MissingObject
 from stage5_ops.history.archive.opening import open_archive
@@ -32,8 +34,13 @@ class _Definition(Protocol):
 
 
 def project_findings(settings: Settings, store: TaskStore, definition: _Definition) -> Iterator[str]:
-    """Read the bundles of the tasks with `dependencies: project`. Other checks report those that can't be read."""
+    """Read the headers and bundles of the tasks with `dependencies`. Other checks report bundles that can't be read."""
     tasks = tasks_by_path(definition.task, definition.workflow).values()
+    for script in (task.content for task in tasks if task.dependencies == "inline"):
+        try:
+            refuse_scheduler(read_header(str(script)).dependencies)
+        except ValueError as error:
+            yield f"dependencies: {error}"
     bundles = {nearest_files(task, definition.workflow, definition) for task in tasks if task.dependencies == "project"}
     for bundle_id in sorted(bundles):
         if not (stored := BundleIndex(store).get(bundle_id)) or not (archive := open_archive(settings)):
@@ -43,7 +50,7 @@ def project_findings(settings: Settings, store: TaskStore, definition: _Definiti
                 packed = io.BytesIO(archive.objects.get(stored.name, 0, stored.size))
             with tempfile.TemporaryDirectory(prefix="dts-doctor-") as folder:
                 project = Project(Path(unpack(bundle_id, packed, Path(folder))))
-                yield from (f"files: {message}" for message in unused_settings(project))
+                yield from (f"files: {message}" for message in (*unused_settings(project), *export_warnings(project)))
                 if project.source == PYLOCK and project.has(PYPROJECT):
                     yield f"files: tasks get the versions in {PYLOCK}, which agents before 0.10.0 ignore"
         except (InvalidBundle, MissingObject, Unavailable):

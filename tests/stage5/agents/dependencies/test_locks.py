@@ -163,6 +163,11 @@ def test_an_outdated_lock_is_refused_before_the_upload(packages: Path, tmp_path:
         check("greeting>=1,<2", "tally")
     with pytest.raises(InvalidBundle, match="needs lib/pyproject"):
         check("greeting>=1,<2", files="pyproject.toml")
+    write(folder, {"pyproject.toml": pyproject("shop", "greeting", more=more)})
+    uv(folder, "lock")
+    assert check("greeting") == []
+    with pytest.raises(InvalidBundle, match="other versions of greeting"):
+        check("greeting>=2")
 
 
 @pytest.mark.parametrize("needed", ["near", "near @ file:///${PROJECT_ROOT}/lib"])
@@ -171,3 +176,48 @@ def test_a_flat_package_is_found_beside_an_unrelated_src(agent: UvAgent, tmp_pat
     files = {"pyproject.toml": pyproject("shop", needed, more=source), "lib/pyproject.toml": pyproject("near")}
     folder = write(tmp_path / "shop", {**files, "lib/near/__init__.py": "print('near')", "lib/src/app.js": ""})
     assert output(agent, folder, "import near", type="PYTHON") == "near\n"
+
+
+def test_the_installed_versions_are_compared_with_the_lock_and_the_bounds(agent: UvAgent, tmp_path: Path) -> None:
+    def warnings(needed: str, locked: str) -> str:
+        lock = f'[[package]]\nname = "greeting"\nversion = "{locked}"'
+        files = {"requirements.txt": "greeting", "pyproject.toml": pyproject("shop", needed), "poetry.lock": lock}
+        result, printed = run(agent, write(tmp_path / "shop", files), "greeting")
+        assert printed == "greeting 2.0\n"
+        return "".join(warning.message for warning in result.warnings)
+
+    assert warnings("greeting", "2.0") == ""
+    assert "the version in poetry.lock" in warnings("greeting", "1.0")
+    assert "asks for `greeting>=3`" in warnings("greeting>=3", "2.0")
+
+
+def test_a_run_warns_of_a_private_index_unless_uv_knows_it(packages: Path, tmp_path: Path) -> None:
+    for index, version in (("public", "9.0"), ("private", "1.0")):
+        link = f'<a href="own-{version}-py3-none-any.whl">own</a>'
+        add_wheel(write(packages / index / "own", {"index.html": link}), "own", version)
+    environ = {"UV_DEFAULT_INDEX": f"file://{packages}/public", "UV_NO_CONFIG": "0"}
+    with UvAgent(tmp_path, packages, environ=environ) as agent:
+        for index, lines, expected in [
+            ("private", "own", ("own 9.0\n", 1)),
+            ("private", f"--extra-index-url file://{packages}/private\nown", ("own 1.0\n", 0)),
+            ("private", "-e .", ("own 1.0\n", 0)),
+            ("public", "own", ("own 9.0\n", 0)),
+        ]:
+            table = pyproject("shop", "own", more=f'[[tool.uv.index]]\nurl = "file://{packages}/{index}"')
+            folder = write(tmp_path / "shop", {"pyproject.toml": table, "requirements.txt": lines})
+            result, printed = run(agent, folder, "own")
+            assert (printed, len(result.warnings)) == expected
+
+
+def test_the_scheduler_comes_only_from_a_path_or_url(agent: UvAgent, packages: Path, tmp_path: Path) -> None:
+    url = add_wheel(packages, "dts_scheduler").as_uri()
+    assert "List dts-client instead" in agent.start(script("dts-scheduler", code="pass")).result().error
+    wheel = add_wheel(folder := write(tmp_path / "shop", {"requirements.txt": ""}), "dts_scheduler")
+    for line in (f"dts-scheduler @ {url}", f"./{wheel.name}"):
+        assert output(agent, write(folder, {"requirements.txt": line}), "dts_scheduler") == "dts_scheduler 1.0\n"
+
+
+def test_a_stored_pylock_that_lacks_a_dependency_runs_with_a_warning(agent: UvAgent, tmp_path: Path) -> None:
+    lock = 'lock-version = "1.0"\ncreated-by = "uv"\npackages = []'
+    folder = write(tmp_path / "shop", {"pyproject.toml": pyproject("shop", "tally"), "pylock.toml": lock})
+    assert "don't get tally" in run(agent, folder, "true")[0].warnings[0].message

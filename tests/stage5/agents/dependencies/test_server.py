@@ -54,7 +54,9 @@ def test_a_uv_that_does_not_exist_stops_the_agent() -> None:
 @pytest.mark.long
 def test_a_script_waits_for_an_agent_with_uv(site: Site, packages: Path, work: Path, tmp_path: Path) -> None:
     (file := tmp_path / "greet").write_text(script("greeting", code="import greeting; greeting.main()"))
+    (tmp_path / "greet.lock").touch()
     submitted = site.dts("submit", "--json", "--file", file, "--dependencies", "inline")
+    assert "doesn't get the versions in" in submitted.stderr
     assert "no agent has uv" in submitted.stdout + submitted.stderr
     task_id = json.loads(submitted.stdout)["taskId"]
     until(lambda: "has no uv; install" in site.dts("get", task_id, "--explain").stdout, within=60)
@@ -148,5 +150,18 @@ def test_the_doctor_names_stored_projects_whose_lock_was_not_used(site: Site, tm
             files = client.bundles.upload({"root": str(tmp_path), "include": ["pyproject.toml", lock]})
             job = {"files": files, "task": {"content": "true", "dependencies": dependencies}}
             assert site.request("PUT", f"/api/v1/jobs/{Path(lock).stem}", job).status < 300
+        (tmp_path / "requirements.txt").write_text("six")
+        (tmp_path / "poetry.lock").write_text('[[package]]\nname = "six"\nversion = "1"')
+        files = client.bundles.upload({"root": str(tmp_path), "include": ["requirements.txt", "poetry.lock"]})
+        job = {"files": files, "task": {"content": "true", "dependencies": "project"}}
+        assert site.request("PUT", "/api/v1/jobs/loose", job).status < 300
+    task = {"type": "PYTHON", "content": script("dts-scheduler", code="pass"), "dependencies": "inline"}
+    assert site.request("PUT", "/api/v1/jobs/header", {"task": task}).status < 300
     report = site.dts("doctor", "--json", "--data", site.server.data).stdout
-    assert [text in report for text in ("poetry export", "versions in pylock.toml", "pdm.lock")] == [True, True, False]
+    assert "does not pin the version" in report
+    assert "List dts-client instead" in report
+    assert [text in report for text in ("install from poetry.lock", "versions in pylock.toml", "pdm.lock")] == [
+        True,
+        True,
+        False,
+    ]

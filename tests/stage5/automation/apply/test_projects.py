@@ -4,6 +4,7 @@ import socket
 from pathlib import Path
 
 import pytest
+from packaging.specifiers import SpecifierSet
 
 from dts_client import Client
 from dts_client.errors import InvalidTask
@@ -14,6 +15,10 @@ PROJECT = '[project]\nname = "shop"\nversion = "1"\ndependencies = ["six"]\n'
 PRIVATE = PROJECT + '[[tool.poetry.source]]\nname = "own"\nurl = "https://ann:hunter2@pypi.internal/simple"\n'
 LOCKED = '[[package]]\nname = "six"\nversion = "1.15.0"\n'
 PYLOCK = LOCKED.replace("package", "packages")
+URL = '"https://ann:hunter2@pypi.internal/simple"'
+EXPLICIT = f'{PROJECT}[[tool.uv.index]]\nname = "own"\nurl = {URL}\nexplicit = true\n[tool.uv.sources]\n'
+INDIRECT = LOCKED + '[[package]]\nname = "dates"\nversion = "2"\ndependencies = '
+NEWER, PINNED = PROJECT.replace("six", "six>=1.16"), {"requirements.txt": "six==1.15.0"}
 
 
 def messages(folder: Path, files: dict[str, str], sent: str) -> tuple[str, str]:
@@ -39,6 +44,10 @@ def messages(folder: Path, files: dict[str, str], sent: str) -> tuple[str, str]:
         ({"pyproject.toml": PRIVATE.replace("poetry", "pdm")}, ".", "sources in [tool.pdm]"),
         ({"pyproject.toml": PROJECT + '[tool.poetry.dependencies]\nsix = {path = "lib"}'}, ".", "poetry export"),
         ({"requirements.txt": "-r base.txt", "base.txt": ""}, "requirements.txt", "needs base.txt"),
+        *(
+            ({"requirements.txt": f"six{rest}"}, ".", "invalid line")
+            for rest in ("=1.15.0", " 1.15", "=>1", "==", ">1 <2")
+        ),
         ({"run": ""}, "run", "add uv.lock"),
     ],
 )
@@ -60,12 +69,35 @@ def test_an_exported_path_of_this_machine_is_refused(tmp_path: Path) -> None:
         ({"pdm.lock": LOCKED, "pylock.toml": PYLOCK.replace("15", "14")}, "does not pin the version in pdm.lock"),
         ({"pylock.toml": PYLOCK, "requirements.txt": "six"}, "does not pin the version in pylock.toml"),
         ({"pyproject.toml": PRIVATE, "requirements.txt": "six==1.15.0"}, "lacks the sources"),
+        ({**PINNED, "pyproject.toml": EXPLICIT + 'six = {index = "own"}'}, "sources in [tool.uv]"),
+        ({**PINNED, "pyproject.toml": EXPLICIT + 'pytest = {index = "own"}'}, ""),
+        ({**PINNED, "pyproject.toml": f"[tool.uv]\nindex-url = {URL}"}, "sources in [tool.uv]"),
+        ({**PINNED, "Pipfile": f"[[source]]\nurl = {URL}"}, "sources in Pipfile"),
+        ({**PINNED, "Pipfile": '[[source]]\nurl = "https://pypi.org/simple"'}, ""),
+        ({**PINNED, "uv.toml": f"index-url = {URL}"}, ""),
+        ({"poetry.lock": LOCKED, "requirements.txt": "-e ."}, "tasks get six"),
+        ({"poetry.lock": LOCKED, "requirements.txt": ".\nsix==1.15"}, ""),
+        ({"poetry.lock": INDIRECT + '{six = "*"}', "requirements.txt": "dates==2"}, "tasks get six"),
+        ({"pdm.lock": INDIRECT + '["six>=1"]', "requirements.txt": "dates==2"}, "tasks get six"),
+        ({"poetry.lock": INDIRECT + "{six = {optional = true}}", "requirements.txt": "dates==2"}, ""),
+        ({"pyproject.toml": NEWER, "pylock.toml": PYLOCK}, "asks for `six>=1.16`"),
+        ({**PINNED, "pyproject.toml": NEWER + '[tool.uv]\noverride-dependencies = ["six<1.16"]'}, ""),
+        ({"requirements.txt": "a [b, c] (>= 1, != 2.*)\nd===1!2+cpu\ne==${E}\nf~=1.0 ; os_name=='nt'"}, ""),
         ({"pylock.prod.toml": PYLOCK}, "don't get the versions in pylock.prod.toml"),
     ],
 )
 def test_only_a_doubtful_export_gets_a_warning(tmp_path: Path, files: dict[str, str], warning: str) -> None:
     errors, warnings = messages(tmp_path, files, ".")
     assert (errors, warning in warnings, bool(warnings)) == ("", True, bool(warning))
+
+
+@pytest.mark.parametrize("operator", ["<", "<=", "==", "!=", ">=", ">", "~="])
+def test_bounds_are_compared_as_pip_does(tmp_path: Path, operator: str) -> None:
+    for bound in ("1.9", "1.9.0", "1.15", "1.15.1", *(("1.*", "2.*") if operator in ("==", "!=") else ())):
+        files = {**PINNED, "pyproject.toml": PROJECT.replace("six", f"six{operator}{bound}")}
+        assert any(messages(tmp_path / bound.replace("*", "x"), files, ".")) != (
+            "1.15.0" in SpecifierSet(operator + bound)
+        )
 
 
 def test_the_client_and_the_other_commands_check_only_the_files_of_projects(tmp_path: Path) -> None:
