@@ -9,7 +9,7 @@ import hashlib
 import os
 import re
 import tomllib
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
@@ -85,8 +85,6 @@ class Project:
         else:
             self._add_local(".", self.source)
         self.requires_python = self._python_versions()
-        if self.source in (REQUIREMENTS, PYPROJECT):
-            self._refuse_scheduler()
 
     def has(self, path: str | Path) -> bool:
         """Return whether a file or folder is among the task's files."""
@@ -103,12 +101,6 @@ class Project:
         """Return a value that is equal for projects that need the same environment."""
         contents = {**self.files, "": repr(self.packages).encode()}
         return [(path, hashlib.sha256(data).hexdigest()) for path, data in sorted(contents.items())]
-
-    def _refuse_scheduler(self) -> None:
-        tables = [self.table(path) for path in self.files if Path(path).name == PYPROJECT]
-        bound = [package_name(name) for sources in setting(tables, "tool", "uv", "sources") for name in sources]
-        if SCHEDULER not in (*bound, *(package.name for package in self.packages.values())):
-            refuse_scheduler([*self.requirements, *map(str, setting(tables, "project", "dependencies"))])
 
     def _unreadable_lock(self) -> str:
         locks = (lock for lock in EXPORTS if (self.root / lock).is_file())
@@ -276,16 +268,6 @@ def without_client(requirement: str) -> list[str]:
     if package_name(requirement) != CLIENT and not _CLIENT_BY_PATH.match(requirement):
         return [requirement]
     return _DJANGO_EXTRA if "[django]" in requirement else []
-
-
-def refuse_scheduler(requirements: Sequence[str]) -> None:
-    """Raise ValueError if uv would ask an index for the package of all of dts."""
-    located = any(re.search(r"(?i)dts[-_.]scheduler([^;]*@|-\d)|^--no-index", line) for line in requirements)
-    if SCHEDULER in map(package_name, requirements) and not located:
-        raise ValueError(
-            f"{SCHEDULER} is not installed from an index, because a stranger can own that name there. "
-            f"List {CLIENT} instead, or give the path or URL of a wheel"
-        )
 
 
 def export_advice(lock: str) -> str:

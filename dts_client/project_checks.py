@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import lru_cache
 
@@ -16,6 +16,7 @@ from dts_client.project import (
     PYLOCK,
     PYPROJECT,
     REQUIREMENTS,
+    SCHEDULER,
     Project,
     export_advice,
     package_name,
@@ -41,8 +42,27 @@ def check_project(files: Selected) -> list[str]:
         raise InvalidBundle(f"the lock or a {PYPROJECT} is not valid. Lock the project again") from None
 
 
+def scheduler_from_index(requirements: Sequence[str]) -> Iterator[str]:
+    """Yield a message if uv would ask an index for the package of all of dts."""
+    located = any(re.search(r"(?i)dts[-_.]scheduler([^;]*@|-\d)|^--no-index", line) for line in requirements)
+    if SCHEDULER in map(package_name, requirements) and not located:
+        yield (
+            f"{SCHEDULER} comes from an index, where a stranger can own that name. "
+            f"List {CLIENT} instead, or give the path or URL of a wheel"
+        )
+
+
+def _unbound_scheduler(project: Project) -> Iterator[str]:
+    tables = [project.table(path) for path in project.files if path.endswith(PYPROJECT)]
+    bound = [package_name(name) for sources in setting(tables, "tool", "uv", "sources") for name in sources]
+    if SCHEDULER not in (*bound, *(package.name for package in project.packages.values())):
+        yield from scheduler_from_index([*project.requirements, *map(str, setting(tables, "project", "dependencies"))])
+
+
 def unused_settings(project: Project) -> Iterator[str]:
-    """Yield a message for each lock or source of packages that uv would not use. Raises OSError."""
+    """Yield a message for each lock or source of packages that uv would not use, or lacks. Raises OSError."""
+    if project.source in (REQUIREMENTS, PYPROJECT):
+        yield from _unbound_scheduler(project)
     if project.source != PYPROJECT:
         return
     for lock in locks_of(project):

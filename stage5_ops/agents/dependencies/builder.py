@@ -19,7 +19,7 @@ from common.domain.script_header import ScriptHeader
 from common.domain.stage5.attempt_paths import AttemptPaths
 from common.executors.commands import inherited_environment
 from common.executors.context import ExecutorContext
-from dts_client.project import CLIENT, Project, package_name, refuse_scheduler, without_client
+from dts_client.project import CLIENT, Project, package_name, without_client
 from stage5_ops.agents.dependencies.environments import Environments
 from stage5_ops.agents.dependencies.project_install import (
     OVERRIDES,
@@ -86,7 +86,6 @@ class Builder:
             elif isinstance(wanted, Project):
                 yield self._environments.build(key, build_files(wanted), fill, pause, read_only=True)
             else:
-                refuse_scheduler(wanted.dependencies)
                 # A file, because a URL may have a password, and all users can see the arguments of a process.
                 lines = [f"{line}\n" for listed in wanted.dependencies for line in without_client(listed)]
                 files = {_REQUIREMENTS: "".join(lines).encode(), **client_files()}

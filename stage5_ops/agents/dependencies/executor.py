@@ -9,13 +9,13 @@ from pathlib import Path
 
 from common.contracts import Cancellation, Executor, Output
 from common.domain.result import Reason, Result, failure, stopped_result
-from common.domain.script_header import read_header
+from common.domain.script_header import ScriptHeader, read_header
 from common.domain.task import Task
 from common.executors.context import ExecutorContext
 from common.executors.failures import machine_failure
 from common.executors.task_files import VIRTUAL_ENV, with_python_path
 from dts_client.project import Project, package_name
-from dts_client.project_checks import unused_settings
+from dts_client.project_checks import scheduler_from_index, unused_settings
 from dts_client.project_exports import export_warnings
 from stage5_ops.agents.dependencies.builder import Builder
 from stage5_ops.agents.dependencies.environments import Environments
@@ -59,7 +59,7 @@ class DependenciesExecutor:
                 messages = held if project or task.workflow else output
                 wanted = project or read_header(str(spec.content))
                 venv = in_use.enter_context(builder.environment(wanted, steps, messages, reuse=spec.reuse))
-                unused = list(_other_packages(project, venv, context)) if project else []
+                unused = list(_other_packages(wanted, venv, context))
                 time_left = steps.time_left()
             except ValueError as error:
                 return failure(Reason.SPAWN_ERROR, f"dependencies: {error}")
@@ -89,7 +89,10 @@ class DependenciesExecutor:
             return self._builders[key]
 
 
-def _other_packages(project: Project, venv: Path, context: ExecutorContext) -> Iterator[str]:
+def _other_packages(project: Project | ScriptHeader, venv: Path, context: ExecutorContext) -> Iterator[str]:
+    if not isinstance(project, Project):
+        yield from scheduler_from_index(project.dependencies)
+        return
     # New bundles with unused settings are refused. Stored ones keep running.
     yield from unused_settings(project)
     yield from _replaced_index(project, context)

@@ -16,8 +16,8 @@ from common.domain.workflows.workflow import Workflow
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
 from dts_client.bundle_format import InvalidBundle
-from dts_client.project import PYLOCK, PYPROJECT, Project, refuse_scheduler
-from dts_client.project_checks import unused_settings
+from dts_client.project import PYLOCK, PYPROJECT, Project
+from dts_client.project_checks import scheduler_from_index, unused_settings
 from dts_client.project_exports import export_warnings
 from stage5_ops.agents.bundles.copies import unpack
 from stage5_ops.history.archive.objects.errors import MissingObject
@@ -38,7 +38,7 @@ def project_findings(settings: Settings, store: TaskStore, definition: _Definiti
     tasks = tasks_by_path(definition.task, definition.workflow).values()
     for script in (task.content for task in tasks if task.dependencies == "inline"):
         try:
-            refuse_scheduler(read_header(str(script)).dependencies)
+            yield from scheduler_from_index(read_header(str(script)).dependencies)
         except ValueError as error:
             yield f"dependencies: {error}"
     bundles = {nearest_files(task, definition.workflow, definition) for task in tasks if task.dependencies == "project"}

@@ -209,9 +209,17 @@ def test_a_run_warns_of_a_private_index_unless_uv_knows_it(packages: Path, tmp_p
             assert (printed, len(result.warnings)) == expected
 
 
-def test_the_scheduler_comes_only_from_a_path_or_url(agent: UvAgent, packages: Path, tmp_path: Path) -> None:
+def test_the_scheduler_needs_a_path_or_url(agent: UvAgent, packages: Path, tmp_path: Path) -> None:
     url = add_wheel(packages, "dts_scheduler").as_uri()
-    assert "List dts-client instead" in agent.start(script("dts-scheduler", code="pass")).result().error
+    assert "List dts-client instead" in agent.start(script("dts-scheduler", code="pass")).result().warnings[0].message
+    for name, text in {
+        "requirements.txt": "DTS_Scheduler>=0.9",
+        "pyproject.toml": pyproject("a", "dts-scheduler"),
+    }.items():
+        stored = write(tmp_path / name, {name: text})
+        with pytest.raises(InvalidBundle, match="List dts-client instead"):
+            check_project(select(["."], stored))
+        assert "List dts-client instead" in run(agent, stored, "true")[0].warnings[0].message
     wheel = add_wheel(folder := write(tmp_path / "shop", {"requirements.txt": ""}), "dts_scheduler")
     for line in (f"dts-scheduler @ {url}", f"./{wheel.name}"):
         assert output(agent, write(folder, {"requirements.txt": line}), "dts_scheduler") == "dts_scheduler 1.0\n"

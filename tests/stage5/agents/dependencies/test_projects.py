@@ -173,8 +173,6 @@ def test_a_failed_build_names_the_package_or_the_python(agent: UvAgent, tmp_path
         ({"requirements.txt": "-r /srv/base.txt"}, "outside the task's files"),
         ({"requirements.txt": "-e ../library"}, "outside the task's files"),
         ({"requirements.txt": "-e .", "setup.py": ""}, "Write a pyproject.toml"),
-        ({"requirements.txt": "DTS_Scheduler[uv]>=0.9"}, "List dts-client instead"),
-        ({"pyproject.toml": pyproject("shop", "dts-scheduler")}, "List dts-client instead"),
         ({"requirements.txt": "", ".python-version": "my-env"}, "a version like 3.12"),
         ({"pyproject.toml": "[project"}, "pyproject.toml is not valid"),
         ({"pyproject.toml": "project = 1"}, "pyproject.toml is not valid"),
