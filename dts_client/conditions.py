@@ -1,6 +1,7 @@
-"""Compares a value with the `equals` of a condition, for the server and for the test mode. Internal."""
+"""Compares a value with the `equals` or the pointer of a reference, for the server and for the test mode. Internal."""
 
 import json
+import re
 from contextlib import suppress
 
 LONGEST = 60
@@ -8,6 +9,7 @@ LONGEST = 60
 _BOOLEANS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 _TYPES = {str: "text", bool: "boolean", int: "number", float: "number", list: "list", dict: "object"}
 MISMATCH = "onlyIf: the value is {} ({}), but `equals` is {} ({}); give both the same type"
+WRONG_SHAPE = "{}, because a value of the type {} can't have the part {}; correct `at`"
 
 
 def matches(value: object, equals: object) -> bool | None:
@@ -18,6 +20,11 @@ def matches(value: object, equals: object) -> bool | None:
     if type_name(value) == type_name(equals):
         return value == equals or (isinstance(value, str) and value.strip() == str(equals).strip())
     return None if isinstance(value, list | dict) or _meaning(value) == _meaning(equals) else False
+
+
+def can_have(value: object, part: str) -> bool:
+    """Return whether one part of a pointer fits the type of a value. A null may stand for any type."""
+    return bool(re.fullmatch("0|[1-9][0-9]*", part)) if isinstance(value, list) else isinstance(value, dict | None)
 
 
 def type_name(value: object) -> str:

@@ -5,7 +5,7 @@ from contextlib import suppress
 from typing import Any
 
 from dts_client.arguments import MAX_ITEMS
-from dts_client.conditions import MISMATCH, matches, quoted, type_name
+from dts_client.conditions import MISMATCH, WRONG_SHAPE, can_have, matches, quoted, type_name
 from dts_client.http import Document
 from dts_client.status import Status
 from dts_client.testing.records import Record, references_of
@@ -17,6 +17,10 @@ class BadValue(Exception):
 
 class Skipped(BadValue):
     """The step with the value was skipped."""
+
+
+class WrongShape(BadValue):
+    """The pointer can never fit such a value, so no default applies."""
 
 
 class Values:
@@ -72,8 +76,8 @@ class Values:
             raise BadValue(f"{_written(reference)}: only jobs have parameters; pass the value itself")
         try:
             return self._select(reference, name, self._returned(reference) if "task" in reference else given[name])
-        except BadValue:
-            if "default" in reference:
+        except BadValue as error:
+            if "default" in reference and not isinstance(error, WrongShape):
                 with suppress(Skipped):
                     return self._read(reference["default"], {})
             raise
@@ -84,7 +88,10 @@ class Values:
             try:
                 value = children[part.replace("~1", "/").replace("~0", "~")]
             except (KeyError, TypeError):
-                raise BadValue(f"the value of {name!r} has nothing at {reference['at']}") from None
+                why = f"the value of {name!r} has nothing at {reference['at']}"
+                if can_have(value, part):
+                    raise BadValue(why) from None
+                raise WrongShape(WRONG_SHAPE.format(why, type_name(value), repr(part))) from None
         return value
 
     def _returned(self, reference: Document) -> Any:

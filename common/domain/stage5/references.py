@@ -11,7 +11,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_valida
 from common.domain.names import error_message
 from common.domain.phrases import phrase
 from common.domain.validation import DOCUMENT_CONFIG, BadField
-from dts_client.conditions import MISMATCH, matches, quoted, type_name
+from dts_client.conditions import MISMATCH, WRONG_SHAPE, can_have, matches, quoted, type_name
 
 ITEM = "item"
 """The parameter that has the item in a step with `forEach`."""
@@ -113,10 +113,16 @@ class Reference(BaseModel):
         """Return it as it is written. `of` reads that."""
         return self.model_dump(by_alias=True, exclude_defaults=True)
 
+    def check_shape(self, value: object, part: str) -> None:
+        """Raise BadValue if a part of its pointer can never fit such a value. No default may hide that."""
+        if not can_have(value, part):
+            raise BadValue(phrase("reference.shape", WRONG_SHAPE, self.finds_nothing, type_name(value), repr(part)))
+
     def select(self, value: Any) -> Any:
         """Return the part of an item or a parameter that it points at, or else its default. Raises BadValue."""
         for part in self.at.split("/")[1:]:
             if not (found := children_at(value, part)):
+                self.check_shape(value, part)
                 if self.has_default:
                     return self.default
                 raise BadValue(self.finds_nothing)

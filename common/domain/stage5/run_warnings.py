@@ -15,7 +15,7 @@ from dts_client.status import RunWarning
 
 LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "restarted"
 SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
-CLEAN_UP_SKIPPED = "clean-up-skipped"
+CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
 MOST = 10
 """The most warnings that an attempt reports, and that a workflow shows of one kind."""
 LONGEST = 1000
@@ -61,13 +61,13 @@ def upload_lost(agent: str) -> str:
     return phrase("run-warning.upload-lost", english, agent)
 
 
-def clean_up_skipped(step: str) -> str:
-    """Return the message about a step with `when: always` that lacks a value."""
+def clean_up_skipped(step: str, when: str) -> str:
+    """Return the message about a step with `when: always` or `when: failure` that lacks a value."""
     english = (
-        "{} has `when: always`, but did not run, because it uses the value of a skipped step; "
+        "{} has `when: {}`, but did not run, because it uses the value of a skipped step; "
         "give that reference a `default`"
     )
-    return phrase("run-warning.clean-up", english, step)
+    return phrase("run-warning.clean-up", english, step, when)
 
 
 def _message(record: Mapping[str, Any]) -> str:
@@ -75,12 +75,22 @@ def _message(record: Mapping[str, Any]) -> str:
         # It comes from this task of a child run.
         return phrase("in-field", "{}: {}", record["inner"], _message({**record, "inner": ""}))
     if record["kind"] == CLEAN_UP_SKIPPED:
-        return clean_up_skipped(record["step"])
+        return clean_up_skipped(record["step"], record.get("when", "always"))
+    if record["kind"] == STALE_VALUE:
+        english = (
+            "it used the value that {} had before a retry, and was not repeated; "
+            "if that value has changed, start a new run"
+        )
+        return phrase("run-warning.stale", english, record["step"])
     if "message" in record:
         message = str(record["message"])
         if record["kind"] == SECRET_IN_ARTIFACT:
             return phrase("run-warning.secret", "{}", message)
         return phrase("run-warning.artifact", "{}", message) if record["kind"] == ARTIFACT_DROPPED else message
+    return _about_agent(record)
+
+
+def _about_agent(record: Mapping[str, Any]) -> str:
     agent = record["agent"]
     if record["kind"] == ARTIFACT_DROPPED:
         return upload_lost(agent)

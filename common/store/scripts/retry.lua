@@ -72,8 +72,9 @@ end
 
 -- Returns the followers of these tasks, each as {id, the task that it follows}. Returns nothing if a task that needs
 -- one of them is ready or running: a clean-up must not run beside the work that it cleans up after.
+-- Also returns the tasks of workflows that need one of them, but have succeeded and are not repeated.
 local function followers_of(ids)
-  local followers, queue, seen = {}, {}, {}
+  local followers, kept, queue, seen = {}, {}, {}, {}
   for _, id in ipairs(ids) do
     if not stays_skipped(id) then
       queue[#queue + 1], seen[id] = id, true
@@ -83,8 +84,8 @@ local function followers_of(ids)
   while queue[at] do
     for _, list in ipairs(dependents_of(queue[at])) do
       for _, id in ipairs(seen[list] and {} or list) do
-        local status, waits, reason, when, deleted =
-          unpack(fields(key_of(id), 'status', 'waitsFor', 'reason', 'when', 'deleted'), 1, 5)
+        local status, waits, reason, when, deleted, workflow =
+          unpack(fields(key_of(id), 'status', 'waitsFor', 'reason', 'when', 'deleted', 'workflow'), 1, 6)
         if status and not deleted and not seen[id] then
           if final[status] and (reason == 'SKIPPED' or when == 'always' or when == 'failure') then
             followers[#followers + 1], queue[#queue + 1] = { id, queue[at] }, id
@@ -92,6 +93,8 @@ local function followers_of(ids)
             queue[#queue + 1] = id
           elseif not final[status] then
             return
+          elseif status == 'SUCCESS' and workflow then
+            kept[#kept + 1] = id
           end
         end
         seen[id] = true
@@ -100,7 +103,7 @@ local function followers_of(ids)
     end
     at = at + 1
   end
-  return followers
+  return followers, kept
 end
 
 -- Sets an ended task to PENDING. `follows` is the needed task that runs again, if that is the cause.
@@ -160,13 +163,13 @@ end
 local function retry(ids)
   local first = ids[1]
   ids = stage5.with_items_and_steps(ids)
-  local followers = ids and followers_of(ids)
-  if not followers then
+  local followers, kept = followers_of(ids or {})
+  if not (ids and followers) then
     return 'STALE_STATE'
   end
   stage5.add_following_items(followers)
-  for i = 1, #ids + #followers do
-    if stage5.is_archived(ids[i] or followers[i - #ids][1]) then
+  for i = 1, #ids + #followers + #kept do
+    if stage5.is_archived(ids[i] or kept[i - #ids - #followers] or followers[i - #ids][1]) then
       return 'ARCHIVED'
     end
   end
@@ -183,6 +186,7 @@ local function retry(ids)
   for _, follower in ipairs(followers) do
     reopen(follower[1], follower[2])
   end
+  stage5.warn_of_stale_values(kept, reopened)
   return 'OK'
 end
 

@@ -10,7 +10,14 @@ from typing import Any, TypeVar, cast
 from common.domain.phrases import Phrase, id_of, phrase
 from common.domain.result import Reason, Result, exit_result, stopped_result
 from common.domain.stage5.budget import is_about_budget
-from common.domain.stage5.run_warnings import ARTIFACT_DROPPED, CLEAN_UP_SKIPPED, LEFT_OUT, RESTARTED, Warnings
+from common.domain.stage5.run_warnings import (
+    ARTIFACT_DROPPED,
+    CLEAN_UP_SKIPPED,
+    LEFT_OUT,
+    RESTARTED,
+    STALE_VALUE,
+    Warnings,
+)
 from common.domain.status import Status
 from common.domain.task import UNPLACEABLE, Task, TaskSpec
 from common.service.operations import Document
@@ -66,7 +73,8 @@ _UNPLACEABLE = Phrase(UNPLACEABLE + _NO_AGENT, "unplaceable", _NO_AGENT)
 _ITS_TURN = phrase("runner.waits", "it waits for its turn")
 _CHOSEN = phrase("runner.chosen", "the agent could run it, and had a free slot")
 _WARNINGS = {
-    CLEAN_UP_SKIPPED: phrase("runner.clean-up", "a step that should always run was skipped"),
+    CLEAN_UP_SKIPPED: phrase("runner.clean-up", "a clean-up or an alarm was skipped"),
+    STALE_VALUE: phrase("runner.stale", "a step used a value from before a retry"),
     LEFT_OUT: phrase("runner.left-out", "a machine was left out; an operator can see which one"),
     ARTIFACT_DROPPED: phrase("runner.artifact", "an artifact was not kept; an operator can see the details"),
     RESTARTED: phrase("runner.restarted", "a command was started again after its agent was lost or stopped"),

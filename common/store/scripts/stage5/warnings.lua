@@ -49,6 +49,35 @@ local function withdraw_skip_warning(task)
   end
 end
 
+-- Warns of those `kept` tasks that have used the value of a step that runs again. The keys of `reopened` are task ids.
+local function warn_of_stale_values(kept, reopened)
+  local again = {}
+  for id in pairs(kept[1] and reopened or {}) do
+    -- The id of a shard or an item is that of its step with a number.
+    again[id], again[string.match(id, '^(.*)%.%d+$') or id] = true, true
+  end
+  for _, id in ipairs(kept) do
+    local task = space .. 'task:' .. id
+    local step, workflow = unpack(fields(task, 'step', 'workflow'), 1, 2)
+    local plan = decoded(step)
+    local values = { plan.onlyIf or false, plan.forEach or false }
+    for _, value in pairs(plan.params or {}) do
+      values[#values + 1] = value
+    end
+    for _, value in ipairs(values) do
+      while type(value) == 'table' and type(value.task) == 'string' do
+        if again[workflow .. '.' .. value.task] then
+          -- Older processes can show only the `message`.
+          add_warnings(task, '{"kind":"stale-value","step":' .. cjson.encode(value.task)
+            .. ',"message":"it used a value from before a retry"}\n')
+          queue_for_archive(id, task)
+        end
+        value = value.default
+      end
+    end
+  end
+end
+
 -- Returns a warning of the task `name` of a child run as a line for the step of that run, and the warning's kind.
 local function as_inner_warning(line, name)
   local inner = decoded(line).inner

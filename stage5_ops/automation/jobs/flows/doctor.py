@@ -3,29 +3,35 @@
 from collections.abc import Iterator
 
 from common.domain.schedules.schedule import Schedule
-from common.domain.workflows.workflow import Workflow
+from common.domain.stage5.references import Reference
+from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import Lookup
+from stage5_ops.automation.jobs.references.step_types import inner_steps
 
 
 def changed_references(store: TaskStore, definition: Job | Schedule) -> Iterator[str]:
     """Yield the places that the definitions alone reveal. Masked values and wrong types show only in a run."""
     if definition.workflow:
-        yield from _of_workflow(definition.workflow)
+        yield from _of_workflow(stored_jobs(store), definition.workflow)
     if isinstance(definition, Job):
         yield from _of_follower(stored_jobs(store), definition)
 
 
-def _of_workflow(workflow: Workflow) -> Iterator[str]:
-    skippable = _skippable(workflow)
+def _of_workflow(lookup: Lookup, workflow: Workflow) -> Iterator[str]:
     for name, step in workflow.tasks.items():
+        warns = step.when != "success" and step.references and step.only_if is not False
+        skippable = _skippable(workflow, step) if warns else ()
         for place, reference in step.references.items():
-            lacks = reference.task in skippable and not reference.has_default and place[-1] != "default"
-            if lacks and step.when == "always":
-                where = ".".join(("workflow", "tasks", name, *place))
+            if reference.has_default or place[-1] == "default":
+                continue
+            where = ".".join(("workflow", "tasks", name, *place))
+            if reference.task in skippable:
                 yield f"{where}: if {reference.task!r} is skipped, so is this step, with a warning; add a `default`"
+            elif inner := _skippable_inside(lookup, workflow, reference):
+                yield f"{where}: if {inner} is skipped, this step is skipped instead of failing; add a `default`"
 
 
 def _of_follower(lookup: Lookup, job: Job) -> Iterator[str]:
@@ -33,8 +39,10 @@ def _of_follower(lookup: Lookup, job: Job) -> Iterator[str]:
         return
     skippable = _skippable(first.job.workflow) if first.job.workflow else ()
     for name, reference in job.after.references.items():
-        if reference.task in skippable and not reference.has_default:
-            yield f"after.params.{name}: if {reference.task!r} is skipped, this job does not start; add a `default`"
+        inner = first.job.workflow and _skippable_inside(lookup, first.job.workflow, reference)
+        source = repr(reference.task) if reference.task in skippable else inner
+        if source and not reference.has_default:
+            yield f"after.params.{name}: if {source} is skipped, this job does not start; add a `default`"
         elif reference.param and not job.any_input and (origin := _untrusted_origin(lookup, job, name)):
             yield (
                 f"after.params.{name}: the value comes from the untrusted job {origin!r}, so this job runs untrusted, "
@@ -42,13 +50,21 @@ def _of_follower(lookup: Lookup, job: Job) -> Iterator[str]:
             )
 
 
-def _skippable(workflow: Workflow) -> set[str]:
-    """Return the steps that can be skipped in a run that succeeds."""
+def _skippable_inside(lookup: Lookup, workflow: Workflow, reference: Reference) -> str:
+    """Name the step of a child job that a reference points at, if it can be skipped; or return ''."""
+    source = workflow.tasks.get(reference.task)
+    path = inner_steps(lookup, source, reference.at) if source else ()
+    return next((f"{name!r} of the job {job_id!r}" for job_id, inner, name in path if name in _skippable(inner)), "")
+
+
+def _skippable(workflow: Workflow, user: WorkflowTaskSpec | None = None) -> set[str]:
+    """Return the steps that can be skipped in a run that succeeds, except by a condition that `user` shares."""
+    only_if, when = (user.only_if, user.when) if user else (None, "")
     found = set[str]()
     for name in workflow.in_order():
         step = workflow.tasks[name]
         follows = any(to.task in found and not to.has_default for to in step.references.values())
-        if follows or step.when == "failure" or step.only_if not in (None, True):
+        if follows or step.when not in ("success", "always", when) or step.only_if not in (None, True, only_if):
             found.add(name)
     return found
 

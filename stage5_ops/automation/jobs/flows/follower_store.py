@@ -37,7 +37,7 @@ class FollowerStore:
         args: list[str | int] = [member, encode_phrases([why]) or why, int(seconds * 1000)]
         return bool(self._scripts.call("postpone_follower", self._by, keys, args))
 
-    def skip(self, member: str, job_id: str, skip: SkippedStart) -> None:
-        """Forget a start, and keep its reason with the job."""
-        keys = [self._keys.after_due, self._keys.job(job_id)]
-        self._scripts.call("skip_follower", self._by, keys, [member, json.dumps(skip)])
+    def skip(self, member: str, job_id: str, skip: SkippedStart) -> bool:
+        """Forget a start, and keep its reason with the job. Returns False instead if it is listed as waiting."""
+        keys = [self._keys.after_due, self._keys.job(job_id), self._keys.after_troubles]
+        return bool(self._scripts.call("skip_follower", self._by, keys, [member, json.dumps(skip)]) == "OK")

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any, Self
 
 from common.domain.errors import DtsError, InvalidJob
-from common.domain.phrases import phrase
+from common.domain.phrases import find_phrase, phrase
 from common.domain.stage5.references import BadValue, Reference
 from common.domain.status import Answer
 from common.domain.timestamps import from_seconds, to_seconds
@@ -22,9 +22,10 @@ from common.process.failpoints import failpoint
 from common.process.service import UNTIL_WOKEN, Service
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.after import After
+from stage5_ops.automation.jobs.documents import SkippedStart
 from stage5_ops.automation.jobs.flows.follower_store import FollowerStore
 from stage5_ops.automation.jobs.flows.run_values import RunValues, Sources, read_run_values, sources_of
-from stage5_ops.automation.jobs.flows.sources import NoValue, Skipped, Source, ended_by_items, value_for
+from stage5_ops.automation.jobs.flows.sources import Skipped, Source, ended_by_items, value_for, with_advice
 from stage5_ops.automation.jobs.starting import Cause, JobStarter, Start
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.base.runs import RunRef
@@ -116,10 +117,11 @@ class Followers(Service):
         try:
             params, untrusted = self._params(after, due, end)
         except Skipped as error:
+            skip = SkippedStart(at=from_seconds(end.time), after=due.run.id, reason=str(error))
+            # An alarm or a clean-up must not be dropped unnoticed.
+            if after.when != "success" or not self._starts.skip(member, due.follower, skip):
+                return with_advice(error)
             log.warning("%s is skipped after %s: %s", due.follower, due.run.id, error)
-            self._starts.skip(
-                member, due.follower, {"at": from_seconds(end.time), "after": due.run.id, "reason": str(error)}
-            )
             return ""
         cause = Cause(("follows", member), end.jobs, end.time, untrusted=untrusted)
         start = Start(due.follower, params, end.started_by, revision=stored.revision)
@@ -144,10 +146,7 @@ class Followers(Service):
             except Skipped:
                 raise
             except BadValue as error:
-                why = str(error)
-                if isinstance(error, NoValue):
-                    why = phrase("flow.give-default", "{}; give the reference a `default`", why)
-                errors.append(phrase("in-field", "{}: {}", f"after.params.{name}", why))
+                errors.append(phrase("in-field", "{}: {}", f"after.params.{name}", with_advice(error)))
             if params[name] is None and (reference.param or reference.has_default):
                 # The parameter is left out, so the follower's own default applies.
                 del params[name]
@@ -164,6 +163,9 @@ class Followers(Service):
         name = reference.task or reference.param
         gaps = Source(found.values, found.gaps).gaps_at(name)
         if name not in found.values and not gaps:
+            step = self._store.get(f"{due.run.id}.{name}") if reference.task else None
+            if step and step.result and find_phrase(step.result.error, "nested.large-unused"):
+                raise BadValue(phrase("in-field", "{}: {}", name, step.result.error))
             raise BadValue(phrase("flow.none", "that run has no value for {}", str(reference)))
         return Source(found.values.get(name), gaps), found.trusted
 

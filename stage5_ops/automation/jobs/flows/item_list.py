@@ -22,7 +22,7 @@ from common.store.fields import names_of
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.jobs.flows.binding import Binder
-from stage5_ops.automation.jobs.flows.sources import Source, value_for
+from stage5_ops.automation.jobs.flows.sources import Source, value_for, with_advice
 from stage5_ops.automation.jobs.flows.steps import Step, Wait
 from stage5_ops.automation.jobs.flows.usage import references_of
 from stage5_ops.automation.jobs.flows.values import Values
@@ -111,7 +111,9 @@ class ItemList:
             try:
                 batch.append(self._item(number))
             except (Rejected, BadValue) as error:
-                raise InvalidWorkflow(phrase("items-invalid", "forEach: item {}: {}", number, str(error))) from None
+                raise InvalidWorkflow(
+                    phrase("items-invalid", "forEach: item {}: {}", number, with_advice(error))
+                ) from None
             size += batch[-1].size
             if size >= BATCH_SIZE:
                 break

@@ -35,7 +35,7 @@ class Skips:
         """
         for reference in (step.plan.only_if, step.plan.for_each, *map(reference_in, step.plan.params.values())):
             if isinstance(reference, Reference) and reference.task and (end := values.skip(step, reference)):
-                return self._with_warning(step, values, end) if step.stored.when == "always" else end
+                return self._with_warning(step, values, end) if step.stored.when in ("always", "failure") else end
         return self._by_condition(step, values)
 
     def _with_warning(self, step: Step, values: Values, end: End) -> End:
@@ -43,8 +43,9 @@ class Skips:
             if self._by_condition(step, values):
                 # Its author does not want it to run anyway.
                 return end
+        name, when = _name(step), step.stored.when
         # Older processes can show only the `message`.
-        warning = {"kind": CLEAN_UP_SKIPPED, "step": _name(step), "message": clean_up_skipped(_name(step))}
+        warning = {"kind": CLEAN_UP_SKIPPED, "step": name, "when": when, "message": clean_up_skipped(name, when)}
         return replace(end, fields={**end.fields, StoredTask.run_warning.name: encode_warnings([warning])})
 
     def _by_condition(self, step: Step, values: Values) -> End | None:

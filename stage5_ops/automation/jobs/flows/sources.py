@@ -79,17 +79,14 @@ def ended_by_items(reason: str | None) -> bool:
 
 def value_for(reference: Reference, read: Read) -> Any:
     """Return the value that a reference stands for. Raises BadValue, which may be Skipped."""
-    if (found := resolve(reference, read)).is_masked:
+    if (found := resolve(reference, read, whole=True)).is_masked:
         raise _masked(reference)
     return found.value
 
 
-def resolve(reference: Reference, read: Read) -> Source:
-    """Like `value_for`, but parts of the result may be masked."""
-
-    @cache
-    def default() -> Source:
-        return resolve(reference.fallback, read) if reference.fallback else Source(reference.default)
+def resolve(reference: Reference, read: Read, *, whole: bool = False) -> Source:
+    """Like `value_for`, but parts of the result may be masked. With `whole`, those of a default may not."""
+    default = cache(lambda: _default(reference, read, whole=whole))
 
     def instead(missing: NoValue) -> Source:
         if not reference.has_default:
@@ -112,6 +109,19 @@ def resolve(reference: Reference, read: Read) -> Source:
     return Source.of_list([instead(_missing(reference, part.gaps)) if part.gaps in MISSING else part for part in parts])
 
 
+def with_advice(error: Exception) -> str:
+    """Return the text of an error, with the advice to add a default if that would help."""
+    if isinstance(error, NoValue):
+        return phrase("flow.give-default", "{}; give the reference a `default`", str(error))
+    return str(error)
+
+
+def _default(reference: Reference, read: Read, *, whole: bool) -> Source:
+    if not (fallback := reference.fallback):
+        return Source(reference.default)
+    return Source(value_for(fallback, read)) if whole else resolve(fallback, read)
+
+
 def _select(reference: Reference, source: Source) -> Source:
     for part in reference.at.split("/")[1:]:
         gaps, found = source.gaps_at(unescaped(part)), children_at(source.value, part)
@@ -119,7 +129,10 @@ def _select(reference: Reference, source: Source) -> Source:
             # A mask may have replaced the key, or the whole object.
             names = list(source.value) if isinstance(source.value, dict) else source.value
             hidden = gaps == MASKED and not isinstance(source.value, list) and has_mask(names)
-            raise _masked(reference) if hidden else NoValue(reference.finds_nothing)
+            if hidden:
+                raise _masked(reference)
+            reference.check_shape(source.value, part)
+            raise NoValue(reference.finds_nothing)
         source = Source(found[0] if found else None, gaps)
     if source.gaps in MISSING:
         raise _missing(reference, source.gaps)

@@ -14,17 +14,21 @@ from common.domain.status import FINAL, Status
 from common.domain.workflows.expansion import name_of, task_id_of
 from common.store.codec import decode_error
 from common.store.tasks import TaskStore
+from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.jobs.flows.delivery import read_values
 from stage5_ops.automation.jobs.flows.sharing import SMALL, Sharing
 from stage5_ops.automation.jobs.flows.sources import Skipped, Source, ended_by_items, gaps_of_task, resolve, value_for
 from stage5_ops.automation.jobs.flows.steps import End, Step
 from stage5_ops.automation.jobs.flows.store import returned_size
 from stage5_ops.automation.jobs.flows.usage import references_of
+from stage5_ops.automation.jobs.references.step_types import check_has_step
+from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
 _OF_SOURCE = (
     *(StoredTask.status, StoredTask.reason, StoredTask.cause, StoredTask.error, StoredTask.error_ids),
     *(StoredTask.trusted, StoredTask.is_stub, StoredTask.finished_at, StoredTask.gaps_json, StoredTask.items_made),
+    StoredTask.child_id,
 )
 
 
@@ -102,6 +106,11 @@ class Values:
         if reference.task in step.plan.groups:
             return Source.of_list(values)
         (task,) = self._read(task_ids)
+        if reference.has_default and reference.at and task.child_id:
+            # The job may have changed since this run was created.
+            (child,) = read_workflows(self._store, [task.child_id], StoredWorkflow.job_id, StoredWorkflow.names)
+            if steps := {name.partition(".")[0] for name in child.names}:
+                check_has_step(child.job_id, steps, reference.at.split("/")[1])
         if reference.has_default and task.items_made and ended_by_items(task.reason):
             item_ids = [f"{task_ids[0]}.{number}" for number in range(task.items_made)]
             # Later decisions rely on the trust of the step, so its items must have no less.

@@ -26,7 +26,7 @@ from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.protection import NAMED, current_job
 from stage5_ops.automation.jobs.references.empty_values import why_newly_empty
 from stage5_ops.automation.jobs.references.runs import Lookup, find, passed_on, scheduled_run
-from stage5_ops.automation.jobs.references.step_types import check_default, why_values_misfit
+from stage5_ops.automation.jobs.references.step_types import check_default, check_inner_steps, why_values_misfit
 from stage5_ops.automation.jobs.runs import Revision
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.jobs.values import problems_of, undeclared
@@ -195,7 +195,7 @@ def _of_job(lookup: Lookup, job_id: str, job: Job) -> str:
     for name, task in job.workflow.tasks.items() if job.workflow else ():
         if task.job and (why := _of_task(lookup, job, task)):
             return f"workflow.tasks.{name}: {why}"
-    if job.workflow and (why := why_values_misfit(lookup, job.workflow, job.params)):
+    if job.workflow and (why := why_values_misfit(lookup, job.workflow, job.params, storing=True)):
         return f"workflow.{why}"
     if job.after and (why := _of_after(lookup, job, job.after)):
         return f"after.{why}"
@@ -219,6 +219,7 @@ def _of_after(lookup: Lookup, job: Job, after: After) -> str:
             if source not in sources:
                 problems[name] = f"the job {after.job!r} has no {word} {source!r}; it has {listed(sources) or 'none'}"
             elif reference.task:
+                check_inner_steps(lookup, tasks[source], reference.at)
                 named = lookup(job_id) if (job_id := tasks[source].job) else None
                 returned = returned_type(source, tasks[source], named.job.task if named else None)
                 check_use("params", reference, returned, type_of(job.params[name]))

@@ -1,12 +1,13 @@
 """Checks the values and items that steps pass to named jobs, and take from them, before a run. Internal."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 
 from common.domain.documents import BadField, checking
 from common.domain.phrases import phrase
-from common.domain.stage5.references import ITEM, Reference
+from common.domain.stage5.references import ITEM, BadValue, Reference
 from common.domain.workflows.value_types import ValueType, check_use, returned_type
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.parameter_uses import type_of
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.runs import Revision
@@ -15,12 +16,17 @@ from stage5_ops.automation.jobs.values import Parameters, message_of
 SourceType = Callable[[Reference], ValueType]
 
 
-def why_values_misfit(lookup: Callable[[str], Revision | None], workflow: Workflow, outer: Parameters) -> str:
+def why_values_misfit(
+    lookup: Callable[[str], Revision | None], workflow: Workflow, outer: Parameters, *, storing: bool = False
+) -> str:
     """Return the first value that can never fit, after its place; or ''. `outer` are those of the workflow's job."""
     jobs = {name: found.job for name, step in workflow.tasks.items() if step.job and (found := lookup(step.job))}
 
     def source_type(reference: Reference) -> ValueType:
         if name := reference.task:
+            # A stored job still starts: without a default, only the step fails.
+            if storing or reference.has_default:
+                check_inner_steps(lookup, workflow.tasks[name], reference.at)
             return returned_type(name, workflow.tasks[name], jobs[name].task if name in jobs else None)
         return type_of(outer[reference.param]) if reference.param in outer else ()
 
@@ -31,6 +37,31 @@ def why_values_misfit(lookup: Callable[[str], Revision | None], workflow: Workfl
     except BadField as error:
         return phrase("in-field", "{}: {}", ".".join(error.path), str(error))
     return ""
+
+
+def inner_steps(
+    lookup: Callable[[str], Revision | None], step: WorkflowTaskSpec, pointer: str
+) -> Iterator[tuple[str, Workflow, str]]:
+    """Yield each child job that a pointer into a step's value enters: its id, its workflow, and the step named."""
+    parts = pointer.split("/")[2 if step.is_group else 1 :]
+    if parts and step.job and (found := lookup(step.job)) and (workflow := found.job.workflow):
+        yield step.job, workflow, parts[0]
+        if parts[0] in workflow.tasks:
+            yield from inner_steps(lookup, workflow.tasks[parts[0]], "/".join(["", *parts[1:]]))
+
+
+def check_inner_steps(lookup: Callable[[str], Revision | None], step: WorkflowTaskSpec, pointer: str) -> None:
+    """Raise ValueError if a pointer names a step that a child job lacks, or that returns nothing."""
+    for job_id, workflow, name in inner_steps(lookup, step, pointer):
+        check_has_step(job_id, workflow.tasks, name)
+        returned_type(name, workflow.tasks[name])
+
+
+def check_has_step(job_id: str, steps: Collection[str], name: str) -> None:
+    """Raise BadValue unless the name is among the steps of this job."""
+    if name not in steps:
+        english = "the job {} has no task {}; it has {}"
+        raise BadValue(phrase("reference.inner-step", english, repr(job_id), repr(name), listed(sorted(steps))))
 
 
 def _check_step(step: WorkflowTaskSpec, taken: Parameters, source_type: SourceType) -> None:

@@ -24,7 +24,9 @@ def stuck(survey: Survey) -> Iterator[Problem]:
             continue
         summary = phrase("found.follower", "The job {} can't start after the run {}: {}.", job_id, run_id, why)
         english = (
-            "Starts that wait: {}. They run once the cause is corrected. To drop them, store the job without `after`."
+            "Starts that wait: {}. They are tried again, but the values of an ended run do not change. "
+            "If such a value is the cause, replace it in `after.params` until they have started. "
+            "To drop them, store the job without `after`, then add it again."
         )
         advice = phrase("found.follower-do", english, str(len(starts)))
         yield Problem(ProblemKind.FOLLOWER_STUCK, job_id, summary, advice, page=f"/jobs/{job_id}")

@@ -122,3 +122,18 @@ def test_a_failed_child_run_is_one_message_although_its_outer_run_was_archived_f
     fail(office, f"{child}.install")
     office.settle()
     assert len(messages(office)) == 1
+
+
+def test_a_retry_warns_of_an_archived_step_that_keeps_an_earlier_value(office: Nesting) -> None:
+    total = RETURNS | {"when": "always", "params": {"x": {"task": "a", "default": 0}}}
+    office.flow("load", {"a": RETURNS, "sum": total, "publish": {"params": {"x": {"task": "sum"}}}})
+    run = office.start("load")
+    for name in ("a", "sum", "publish"):
+        office.finish(f"{run}.{name}", 0, ok=name != "a")
+    office.settle()
+    office.post("ann", f"workflows/{run}/retry")
+    for name in ("a", "sum"):
+        office.finish(f"{run}.{name}", 5)
+    office.settle()
+    for shown in (office.get(f"workflows/{run}"), *office.get("jobs/load/runs")["runs"]):
+        assert [warning["kind"] for warning in shown["warnings"]] == ["stale-value"]

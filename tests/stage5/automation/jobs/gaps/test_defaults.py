@@ -175,3 +175,67 @@ workflow:
     assert stored.workflow
     defaults = [to.default for step in stored.workflow.tasks.values() for to in step.references.values()]
     assert defaults == ["1.10", 0, None, [1, "x"]]
+
+
+def test_a_retry_warns_of_the_steps_that_keep_an_earlier_value(flows: Flows) -> None:
+    total = {"task": "sum"}
+    users: dict[str, dict[str, Any]] = {
+        "publish": {"params": {"x": {"task": "never", "default": total}}},
+        "if-low": {"onlyIf": total | {"equals": 0}},
+        "if-high": {"onlyIf": total | {"equals": 5}},
+        "only-needs": {"needs": ["sum"], "params": {"x": {"task": "never", "default": [total]}, "task": "sum"}},
+    }
+    flows.submit({"a": RETURNS, "never": NEVER, "sum": RETURNS | takes("a", default=0), **users})
+    for _ in range(2):
+        flows.finish("w.a", ok=False)
+        flows.finish_all(0)
+        flows.store.retry(["w.a"], ANN)
+    flows.finish_all(5)
+    assert flows.task("w.if-high").status is Status.SUCCESS
+    assert sorted(warning.partition(" before")[0] for warning in warnings(flows)) == [
+        "if-low: it used the value that sum had",
+        "publish: it used the value that sum had",
+    ]
+    assert flows.violations() == []
+
+
+@pytest.mark.parametrize("fails", [True, False])
+def test_an_alarm_that_lacks_a_value_is_a_warning_only_after_a_failure(flows: Flows, fails: bool) -> None:
+    alarm = takes("a") | {"when": "failure", "needs": ["first"]}
+    flows.submit({"first": {}, "a": NEVER | {"needs": ["first"]}, "alarm": alarm})
+    flows.finish("w.first", ok=not fails)
+    assert [text.partition(",")[0] for text in warnings(flows)] == (["alarm has `when: failure`"] if fails else [])
+
+
+def test_no_default_hides_a_pointer_that_does_not_fit_the_value(flows: Flows) -> None:
+    pointers = {"star": "/l/*/n", "last": "/l/-1/n", "number": "/l/0/n/x", "beyond": "/l/1/n", "null": "/null/x"}
+    flows.submit({"a": RETURNS, **{name: takes("a", at=at, default="d") for name, at in pointers.items()}})
+    flows.finish("w.a", {"l": [{"n": 1}], "null": None})
+    assert given(flows) == {"beyond": "d", "null": "d"}
+    assert "a value of the type list can't have the part '*'" in flows.error("w.star")
+
+
+def test_no_default_hides_a_step_that_the_child_job_lacks(flows: Flows) -> None:
+    flows.put_flow("inner", {"x": RETURNS})
+    flows.put_flow("middle", {"c": {"job": "inner"}})
+    error = "the job 'inner' has no task 'xx'; it has x"
+    for step in (takes("m", at="/c/xx"), takes("m", at="/c/xx", default="d")):
+        with pytest.raises(Rejected, match=error):
+            flows.put_flow("outer", {"m": {"job": "middle"}, "b": step})
+    with pytest.raises(Rejected, match=error):
+        flows.submit({"c": {"job": "inner"}, "b": takes("c", at="/xx", default="d")})
+    after = {"job": "middle", **takes("c", at="/xx", default="d")}
+    with pytest.raises(Rejected, match=error):
+        flows.put_job({"jobId": "next", "params": TAG, "task": RETURNS, "after": after})
+    flows.submit({"c": {"job": "inner"}, "b": takes("c", at="/x", default="d")})
+    flows.put_flow("inner", {"renamed": RETURNS})
+    flows.finish_all(1)
+    assert flows.error("w.b") == "the job 'inner' has no task 'x'; it has renamed"
+
+
+def test_an_item_without_the_value_of_a_skipped_step_asks_for_a_default(flows: Flows) -> None:
+    flows.put_flow("inner", {"x": NEVER}, item={"type": "integer"})
+    each = {"forEach": {"task": "c"}, "params": {"x": {"from": "item", "at": "/x"}}}
+    flows.submit({"c": {"job": "inner", "forEach": [1]}, "each": each})
+    flows.settle()
+    assert flows.error("w.each").endswith("was skipped; give the reference a `default`")

@@ -23,9 +23,13 @@ def after(job: str, reference: dict[str, Any]) -> dict[str, Any]:
     return {"job": job, "when": "always", "params": {"tag": reference}}
 
 
-def follow(office: Nesting, job: str, reference: dict[str, Any], **parameter: Any) -> None:
+def follow(office: Nesting, job: str, reference: dict[str, Any], when: str = "always", **parameter: Any) -> None:
     office.put(
-        "root", f"jobs/{job}", task=PLAIN, params={"tag": TAG["tag"] | parameter}, after=after("load", reference)
+        "root",
+        f"jobs/{job}",
+        task=PLAIN,
+        params={"tag": TAG["tag"] | parameter},
+        after=after("load", reference) | {"when": when},
     )
 
 
@@ -40,7 +44,7 @@ def doctor(office: Nesting) -> str:
 def test_a_follower_of_a_skipped_step_is_skipped_or_gets_the_default(office: Nesting) -> None:
     clean_up = {"when": "always", "params": {"x": {"task": "a"}}}
     office.flow("load", {"a": RETURNS | {"onlyIf": False}, "b": RETURNS, "c": clean_up})
-    follow(office, "plain", {"task": "a"}, optional=True)
+    follow(office, "plain", {"task": "a"}, "success", optional=True)
     follow(office, "joined", {"task": "a", "default": {"task": "b"}})
     follow(office, "own", {"task": "a", "default": None}, default="latest")
     office.finish(f"{office.start('load')}.b", "v1")
@@ -128,3 +132,42 @@ def test_apply_stores_a_default_of_null_that_is_the_only_change(office: Nesting)
     office.apply("root", job | {"after": after("load", {"task": "load"})})
     changed = job | {"after": after("load", {"task": "load", "default": None})}
     assert [len(office.apply("root", changed)[1]["changes"]) for _ in range(2)] == [1, 0]
+
+
+@pytest.mark.parametrize("when", ["failure", "always", "success"])
+def test_alarms_and_starts_that_were_listed_as_waiting_wait_for_a_default(office: Nesting, when: str) -> None:
+    office.flow("load", {"a": RETURNS | {"onlyIf": False}, "b": {}})
+    follow(office, "next", {"task": "a"}, when)
+    office.finish(f"{office.start('load')}.b", ok=when == "success")
+    if when == "success":
+        (member,) = office.store.redis.hkeys("after:ends")
+        office.store.redis.hset("after:troubles", member, "that run has no value for {task: a}")
+    assert tags(office, "next") == []
+    assert "was skipped; give the reference a `default`" in office.problems()[0]
+    follow(office, "next", {"task": "a", "default": "none"}, when)
+    assert (tags(office, "next"), office.problems()) == (["none"], [])
+
+
+def test_a_follower_of_too_large_a_value_names_the_size_and_starts_with_a_constant(office: Nesting) -> None:
+    office.flow("inner", {"a": RETURNS, "b": RETURNS})
+    office.flow("load", {"c": {"job": "inner"}})
+    follow(office, "next", {"task": "c", "at": "/a"})
+    office.start("load")
+    (child,) = office.runs_of("inner")
+    for name in "ab":
+        office.finish(f"{child}.{name}", "x" * 2_200_000)
+    assert tags(office, "next") == []
+    assert "more than 4 MiB" in office.problems()[0]
+    office.put("root", "jobs/next", task=PLAIN, params=TAG, after={"job": "load", "params": {"tag": "v1"}})
+    assert (tags(office, "next"), office.problems()) == (["v1"], [])
+
+
+def test_the_doctor_looks_into_child_jobs_and_accepts_a_shared_condition(office: Nesting) -> None:
+    wanted = {"onlyIf": {"task": "a"}}
+    clean_up = {"when": "always", "params": {"x": {"task": "s"}}, **wanted}
+    office.flow("inner", {"a": RETURNS, "s": RETURNS | wanted, "clean": clean_up})
+    assert "is skipped" not in doctor(office)
+    users = {name: {"params": {"x": {"task": "c", "at": f"/{name}"}}} for name in "as"}
+    office.flow("load", {"c": {"job": "inner"}, **users})
+    follow(office, "next", {"task": "c", "at": "/s"})
+    assert doctor(office).count("add a `default`") == doctor(office).count("if 's' of the job 'inner' is skipped") == 2

@@ -57,3 +57,9 @@ def test_an_approver_sees_items_with_a_masked_part_that_is_not_used(flows: Flows
     run = flows.run("ship")
     flows.finish(f"{run}.a", [["db", SECRET]])
     assert review_step(flows.store, f"{run}.each")["forEach"] == [["db", "***"]]
+
+
+def test_the_error_names_the_default_that_is_masked(flows: Flows) -> None:
+    flows.submit({"a": RETURNS | {"onlyIf": False}, "m": RETURNS, "b": uses("", default={"task": "m"})})
+    flows.finish("w.m", SECRET)
+    assert flows.error("w.b").startswith("the value of {task: m} had a secret")
