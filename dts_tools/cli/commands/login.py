@@ -91,9 +91,7 @@ def login(
         sso = sso or (is_session(earlier) and not token_file and sys.stdin.isatty())
     urls = [_checked_url(one.strip(), allow_http=allow_http, with_ca=bool(ca or fingerprint)) for one in url.split(",")]
     try:
-        trusted = _trusted_ca(urls[0], ca, fingerprint)
-        for one in urls:
-            _check_server(Login(one, "", trusted))
+        trusted = _check_servers(urls, ca, fingerprint)
         checked, session = _authenticate(Login(",".join(urls), "", trusted), token_file, sso=sso)
     except Unavailable as error:
         advice = "" if isinstance(error, Untrusted) else " Check the address, and that the server runs."
@@ -192,6 +190,27 @@ def _checked_url(url: str, *, allow_http: bool, with_ca: bool) -> str:
             "Use https://, or add --allow-http if you trust the network."
         )
     return parts.geturl().rstrip("/")
+
+
+def _check_servers(urls: list[str], ca: str | None, fingerprint: str | None) -> str:
+    """Return the certificates to trust. One server must answer, and each that answers must be trusted."""
+    from dts_client.login import Login
+
+    trusted: str | None = None
+    down: list[Unavailable] = []
+    for url in urls:
+        try:
+            trusted = _trusted_ca(url, ca, fingerprint) if trusted is None else trusted
+            _check_server(Login(url, "", trusted))
+        except Untrusted:
+            raise
+        except Unavailable as error:
+            down.append(error)
+    if len(down) == len(urls):
+        raise down[0]
+    for reason in down:
+        print_note(f"warning: {str(reason).rstrip('.')}. That address stays in the login, so check its spelling.")
+    return trusted or ""
 
 
 def _trusted_ca(url: str, ca: str | None, fingerprint: str | None) -> str:

@@ -130,7 +130,7 @@ def restore(
     from stage5_ops.hosting.backup.archive.choice import archive_to_restore
     from stage5_ops.hosting.backup.contents import check_contents
     from stage5_ops.hosting.backup.file import open_backup
-    from stage5_ops.hosting.backup.reports import checked_report, restored_report
+    from stage5_ops.hosting.backup.reports import awaited_agents, checked_report, restored_report
     from stage5_ops.hosting.backup.restoring import Restore
     from stage5_ops.hosting.backup.secret_keys import check_secret_keys, write_secret_keys
 
@@ -159,10 +159,13 @@ def restore(
                     restored = work.finish()
                 own = target.directory.keys / SECRET_KEYS if target.directory else None
                 locked = secrets_without_key(target.store, target.settings.secret_keys or own)
+                awaited = awaited_agents(target.store)
     if check:
         _print(checked_report(file, found.manifest, list(secret_keys)), as_json=as_json)
     else:
         _print(restored_report(target, found.manifest, restored, list(secret_keys), locked), as_json=as_json)
+        for note in () if as_json else awaited:
+            print_note(note)
 
 
 @click.command(short_help="Let a restored system start its work.")
@@ -184,9 +187,11 @@ def resume(ctx: click.Context, data: Path | None, as_json: bool, redis_url: str 
     \b
     Exit codes: 0 resumed, or it was not on hold · 4 the restore has not finished · 5 no server
     """
+    from stage5_ops.hosting.backup.reports import awaited_agents
     from stage5_ops.hosting.backup.store.hold import HoldControl
 
     with open_target(ctx, data, redis_url) as target:
+        awaited = awaited_agents(target.store)
         hold, answer = target.store.hold(), HoldControl(target.store).resume()
         if answer is Answer.STALE_STATE:
             raise Refused(
@@ -199,6 +204,8 @@ def resume(ctx: click.Context, data: Path | None, as_json: bool, redis_url: str 
         print_json({"resumed": answer is Answer.OK, "target": target.name})
     elif answer is Answer.OK:
         print_note(f"Resumed {target.name}: tasks, schedules and notifications can start.")
+        for note in awaited:
+            print_note(note)
     else:
         print_note(f"{target.name} is not on hold; nothing was changed.")
 

@@ -8,6 +8,7 @@ from typing import Any
 from common.domain.formatting import plural
 from common.domain.status import IN_PROGRESS, Status
 from common.domain.task import Task
+from common.store.tasks import TaskStore
 from stage5_ops.base.data_directory import SECRET_KEYS
 from stage5_ops.base.target import Target
 from stage5_ops.hosting.backup.file import KEYS, ArchiveContents, Manifest
@@ -109,6 +110,16 @@ def restored_report(
     more["secretsWithoutKey"] = list(locked)
     unfinished = {"unfinished": [_unfinished(task) for task in restored.unfinished]}
     return Report(_document(manifest, secret_keys if target.directory else []) | more | unfinished, lines, rows, notes)
+
+
+def awaited_agents(store: TaskStore) -> list[str]:
+    """Return a note for each absent agent that running tasks wait for. Raises Unavailable."""
+    return [
+        f"{plural(count, 'task')} will wait for the agent {agent}, at most until the time limit. "
+        f"If it is stopped and won't connect to this system, log in and run: dts agent lost {agent}"
+        for agent, lease in store.leases(store.agents()).items()
+        if not lease and (count := sum(bool(task.wait_until) for task in store.with_agent(agent)))
+    ]
 
 
 def _unfinished(task: Task) -> dict[str, Any]:

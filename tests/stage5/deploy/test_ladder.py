@@ -55,6 +55,11 @@ def start_sentinels(binary: Path, directory: Path, cleanup: ExitStack) -> str:
         one.start()
         with one.client() as client:
             client.sentinel_set(SERVICE, "auth-pass", PASSWORD)  # type: ignore[no-untyped-call]
+            for command in (
+                ("SENTINEL", "CONFIG", "SET", "sentinel-pass", PASSWORD),
+                ("ACL", "SETUSER", "default", f">{PASSWORD}"),
+            ):
+                client.execute_command(*command)  # type: ignore[no-untyped-call]
     return f"redis+sentinel://{','.join(f'{LOOPBACK}:{one.port}' for one in sentinels)}/{SERVICE}/0"
 
 

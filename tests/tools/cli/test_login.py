@@ -24,6 +24,7 @@ from dts_client.errors import BadSetting, NotAllowed, Untrusted
 from dts_client.login import Login, login_file, save_login
 from dts_tools.cli.connection import ENV_FILE
 from dts_tools.cli.root import root
+from dts_tools.lab.ports import free_ports
 from stage4_api.api.certificate import ServerCertificate
 from stage5_ops.hosting.server.certificates import CertificateAuthority
 from tests.stage4.api.conftest import ApiBackend, ApiClient
@@ -228,6 +229,17 @@ def test_a_login_covers_several_servers_of_one_system(serve: Serve, tmp_path: Pa
     assert dts("login", urls, "--ca", both, stdin=TOKEN).exit_code == 0
     first.api.close()
     assert second.backend.service.get(dts("submit", "true").stdout.strip())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_login_keeps_a_server_that_is_down(serve: Serve, order: int) -> None:
+    live, down = serve(), f"https://127.0.0.1:{next(free_ports())}"
+    urls = ",".join([live.url, down][::order])
+    done = dts("login", urls, "--ca", live.ca.path, stdin=TOKEN)
+    assert f"Logged in to {urls}" in done.stdout
+    assert f"warning: can't reach the API at {down}" in done.stderr
+    assert live.backend.service.get(dts("submit", "true").stdout.strip())
 
 
 def test_plain_http_to_another_host_name_works_with_the_option(serve: Serve) -> None:

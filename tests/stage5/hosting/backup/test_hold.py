@@ -94,3 +94,17 @@ def test_a_feature_in_use_still_keeps_old_schedulers_out_after_the_resume(
     held.redis.sadd("features:used", "notify-0.3")
     dts("resume", "--redis-url", target.url)
     assert held.redis.mget("leader:epoch", "leader:epoch:current") == ["9" * 19, "0"]
+
+
+def test_restore_and_resume_name_the_old_agents_that_tasks_wait_for(
+    source: RedisProcess, target: RedisProcess, file: Path
+) -> None:
+    driver = driver_on(source.client())
+    for task_id in ("waits", "runs-again"):
+        driver.reach(Status.RUNNING, task_id=task_id)
+    source.client().hset("task:waits", mapping={"onAgentLost": "wait", "waitUntil": "2100-01-01T00:00:00.000Z"})
+    dts("backup", file, "--redis-url", source.url)
+    for command in (("restore", file), ("resume",)):
+        assert f"1 task will wait for the agent {AGENT}" in dts(*command, "--redis-url", target.url)
+    dts("agent", "lost", AGENT, "--yes", "--redis-url", target.url)
+    assert target.client().hexists("task:waits", "declaredLostBy")
