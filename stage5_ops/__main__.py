@@ -143,6 +143,7 @@ def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdo
     from stage5_ops.automation.webhooks.metrics import HookMetrics
     from stage5_ops.system.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
     from stage5_ops.system.problems.finding.finder import ProblemFinder
+    from stage5_ops.system.problems.finding.redundancy import sentinel_poller
     from stage5_ops.system.problems.operations import StoreProblems
     from stage5_ops.system.problems.outside.watchdog import StoreWatchdog
     from stage5_ops.system.problems.scan import ProblemScan
@@ -161,7 +162,8 @@ def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdo
     if archive := archive_of(store):
         monitor = ArchiveMonitor(metrics, store, parts_of(archive, settings), resources.clock)
         first, state, vitals = [*first, monitor], monitor.added_to(state), monitor.added_to(vitals)
-    finder = ProblemFinder(store, settings, vitals, resources.registry)
+    sentinels = sentinel_poller(settings, resources.clock)
+    finder = ProblemFinder(store, settings, vitals, resources.registry, sentinels)
     problems = ProblemScan(store, finder.find, settings, resources.clock, name)
     refusal = NotificationSender(settings, resources.clock).refusal
     groups = (partial(StoreProblems, current=problems.current), partial(StoreReceivers, refusal=refusal))
@@ -177,6 +179,7 @@ def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdo
         LogWriter(resources.bus.logs(name), store, name),
         Manager(MeteredQueue(resources.bus.status(name), metrics), store, name, resources.clock, gated=True),
         *cluster.pollers,
+        *([sentinels] if sentinels else []),
         problems,
         *plugin_services(resources, store),
         *rpc_services(resources, RpcMetrics(metrics).measured(methods(service))),

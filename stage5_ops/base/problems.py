@@ -21,6 +21,7 @@ class ProblemKind(StrEnum):
     SERVER_DOWN = "server-down"
     ON_HOLD = "on-hold"
     NO_LEADER = "no-leader"
+    REDUNDANCY_LOST = "redundancy-lost"
     CLOCK_JUMPED = "clock-jumped"
     DISK_FULL = "disk-full"
     MEMORY_FULL = "memory-full"

@@ -38,6 +38,15 @@ groups:
           description: There is no standby. If this one dies, tasks are no longer started.
           runbook_url: docs/runbooks.md#schedulersmissing
 
+      - alert: RedundancyLost
+        expr: max(dts_problems{kind="redundancy-lost", silenced="false"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A server, a Redis replica or a Sentinel is away
+          description: The next failure may stop everything. The command dts status names the missing ones.
+          runbook_url: docs/runbooks.md#redundancylost
+
       - alert: NoManagers
         expr: (dts:members:up{role="manager"} or on() vector(0)) < 1
         for: 30s

@@ -24,6 +24,25 @@ tests:
         eval_time: 7m
         exp_samples: []
 
+  - name: Redundancy is lost for eight minutes, and then silenced
+    interval: 15s
+    input_series:
+      - {series: 'dts_problems{kind="redundancy-lost", silenced="false"}', values: '0x8 1x32 0x16'}
+      - {series: 'dts_problems{kind="redundancy-lost", silenced="true"}', values: '0x8 0x32 1x16'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="RedundancyLost", alertstate="firing"})
+        eval_time: 2m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertname="RedundancyLost", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertname="RedundancyLost", alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{labels: '{alertname="RedundancyLost"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertname="RedundancyLost", alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
+
   - name: All schedulers have ended
     interval: 15s
     input_series:

@@ -9,6 +9,7 @@ from typing import Any, BinaryIO
 import click
 
 from common.domain.errors import BadSetting
+from dts_tools.cli.errors import NotFound
 from dts_tools.cli.options import json_option
 from dts_tools.output.console import print_json
 from stage5_ops.base.data_option import data_option, default_path
@@ -144,6 +145,40 @@ def repair(data: Path | None, as_json: bool) -> None:
     with directory.lock("dts server repair"), Valkey(directory.valkey) as valkey:
         done = valkey.repair(anywhere=True)
     _report(done or "the store's newest file is not damaged; nothing was changed", {"repaired": bool(done)}, as_json)
+
+
+@server.command(short_help="Stop missing a server that is gone for good.")
+@click.argument("name")
+@data_option
+@json_option
+def forget(name: str, data: Path | None, as_json: bool) -> None:
+    """Stop reporting the server NAME as lost redundancy. It is expected again from its next start.
+
+    Run this on one of the remaining servers. `dts status` names those that are away.
+
+    \b
+    Examples:
+      dts server forget server-3
+
+    \b
+    Exit codes: 0 forgotten · 2 this is not a data directory · 3 the name is unknown · 5 Redis can't be reached
+    """
+    from common.clock import SystemClock
+    from common.store.keys import Keys
+    from common.store.tasks import TaskStore
+    from common.transports.redis.client import connect
+    from dts_tools.cli.connection import Backend, record_audit
+    from stage5_ops.base.data_directory import DataDirectory
+    from stage5_ops.system.problems.servers_store import ExpectedServers
+
+    with DataDirectory(data).store() as settings, connect(settings.redis_url) as redis:
+        store = TaskStore(redis, Keys(settings.namespace))
+        servers = ExpectedServers(store)
+        if not servers.forget(name):
+            names = ", ".join(expected.name for expected in servers.all()) or "none"
+            raise NotFound(f"there is no server {name!r}. Servers that share this store: {names}")
+        record_audit(Backend(store, redis, SystemClock()), "server.forget", [name])
+    _report(f"the server {name} is no longer expected", {"forgotten": name}, as_json)
 
 
 @server.group(short_help="Give further servers the keys of a store.")

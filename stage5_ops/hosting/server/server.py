@@ -43,6 +43,7 @@ from stage5_ops.hosting.server.parts import roles, run_agent, run_watchdog, with
 from stage5_ops.hosting.server.shared_keys import SharedKeys
 from stage5_ops.hosting.server.store import ServerStore
 from stage5_ops.hosting.server.supervisor import DISK_CHECK_INTERVAL, Part, Supervisor
+from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedServers
 
 log = logging.getLogger("dts.server")
 
@@ -156,12 +157,15 @@ class Server:
         log_archive(self._directory, archived, shared_store=not self._embedded)
 
     def _register(self, store: TaskStore) -> None:
-        """Store what agents need to join, and enroll the local one."""
+        """Store what agents need to join, enroll the local one, and let the other servers expect this one."""
         _end_own_term(store, self._settings)
         JoinTokens(store.redis, store.keys).announce(self._endpoint.url, self._endpoint.fingerprint)
         if self._options.agent:
             shares_user = self._runs_agent and os.geteuid() != 0
             self._agent = enroll(self._directory.path, self._settings, store, shares_user=shares_user)
+        if not self._embedded:
+            ours = ExpectedServer(self._settings.manager, self._agent.agent if self._agent else "")
+            ExpectedServers(store).add(self._directory.state().id, ours)
 
     def _check_hold(self, store: TaskStore) -> None:
         """Warn if the store was restored and starts nothing. Raises BadSetting if that restore has not finished."""

@@ -45,7 +45,7 @@ SETTLED = 60.0
 LOCAL = frozenset(
     {
         *(ProblemKind.CHECK_FAILING, ProblemKind.SERVER_DOWN, ProblemKind.DISK_FULL),
-        *(ProblemKind.ARCHIVE_FAILING, ProblemKind.CERTIFICATE_EXPIRES),
+        *(ProblemKind.ARCHIVE_FAILING, ProblemKind.CERTIFICATE_EXPIRES, ProblemKind.REDUNDANCY_LOST),
     }
 )
 """Problems that perhaps only one of the task-managers can find."""

@@ -39,7 +39,7 @@ from stage5_ops.system.problems.scan import ProblemScan
 from tests.support.servers import FakeRedisServer
 
 BOOT = "b"
-CALM = {"leader": {"scheduler": "s", "epoch": 1}, "schedulers": [], "health": []}
+CALM = {"leader": {"scheduler": "s", "epoch": 1}, "managers": [], "schedulers": [], "health": []}
 ORIGIN = "http://localhost"
 
 

@@ -20,6 +20,7 @@ from stage5_ops.system.problems.finding import (
     followers,
     hooks,
     late,
+    redundancy,
     services,
     space,
     stalls,
@@ -48,7 +49,12 @@ class ProblemFinder:
     """Keep it from round to round, because it remembers what it has read. Use it in one thread."""
 
     def __init__(
-        self, store: TaskStore, settings: Settings, state: Callable[[], FullCluster], registry: Registry | None = None
+        self,
+        store: TaskStore,
+        settings: Settings,
+        state: Callable[[], FullCluster],
+        registry: Registry | None = None,
+        sentinels: redundancy.SentinelPoller | None = None,
     ) -> None:
         self._store, self._settings, self._state = store, settings, state
         self._last: list[Problem] = []
@@ -76,6 +82,7 @@ class ProblemFinder:
             Check("tokens", expiry.tokens, [Kind.TOKEN_EXPIRES]),
             Check("calendars", expiry.calendars, [Kind.CALENDAR_EXPIRES]),
             Check("services", lambda survey: services.failing(survey, agents.fleet, registry), [Kind.SERVICE_FAILING]),
+            Check("redundancy", lambda survey: redundancy.lost(survey, sentinels), [Kind.REDUNDANCY_LOST]),
         ]
 
     def with_disks(self, state: Callable[[], FullCluster]) -> Callable[[], FullCluster]:

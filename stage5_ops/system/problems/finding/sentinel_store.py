@@ -1,0 +1,76 @@
+"""Asks the Sentinels which of them, and which Redis servers, are away. Internal."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from redis import Redis, exceptions
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+
+from common.transports.redis.sentinel import ANSWER_WITHIN, TLS_OPTIONS, SentinelUrl
+
+
+class RedisLosses(NamedTuple):
+    """The addresses of the replicas and Sentinels that are away, and whether the others can replace the master."""
+
+    service: str
+    replicas: Sequence[str]
+    sentinels: Sequence[str]
+    can_fail_over: bool
+
+
+class _View(NamedTuple):
+    """The answers of one Sentinel. `replicas` and `peers` have, for each address, whether that process works."""
+
+    epoch: int
+    quorum: int
+    replicas: Mapping[str, bool]
+    peers: Mapping[str, bool]
+
+    def rank(self) -> tuple[int, int, int]:
+        """A Sentinel that is cut off reaches few of the others, and a new one doesn't know those that are away."""
+        working = [*self.replicas.values(), *self.peers.values()]
+        return self.epoch, sum(working), len(working)
+
+
+def read_losses(url: SentinelUrl) -> RedisLosses:
+    """Connects only to the Sentinels in the URL. Each dead one blocks it for half a second, or as long as DNS takes."""
+    views = {f"{host}:{port}": _ask(url, host, port) for host, port in url.sentinels}
+    silent = [address for address, view in views.items() if not view]
+    best = max(filter(None, views.values()), key=_View.rank, default=None)
+    if not best:
+        return RedisLosses(url.service, [], silent, can_fail_over=False)
+    # The URL and the Sentinels may have different names for one process, so the lists can't be merged.
+    sentinels, replicas = max(silent, _away(best.peers), key=len), _away(best.replicas)
+    total = max(len(views), len(best.peers) + 1)
+    can_elect = total - len(sentinels) >= max(best.quorum, total // 2 + 1)
+    return RedisLosses(url.service, replicas, sentinels, can_elect and (not replicas or any(best.replicas.values())))
+
+
+def _ask(url: SentinelUrl, host: str, port: int) -> _View | None:
+    options: dict[str, Any] = {**(TLS_OPTIONS if url.tls else {}), **url.asking}
+    options |= {"socket_timeout": ANSWER_WITHIN, "socket_connect_timeout": ANSWER_WITHIN}
+    client: Any = Redis(host, port, retry=Retry(NoBackoff(), 0), decode_responses=True, **options)
+    with suppress(exceptions.RedisError), client:
+        master = client.execute_command("SENTINEL MASTER", url.service)
+        replicas, peers = (_members(client, kind, url.service) for kind in ("SLAVES", "SENTINELS"))
+        return _View(int(master["config-epoch"]), int(master["quorum"]), replicas, peers)
+    return None
+
+
+def _members(client: Any, kind: str, service: str) -> dict[str, bool]:
+    try:
+        members = client.execute_command(f"SENTINEL {kind}", service)
+    except exceptions.ResponseError:
+        # A hosted service may allow only the question for the master.
+        return {}
+    return {f"{member['ip']}:{member['port']}": _works(member) for member in members}
+
+
+def _works(member: Mapping[str, Any]) -> bool:
+    return "s_down" not in member["flags"] and member.get("master-link-status", "ok") == "ok"
+
+
+def _away(members: Mapping[str, bool]) -> list[str]:
+    return sorted(address for address, works in members.items() if not works)

@@ -1,0 +1,45 @@
+"""ExpectedServers: each `dts server` that has started on a shared store, and so is missed when it is away. Internal."""
+
+import json
+from typing import NamedTuple
+
+from common.domain.formatting import json_object
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.system.problems.keys import ProblemKeys
+
+
+class ExpectedServer(NamedTuple):
+    """A server has the name of its task-manager. `agent` is its own agent, or ''."""
+
+    name: str
+    agent: str
+
+
+class ExpectedServers:
+    """Thread-safe; raises Unavailable. Repeating a call is safe."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._redis, self._key = store.redis, ProblemKeys(store.keys).servers
+
+    def add(self, directory_id: str, server: ExpectedServer) -> None:
+        """Record the server of a data directory. If its machine was renamed, the old name is no longer expected."""
+        with redis_errors():
+            self._redis.hset(self._key, directory_id, json.dumps(server._asdict()))
+
+    def all(self) -> list[ExpectedServer]:
+        """Return the servers, sorted by name."""
+        return sorted(set(self._by_directory().values()))
+
+    def forget(self, name: str) -> bool:
+        """Stop expecting a server until it starts again. Returns False if none has this name."""
+        ids = [directory_id for directory_id, server in self._by_directory().items() if server.name == name]
+        if ids:
+            with redis_errors():
+                self._redis.hdel(self._key, *ids)
+        return bool(ids)
+
+    def _by_directory(self) -> dict[str, ExpectedServer]:
+        with redis_errors():
+            stored = {str(key): json_object(text) for key, text in self._redis.hgetall(self._key).items()}
+        return {key: ExpectedServer(fields.get("name", key), fields.get("agent", "")) for key, fields in stored.items()}
