@@ -23,7 +23,8 @@ QUARANTINE_FOR = 60.0
 class CrashLoopScan(Service):
     """Counts the restarts of each agent, and quarantines an agent that is in a crash loop.
 
-    The cause of the crashes may be a task or a broken machine.
+    The cause of the crashes may be a task or a broken machine. A boot does not count if its lease has the field
+    `lapsedAt`, with which stage 5 notes that the boot before could not renew its lease.
     """
 
     name = "crashing"
@@ -40,7 +41,8 @@ class CrashLoopScan(Service):
         for one in self._agents():
             if self._boots.setdefault(one.agent, one.boot) != one.boot:
                 self._boots[one.agent] = one.boot
-                self._note(one.agent, now)
+                if "lapsedAt" not in self._store.leases([one.agent])[one.agent]:
+                    self._note(one.agent, now)
         return EVERY
 
     def _note(self, agent: str, now: float) -> None:

@@ -21,6 +21,9 @@ OUTAGE = 2.5
 """A gap of so many seconds between two such calls counts as an outage of the server."""
 REVOKED = phrase("revoked", "is revoked")
 SILENT = phrase("silent", "does not renew its lease; check the machine and its connection to the server")
+STALLED = phrase("not-fetching", "does not fetch its tasks; check its connection, and each server behind its proxy")
+STALLS_WITHIN = 120.0
+"""Stalls of an agent count as a series while they are at most so many seconds apart."""
 
 
 def renew_every(lease: float) -> float:
@@ -75,6 +78,11 @@ class Presence:
         self._scripts.call(
             "note", agent, self._keys_of(agent), [boot, expiry, StoredLease.silent.name, "1", *_unready(SILENT)]
         )
+
+    def stalled(self, agent: str, boot: str, until: int, stalls: int) -> None:
+        """Make a boot unready until its first renewal after `until` (ms). For `stalls`, see StoredLease."""
+        fields = StoredLease.stalled_until_ms.name, until, StoredLease.stalls.name, stalls
+        self._scripts.call("note", agent, self._keys_of(agent), [boot, "", *fields, *_unready(STALLED)])
 
     def strays(self, agent: str, boot: str, attempts: Iterable[tuple[str, int]]) -> None:
         """Store the attempts that this boot must stop, because they are not its own any more."""

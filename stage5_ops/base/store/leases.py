@@ -31,6 +31,12 @@ class StoredLease:
     length_ms = number_field("leaseMs")
     silent = mark_field("silent")
     """Whether a scheduler has noticed that its renewal is overdue."""
+    stalls = number_field("stalls")
+    """How often in a row it was made unready, because it did not start its tasks."""
+    stalled_until_ms = number_field("stalledUntil")
+    """Renewals before this time leave it unready."""
+    lapsed_at_ms = number_field("lapsedAt")
+    """When this lease was taken, if the one before had ended for lack of renewals; otherwise 0."""
     revoked = mark_field("revoked")
     failing = text_field("failing")
     """A JSON object with the `services` that keep failing (stage5_ops.base.failing_services), or ''."""

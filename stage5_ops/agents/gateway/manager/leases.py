@@ -21,6 +21,9 @@ from stage5_ops.base.store.leases import StoredLease, read_lease
 
 log = logging.getLogger("dts.gateway")
 
+LAPSES_AFTER = 0.6
+"""After this part of a lease without a renewal, an agent may give the lease up. After a crash it is back sooner."""
+
 
 class JoinedLeases:
     """Thread-safe; raises Refused and Unavailable."""
@@ -35,7 +38,10 @@ class JoinedLeases:
         # Endpoints turns this refusal into a 503, so the agent tries again until the upgrade is done.
         self._store.require([JOINED_AGENTS], Rejected)
         ended = json.dumps({one.boot: one.how for one in request.ended if not one.proof or one.proof.certain})
-        answer, length = self._gateway.take_lease(agent, boot, seconds, ended, _lease_fields(who, request))
+        fields = _lease_fields(who, request)
+        if lapsed_at := self._gateway.lapsed_at(agent, LAPSES_AFTER * seconds):
+            fields += [StoredLease.lapsed_at_ms.name, lapsed_at]
+        answer, length = self._gateway.take_lease(agent, boot, seconds, ended, fields)
         if answer == Answer.STALE_STATE:
             raise Unavailable("the agent's labels changed while it took its lease")
         if answer == Answer.TERMINAL:

@@ -4,9 +4,11 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from common.domain.attempt import Attempt
+from common.domain.formatting import json_object
 from common.domain.output import MARK_WITHIN
 from common.domain.status import Answer
 from common.domain.task import Task
+from common.domain.timestamps import to_ms_or_zero
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.store.writing import milliseconds
@@ -59,6 +61,16 @@ class GatewayStore:
         args = [boot, milliseconds(seconds), ended, "ended", ended, *fields]
         answer, length = self._scripts.call("take_lease", agent, used, args)
         return Answer(answer), length / 1000
+
+    def lapsed_at(self, agent: str, seconds: float) -> int:
+        """Return the present time (ms) if the agent has neither stopped nor renewed its lease for `seconds`; else 0."""
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            pipe.time()
+            pipe.hget(self._keys.seen_agents, agent)
+            (whole, micros), entry = pipe.execute()
+        now, seen = int(whole * 1000 + micros // 1000), json_object(entry or "{}")
+        renewed = to_ms_or_zero(str(seen.get("at", "")))
+        return now if 0 < renewed < now - 1000 * seconds and not seen.get("stopped") else 0
 
     def desired_state(self, agent: str, boot: str) -> DesiredState | None:
         """Return what a boot should do; None if it does not have the lease."""

@@ -13,6 +13,7 @@ from stage5_ops.agents.gateway.scheduling.inventory import InventoryScan
 from stage5_ops.agents.gateway.scheduling.orders import OrdersWithJoined
 from stage5_ops.agents.gateway.scheduling.registry import RegistryWithJoined
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
+from stage5_ops.agents.gateway.scheduling.unstarted import UnstartedScan
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.presence.store import Presence
 
@@ -45,5 +46,6 @@ class JoinedScheduling:
         """Return the scans of joined agents, for one term. `store` is that of the leader."""
         return [
             AbsenceScan(store, term, roster=self._roster, registry=self._registry, presence=self._presence),
+            UnstartedScan(store, term, roster=self._roster, presence=self._presence),
             InventoryScan(store, term, roster=self._roster, presence=self._presence, wakeups=self._wakeups),
         ]

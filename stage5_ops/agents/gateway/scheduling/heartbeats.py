@@ -4,9 +4,7 @@ from common.clock import Clock
 from common.contracts import Bus, Candidate
 from common.domain.messages import agent_loads
 from common.domain.task import Task
-from common.domain.timestamps import to_ms_or_zero
 from common.store.reading import TaskReader
-from stage2_zk.scheduler.scans.stuck import RESEND_AFTER, TAKE_BACK
 from stage3_kafka.scheduler.heartbeats import HeartbeatReader
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster, RosterView
 
@@ -34,13 +32,5 @@ class HeartbeatsWithJoined(HeartbeatReader):
         return loads.get(one.agent, 0.0)
 
     def may_have(self, task: Task) -> bool:
-        """Return whether to leave a task that has not started. A joined agent can't start one unless the store knows.
-
-        But it is only to blame, and put into quarantine, if it was in touch with the server while the task waited.
-        """
-        view = self._roster.view
-        one = view.boots.get(task.agent)
-        if one is None:
-            return super().may_have(task)
-        in_touch = one.renewed > to_ms_or_zero(task.updated_at) + 1000 * RESEND_AFTER
-        return not (in_touch and view.until - view.since > 1000 * TAKE_BACK and view.until >= one.renewed)
+        """Return whether to leave a task that has not started. UnstartedScan takes back those of joined agents."""
+        return task.agent in self._roster.view.boots or super().may_have(task)

@@ -3,13 +3,14 @@
 -- ARGV    3 boot  4 for how many ms  5 '1' if the next one is given  6 why it is unready, or ''  7 its heartbeat, or ''
 -- Returns OK; FENCED: another boot has the lease, it has expired, or this boot was evicted
 local boot, ttl = ARGV[3], tonumber(ARGV[4])
-local lease = redis.call('HMGET', KEYS[8], 'boot', 'silent', 'unready')
+local lease = redis.call('HMGET', KEYS[8], 'boot', 'silent', 'unready', 'stalledUntil')
 if lease[1] ~= boot or redis.call('ZSCORE', KEYS[12], boot) then
   return 'FENCED'
 end
 -- First, because renewing must work while Redis is full, and it refuses nothing after a script's first write.
 redis.call('PEXPIRE', KEYS[8], ttl)
-local changed = lease[2] or ARGV[5] == '1' and ARGV[6] ~= (lease[3] or '')
+local stalled = ARGV[6] == '' and (tonumber(lease[4]) or 0) > now
+local changed = lease[2] or ARGV[5] == '1' and not stalled and ARGV[6] ~= (lease[3] or '')
 if changed then
   redis.call('HDEL', KEYS[8], 'silent', 'unready', 'unreadyId')
   if ARGV[6] ~= '' then

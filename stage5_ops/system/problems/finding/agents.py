@@ -10,9 +10,10 @@ from common.domain.workflows.expansion import AGENT_LABEL
 from common.store.tasks import TaskStore
 from common.strategies.pool import Requirements, fits
 from stage2_zk.scheduler.placement import rejection_reason
+from stage5_ops.agents.presence.store import STALLED
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
-from stage5_ops.system.problems.finding.fleet import QUARANTINED, Agent, Fleet, FleetReader, State
+from stage5_ops.system.problems.finding.fleet import LOSES_LEASE, QUARANTINED, Agent, Fleet, FleetReader, State
 from stage5_ops.system.problems.finding.survey import API_DOWN, Survey, listed, minute, sentences
 from stage5_ops.system.problems.finding.waiting import Waiting, WaitingReader, cancel_command, holding_up
 
@@ -146,13 +147,20 @@ def _problems_of(survey: Survey, agent: Agent, tasks: Sequence[Waiting]) -> Iter
     name = agent.name
     awaited = [waiting.task for waiting in tasks if waiting.task.unreachable_since] if agent.seen_at else []
     if awaited or agent.state is State.LOST:
-        yield holding_up(survey, _lost(agent, max((task.wait_until for task in awaited), default="")), tasks)
+        yield holding_up(survey, _lost(survey, agent, max((task.wait_until for task in awaited), default="")), tasks)
         yield from survey.reported(Kind.AGENT_UNREADY, name)
     elif agent.state is State.UNREADY:
         summary = phrase("found.unready", "Agent {} can't start tasks: {}.", name, agent.unready)
         if agent.unready == QUARANTINED:
             text = "Read its log on the machine {}, and remove the cause. Then run `dts agent resume {}`."
             advice = phrase("found.quarantined-do", text, agent.host, name)
+        elif agent.unready == LOSES_LEASE:
+            summary = phrase("found.lapses", "Agent {} keeps losing its lease, which interrupts its work.", name)
+            text = "Check the network and any proxy between the machine {} and the servers, and read the agent's log."
+            advice = phrase("found.lapses-do", text, agent.host)
+        elif agent.unready == STALLED:
+            text = "Read its log on the machine {}. The agent takes tasks again when its requests are answered."
+            advice = phrase("found.not-fetching-do", text, agent.host)
         else:
             text = "Fix that on the machine {}. The agent then takes tasks again by itself."
             advice = phrase("found.unready-do", text, agent.host)
@@ -163,10 +171,23 @@ def _problems_of(survey: Survey, agent: Agent, tasks: Sequence[Waiting]) -> Iter
             yield from survey.earlier(kind, name)
 
 
-def _lost(agent: Agent, awaited_until: str) -> Problem:
+def _lacks_its_server(survey: Survey, agent: Agent) -> bool:
+    """Return whether it is the local agent of a server that is away. Such an agent can't use another server."""
+    managers = survey.cluster["managers"]
+    if not (agent.joined and managers) or any(manager["host"] == agent.host for manager in managers):
+        return False
+    return agent.name in survey.local_agents
+
+
+def _lost(survey: Survey, agent: Agent, awaited_until: str) -> Problem:
     name = agent.name
     summary = phrase("found.lost", "Agent {} is lost: it has not answered since {}.", name, minute(agent.seen_at))
     check = phrase("found.lost-do", "Check that the machine {} is on and connected, and start its agent.", agent.host)
+    if _lacks_its_server(survey, agent):
+        text = "The server on the machine {} is away, so its own agent {} has been cut off since {}."
+        summary = phrase("found.serverless", text, agent.host, name, minute(agent.seen_at))
+        text = "Check that the machine {} is on and connected, and start `dts server` or the unit dts-server there."
+        check = phrase("found.serverless-do", text, agent.host)
     if awaited_until:
         text = "Tasks may still run there, so dts waits until {}. If the machine is off, run `dts agent lost {}`."
         otherwise, page = phrase("found.awaited-do", text, minute(awaited_until), name), f"/agents/{name}/lost"

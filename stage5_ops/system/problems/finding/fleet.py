@@ -13,6 +13,7 @@ from common.domain.versions import fields_lacking
 from common.domain.workflows.expansion import AGENT_LABEL
 from common.store.tasks import TaskStore
 from common.strategies.pool import Requirements, fits
+from stage5_ops.agents.presence.store import STALLED, STALLS_WITHIN
 from stage5_ops.base.agent_api.protocol import STOPPING
 from stage5_ops.base.problems import ProblemKind
 from stage5_ops.base.store.leases import StoredLease
@@ -25,6 +26,11 @@ API_GAP = 20.0
 PROBATION = 120.0
 """For how many seconds the problem of a quarantine outlasts it, because the next one often follows."""
 QUARANTINED = phrase("found.quarantined", "it is in quarantine, because it keeps crashing or starts no tasks")
+LOSES_LEASE = phrase("found.loses-lease", "it keeps losing its lease")
+SERIES = 3
+"""After so many lost leases or stalls in a row, an agent counts as unready between them, too."""
+LAPSES_WITHIN = 4
+"""Lost leases count as a series while they are at most so many lengths of a lease apart."""
 
 
 class State(Enum):
@@ -54,6 +60,7 @@ class Agent:
     """Only if it has no lease."""
     failing: str
     """See StoredLease."""
+    lease: StoredLease
 
 
 @dataclass(frozen=True)
@@ -89,6 +96,8 @@ class FleetReader:
     def __init__(self, store: TaskStore) -> None:
         self._store = SurveyStore(store)
         self._decoded: dict[AgentRow, tuple[Agent, float]] = {}
+        self._lapses: dict[str, tuple[int, int]] = {}
+        """For each agent, when it last lost its lease (ms), and how often in a row."""
 
     def read(self, now: float, problems: Container[str] = ()) -> Fleet:
         """`problems` has the ids of the known problems."""
@@ -104,6 +113,7 @@ class FleetReader:
             # Only a leader gives agents up, and there may be none.
             overdue = agent.state is State.UNKNOWN and agent.seen_at and abs(now - since) > RETURNS_WITHIN
             agents[agent.name] = replace(agent, state=State.LOST) if overdue else agent
+        agents = {name: self._with_trouble(agent, now, problems) for name, agent in agents.items()}
         for name, until in quarantined.items():
             known = f"{ProblemKind.AGENT_UNREADY}:{name}" in problems
             lasts = until + (PROBATION if known else 0) > now
@@ -113,6 +123,28 @@ class FleetReader:
             if agents[name].state is not State.REVOKED:
                 agents[name] = replace(agents[name], state=State.DRAINED)
         return Fleet(agents, [row.name for row in cut_off])
+
+    def _with_trouble(self, agent: Agent, now: float, problems: Container[str]) -> Agent:
+        trouble = self._recurring_trouble(agent, now, known=f"{ProblemKind.AGENT_UNREADY}:{agent.name}" in problems)
+        if trouble and agent.state in (State.READY, State.UNKNOWN):
+            return replace(agent, state=State.UNREADY, unready=trouble)
+        return agent
+
+    def _recurring_trouble(self, agent: Agent, now: float, *, known: bool) -> str:
+        """Count a lost lease, and return what keeps happening to this agent, or ''. `known`: it has a problem."""
+        lease = agent.lease
+        if lapsed_at := lease.lapsed_at_ms:
+            within = LAPSES_WITHIN * lease.length_ms
+            # A reader that takes over continues the series, because its end would be sent as a repair.
+            last, count = self._lapses.get(agent.name, (lapsed_at, SERIES if known else 1))
+            if lapsed_at != last:
+                count = count + 1 if lapsed_at < last + within else 1
+            self._lapses[agent.name] = lapsed_at, count
+            if count >= SERIES and 1000 * now < lapsed_at + within:
+                return LOSES_LEASE
+        else:
+            self._lapses.setdefault(agent.name, (0, 0))
+        return STALLED if lease.stalls >= SERIES and now < lease.stalled_until_ms / 1000 + STALLS_WITHIN else ""
 
 
 def _agent(name: str, lease: str, seen: str, expected: str) -> Agent:
@@ -140,5 +172,13 @@ def _agent(name: str, lease: str, seen: str, expected: str) -> Agent:
         lacks=kinds_refused(fields) | (fields_lacking(fields) if lease else frozenset()),
     )
     return Agent(
-        name, state, abilities, stored.host or name, stored.joined, unready, fields.get("at", ""), stored.failing
+        name,
+        state,
+        abilities,
+        stored.host or name,
+        stored.joined,
+        unready,
+        fields.get("at", ""),
+        stored.failing,
+        stored,
     )

@@ -29,6 +29,7 @@ _LEASE = (*names_of([StoredLease.boot, StoredLease.host, StoredLease.joined]), *
 _HEALTH = names_of(
     [StoredLease.unready, StoredLease.unready_id, StoredLease.silent, StoredLease.revoked, StoredLease.failing]
 )
+_TROUBLE = names_of([StoredLease.stalls, StoredLease.stalled_until_ms, StoredLease.lapsed_at_ms, StoredLease.length_ms])
 
 
 class AgentRow(NamedTuple):
@@ -110,7 +111,7 @@ class SurveyStore:
         """Return all agents that ever ran here, sorted by name."""
         keys = self._keys
         sources = [keys.seen_agents, keys.drained, keys.quarantined, GatewayKeys(keys).leases, keys.agent("")]
-        drained, flat, *rows = self._scripts.call("agents", "", sources, [*_LEASE, *_HEALTH])
+        drained, flat, *rows = self._scripts.call("agents", "", sources, [*_LEASE, *_HEALTH, *_TROUBLE])
         quarantined = {name: float(until) / 1000 for name, until in zip(flat[::2], flat[1::2], strict=True)}
         return AgentRows([AgentRow(*row) for row in sorted(rows)], drained, quarantined)
 

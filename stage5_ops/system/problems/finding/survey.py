@@ -8,6 +8,7 @@ from common.domain.phrases import phrase
 from common.domain.timestamps import to_seconds_or_none
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
+from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.problems import Problem, ProblemKind
 
@@ -41,6 +42,12 @@ class Survey:
         """The problem because of which no run starts. Only for the checks after those of the cluster."""
         kinds = ProblemKind.ON_HOLD, ProblemKind.SERVER_DOWN, ProblemKind.NO_LEADER
         return next((found for found in self.found.values() if found.kind in kinds and found.id != API_DOWN), None)
+
+    @cached_property
+    def local_agents(self) -> frozenset[str]:
+        """The names of the servers' own agents."""
+        identities = Identities(self.store.redis, self.store.keys).all()
+        return frozenset(identity.agent for identity in identities if not identity.token)
 
     @cached_property
     def _by_subject(self) -> Mapping[tuple[ProblemKind, str], Problem]:

@@ -11,6 +11,7 @@ from stage5_ops.agents.gateway.endpoints import Endpoints
 from stage5_ops.agents.presence.store import Presence
 from stage5_ops.base.agent_api.calls import CALLS
 from tests.stage5.agents.gateway.rig import INFO, Agent, Rig
+from tests.stage5.agents.unreachable.waiting import PAST
 
 
 def test_name_and_labels_come_from_the_credential_not_from_the_request(rig: Rig) -> None:
@@ -136,3 +137,12 @@ def test_a_heartbeat_is_stored_under_the_agent_that_sent_it(rig: Rig) -> None:
     stored: Any = rig.redis.hgetall("joined:heartbeats")
     assert {name: json.loads(one)["agent"] for name, one in stored.items()} == {"db1": "db1"}
     assert agent.refused("renew", heartbeat=beat | {"cpu": float("inf")}).startswith("INVALID_BODY: heartbeat.cpu")
+
+
+@pytest.mark.parametrize(("seen", "lapsed"), [({}, False), ({"at": PAST}, True), ({"at": PAST, "stopped": 1}, False)])
+def test_a_lease_tells_missing_renewals_from_a_crash_and_a_stop(rig: Rig, seen: dict[str, Any], lapsed: bool) -> None:
+    agent = rig.agent("db1")
+    rig.redis.hset("agents:seen", "db1", json.dumps(json.loads(str(rig.redis.hget("agents:seen", "db1"))) | seen))
+    old, agent.boot = agent.boot, "second-boot"
+    agent.ask("lease", info=INFO, ended=[{"boot": old}])
+    assert rig.redis.hexists("agent:db1", "lapsedAt") == lapsed

@@ -125,7 +125,7 @@ def test_an_agent_that_restarts_quickly_because_its_lease_service_fails_is_a_pro
         agent = site.agent("web1", {"PYTHONPATH": str(tmp_path)})
         agent.wrapper = ["env"]
         agent.join(site.url, site.token())
-        until(lambda: "agent-unready:web1" in str(client.problems()), within=120, every=0.5)
+        until(lambda: "web1 keeps losing its lease" in str(client.problems()), within=120, every=0.5)
 
 
 @pytest.mark.long

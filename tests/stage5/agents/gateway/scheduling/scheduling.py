@@ -32,6 +32,7 @@ from stage5_ops.agents.gateway.scheduling.inventory import InventoryScan
 from stage5_ops.agents.gateway.scheduling.orders import OrdersWithJoined
 from stage5_ops.agents.gateway.scheduling.registry import RegistryWithJoined
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
+from stage5_ops.agents.gateway.scheduling.unstarted import UnstartedScan
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.agents.presence.store import Presence
@@ -86,6 +87,7 @@ class JoinedLeader:
             LostAgentScan(store, registry, term, agents=live.agents),
             AbsenceScan(store, term, roster=roster, registry=registry, presence=self.presence),
             live,
+            UnstartedScan(store, term, roster=roster, presence=self.presence),
             InventoryScan(store, term, roster=roster, presence=self.presence, wakeups=self.wakeups),
             StuckTaskScan(store, self.orders, term, spare=beats.may_have),
             CrashLoopScan(store, term, agents=live.agents, clock=clock),

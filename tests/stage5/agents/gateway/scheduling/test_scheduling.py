@@ -8,7 +8,7 @@ from common.domain.stage5.trust import KINDS
 from common.service.documents import agent_documents
 from stage2_zk.scheduler.scans.crash_loops import BOOTS
 from stage5_ops.agents.gateway.scheduling import inventory
-from stage5_ops.agents.presence.store import SILENT
+from stage5_ops.agents.presence.store import SILENT, STALLED
 from stage5_ops.base.store.leases import StoredLease
 from tests.stage5.agents.gateway.scheduling.scheduling import LEASE, JoinedLeader
 
@@ -142,14 +142,22 @@ def test_the_tasks_of_an_earlier_boot_do_not_wait_for_the_grace_after_an_outage(
     assert (leader.task(task).boot, leader.task(task).attempt) == ("next", 2)
 
 
-def test_an_agent_that_renews_but_starts_nothing_goes_into_quarantine(leader: JoinedLeader) -> None:
+def test_an_agent_that_renews_but_starts_nothing_is_unready_for_a_while(leader: JoinedLeader) -> None:
     task = leader.submit()
     leader.step()
     leader.after(11.5)
     leader.renew("db1")
     leader.after(0)
     leader.step()
-    assert (leader.place(task), leader.store.shut()) == ("PENDING", {"db1": "quarantined"})
+    assert (leader.place(task), leader.store.shut()) == ("PENDING", {})
+    leader.renew("db1")
+    leader.step()
+    assert (leader.place(task), leader.store.leases(["db1"])["db1"]["unready"]) == ("PENDING", STALLED)
+    leader.redis.hincrby("agent:db1", "stalledUntil", -16_000)
+    leader.renew("db1")
+    later = leader.submit()
+    leader.step()
+    assert leader.place(later) == "DISPATCHED db1"
 
 
 def test_no_agent_goes_into_quarantine_because_the_api_was_away(leader: JoinedLeader) -> None:

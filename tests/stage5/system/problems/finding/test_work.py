@@ -5,12 +5,14 @@ from dataclasses import replace
 
 import pytest
 
+from common.domain.overview import Member
 from common.domain.result import Result
 from common.domain.schedules.decision import Decision
 from common.domain.schedules.schedule import Schedule
 from common.domain.status import Status
-from common.store.limits import Limits
 from common.store.tasks import TaskStore
+from common.store.writing import Limits
+from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.agents.presence.store import Presence
 from stage5_ops.automation.late_runs.model import LateRun
 from stage5_ops.base.agent_api.protocol import STOPPING
@@ -119,6 +121,41 @@ def test_joined_agents_are_not_lost_while_no_api_serves_them(system: Watched) ->
     assert system.problems() == []
     system.ahead = 200
     system.only("agent-lost:far")
+
+
+def test_a_server_that_is_away_is_named_instead_of_its_own_agent(system: Watched) -> None:
+    Identities(system.redis, system.keys).enroll_local("two", {}, "0" * 64)
+    system.boot("b", "two", joined="1", host="two.lan")
+    system.cut_off("two")
+    first, second = (Member(name=name, boot="b", host=f"{name}.lan", pid=1, url=None) for name in ("one", "two"))
+    system.cluster["managers"] = [first]
+    problem = system.only("agent-lost:two")
+    assert problem.summary.startswith("The server on the machine two.lan is away")
+    assert "start `dts server`" in problem.advice
+    system.cluster["managers"] = [first, second]
+    assert "start its agent" in system.only("agent-lost:two").advice
+
+
+def test_only_a_series_of_lost_leases_is_a_problem_and_it_ends_when_a_lease_lasts(system: Watched) -> None:
+    for ahead in (0, 200, 225, 250):
+        assert system.problems() == []
+        system.ahead = ahead
+        system.redis.hset("agent:db1", mapping={"leaseMs": 30_000, "lapsedAt": int(1000 * system.store.now())})
+    assert "keeps losing its lease" in system.only("agent-unready:db1").summary
+    known = system.finder.find()
+    system.restart()
+    assert system.finder.find(known) == known
+    system.ahead += 121
+    assert system.problems() == []
+
+
+def test_a_pause_in_a_series_of_stalls_is_no_repair(system: Watched) -> None:
+    for stalls in (1, 2, 3):
+        assert system.problems() == []
+        system.redis.hset("agent:db1", mapping={"stalls": stalls, "stalledUntil": int(1000 * system.store.now())})
+    assert "does not fetch its tasks" in system.only("agent-unready:db1").summary
+    system.ahead = 121
+    assert system.problems() == []
 
 
 def test_a_pause_between_two_quarantines_is_no_repair(system: Watched) -> None:
