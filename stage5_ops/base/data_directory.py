@@ -65,6 +65,10 @@ class State:
     """Whether the first admin token is in the store. It is not created again, so that it can be revoked."""
     welcomed: bool = False
     """Whether a start has printed the first commands."""
+    private_address: str = ""
+    """IP:PORT of this server's Valkey, if it is a member of a cluster."""
+    peers: list[str] = field(default_factory=list)
+    """The private addresses of the other members, as they were last known."""
 
 
 class DataDirectory:

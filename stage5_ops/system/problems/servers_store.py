@@ -14,6 +14,10 @@ class ExpectedServer(NamedTuple):
 
     name: str
     agent: str
+    url: str = ""
+    """The address at which agents and clients reach this one server; '' if it is unknown."""
+    private_address: str = ""
+    """IP:PORT of its Valkey, if it is a member of a cluster."""
 
 
 class ExpectedServers:
@@ -42,4 +46,7 @@ class ExpectedServers:
     def _by_directory(self) -> dict[str, ExpectedServer]:
         with redis_errors():
             stored = {str(key): json_object(text) for key, text in self._redis.hgetall(self._key).items()}
-        return {key: ExpectedServer(fields.get("name", key), fields.get("agent", "")) for key, fields in stored.items()}
+        return {
+            key: ExpectedServer(fields.get("name", key), *(fields.get(name, "") for name in ExpectedServer._fields[1:]))
+            for key, fields in stored.items()
+        }
