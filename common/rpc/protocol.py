@@ -113,7 +113,8 @@ def dial(address: str, secret: str, service: str, tls: ssl.SSLContext | None = N
         client_handshake(sock, secret, service)
     except TimeoutError as error:
         sock.close()
-        raise Unavailable(f"{service} at {address} does not answer; it may be frozen or overloaded") from error
+        causes = "be frozen or overloaded" if tls else "be frozen or overloaded, or expect TLS"
+        raise Unavailable(f"{service} at {address} does not answer; it may {causes}") from error
     except (OSError, HandshakeFailed) as error:
         sock.close()
         raise Unavailable(f"{address} can't be trusted: {error}") from error

@@ -100,7 +100,8 @@ class RpcServer(Service):
         sock = accepted
         try:
             if self._tls:
-                accepted.settimeout(WITHIN)
+                # A client without TLS waits for our greeting. It must give up first, because its error names TLS.
+                accepted.settimeout(3 * WITHIN)
                 sock = self._tls.wrap_socket(accepted, server_side=True)
                 # At shutdown this one has to be closed.
                 self._server.clients.add(sock)

@@ -80,7 +80,7 @@ def test_a_provider_with_another_name_is_refused(start: Start, ours: Certificate
 @pytest.mark.long
 def test_a_client_without_tls_is_refused(start: Start, ours: CertificateFiles) -> None:
     server = start(serving(ours))
-    with pytest.raises(Unavailable, match="can't be trusted"):
+    with pytest.raises(Unavailable, match="expect TLS"):
         RpcConnection(server.address, SECRET, SERVICE, 1)
     with closing(line(server.address, Tls("rpc", ca=ours.ca).client())) as opened:
         assert opened.call("echo", {"after": "it"}, 30) == {"after": "it"}
