@@ -27,11 +27,11 @@ from common.domain.errors import BadSetting, DtsError, DuplicateAgent, Unavailab
 from common.process import logs, running
 from common.process.settings import Settings
 from stage5_ops.agents.enrollment.token_format import JoinToken
-from stage5_ops.agents.joined.address import ServerAddress
 from stage5_ops.agents.joined.client import Revoked
 from stage5_ops.agents.joined.directory import AgentDirectory, Membership, default_path
 from stage5_ops.agents.joined.http import HttpConnection
 from stage5_ops.agents.joined.join import Enrollment
+from stage5_ops.agents.joined.known_servers import KnownServers
 from stage5_ops.agents.joined.run import REVOKED, check_settings, run_joined
 from stage5_ops.base.agent_api.protocol import Refused
 from stage5_ops.base.kept_untrusted import keep_untrusted
@@ -67,10 +67,10 @@ def main(directory: AgentDirectory, options: dict[str, Any]) -> None:
     if options.get("no_run"):
         _print_joined(directory, member, labels, as_json=options["as_json"])
         return
-    route = ServerAddress.parse(member.url).route(member.ca, os.environ)
-    log.info("agent %s of %s, with its data in %s", member.agent, route.name, directory.path)
+    servers = KnownServers(directory, member, os.environ)
+    log.info("agent %s of %s, with its data in %s", member.agent, servers.routes.name, directory.path)
     try:
-        run_joined(settings, partial(HttpConnection, route, directory.credential()))
+        run_joined(settings, partial(HttpConnection, servers.routes, directory.credential()), servers.learn)
     except Revoked as error:
         raise Revoked(f"{error}. {directory.how_to_rejoin(member.agent)}") from None
 

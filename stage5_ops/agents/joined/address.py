@@ -2,6 +2,7 @@
 
 import contextlib
 import hashlib
+import re
 import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -43,13 +44,21 @@ class ServerAddress:
         port = parts.port or (443 if secure else 80)
         return cls(f"{parts.scheme}://{parts.netloc.lower()}{prefix}", parts.hostname, port, prefix, secure)
 
+    @classmethod
+    def parse_list(cls, urls: str) -> list[Self]:
+        """Parse URLs that are separated by commas. A comma in a path separates only if a scheme follows it."""
+        addresses = list(dict.fromkeys(map(cls.parse, re.split(r",(?=\s*\w+://)", urls))))
+        if any("," in address.host for address in addresses) or len({address.secure for address in addresses}) > 1:
+            raise BadSetting("each of the servers' addresses must begin with https://")
+        return addresses
+
     def route(self, ca: str, environ: Mapping[str, str]) -> Route:
         """Return the way to the server. `ca` is PEM text; if it is empty, the CAs of this machine are trusted."""
         if not self.secure:
             return Route(self.url, lambda timeout: HTTPConnection(self.host, self.port, timeout), self.prefix)
         return self._route(trusting(ca), environ)
 
-    def fetch_ca(self, fingerprint: str, environ: Mapping[str, str]) -> str:
+    def fetch_ca(self, fingerprint: str, environ: Mapping[str, str], timeout: float = CONNECT_WITHIN) -> str:
         """Return the CA with this fingerprint, as PEM, from a handshake after which nothing is sent.
 
         Anybody can show that certificate. Only a later connection that trusts nothing else proves who the server is.
@@ -57,7 +66,7 @@ class ServerAddress:
         """
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-        with contextlib.closing(connect(self._route(context, environ), CONNECT_WITHIN)) as http:
+        with contextlib.closing(connect([self._route(context, environ)], timeout)[1]) as http:
             line: Any = http.sock
             chain = [one.public_bytes() for one in line._sslobj.get_unverified_chain() or ()]  # noqa: SLF001  public only from Python 3.13 on
         for pem in chain:

@@ -46,6 +46,8 @@ def compose(
     signals: Signals,
     fence_link: FenceLink,
     on_revoked: Callable[[], None] = lambda: None,
+    *,
+    on_servers: Callable[[list[str]], None] = lambda _: None,
 ) -> AgentProcess:
     """Create one boot. If the agent is revoked, it calls `on_revoked`, kills its tasks, and sets both signals."""
     resources = Resources(settings, _no_redis, settings.agent)
@@ -75,6 +77,7 @@ def compose(
     poller = OrderPoller(polling, boot, orders.follow, clock)
     orders.hang_up, process.readiness.return_waiting = poller.hang_up, orders.return_waiting
     leases.heartbeat = partial(_heartbeat, process, assigned, orders, LoadMeter(fence_link.pid, process.workplace.path))
+    leases.on_servers = on_servers
     leases.failing = partial(failing_services, resources)
     # Once the new lease proves that earlier boots have ended, their tasks run again, unless their results are stored.
     leases.before_take = partial(process.spool.replay, report)

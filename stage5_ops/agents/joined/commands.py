@@ -39,6 +39,7 @@ def join(url: str, token: str | None, agent: str | None, data: str | None, ca: s
 
     Without TOKEN it is read from DTS_JOIN_TOKEN, or else from standard input. The agent needs only outgoing HTTPS,
     honours HTTPS_PROXY and NO_PROXY, and waits while the server is away. You can repeat the command safely.
+    URL can list several servers of one cluster, separated by commas.
 
     \b
     Examples:
@@ -56,7 +57,8 @@ def join(url: str, token: str | None, agent: str | None, data: str | None, ca: s
 
     if agent is not None and not re.fullmatch(AGENT_ID, agent):
         raise click.UsageError("--id takes up to 64 letters, digits, dots, dashes and underscores, like db-1.")
-    options |= {"url": ServerAddress.parse(url).url, "ca": "" if ca is None else certificates_in(ca, "--ca")}
+    urls = ",".join(address.url for address in ServerAddress.parse_list(url))
+    options |= {"url": urls, "ca": "" if ca is None else certificates_in(ca, "--ca")}
     _become_agent(data, {**options, "agent": agent, "token": JoinToken.parse(_token(token)).text})
 
 

@@ -2,6 +2,7 @@
 
 identity/credential      the agent's only secret
 identity/server.json     its server, its id, and the CA that it trusts; written after it has joined
+identity/addresses.json  the addresses of the servers of a cluster, as it has learned them
 identity/lock            locked while an agent uses the directory
 untrusted                the last value of --untrusted or DTS_UNTRUSTED
 spool/, work/            as for every agent
@@ -12,8 +13,8 @@ import fcntl
 import json
 import os
 import secrets
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -26,6 +27,7 @@ class Membership:
     """Which server an agent has joined, and as whom."""
 
     url: str
+    """One URL, or several that are separated by commas."""
     agent: str
     ca: str = ""
     """The certificates to trust, as PEM; if empty, those of the machine."""
@@ -63,6 +65,20 @@ class AgentDirectory:
         """Write it durably."""
         with self._errors():
             write_private(self.identity / "server.json", json.dumps(asdict(membership), indent=2).encode() + b"\n")
+
+    def learned_urls(self, member: Membership) -> list[str]:
+        """Return the saved addresses. There are none if the file is damaged, or the agent was moved to another URL."""
+        with suppress(BadSetting, ValueError, KeyError, TypeError):
+            saved = json.loads(self._read(self.identity / "addresses.json") or "")
+            if saved["joined"] == member.url:
+                return [str(url) for url in saved["learned"]]
+        return []
+
+    def save_learned_urls(self, member: Membership, urls: Sequence[str]) -> None:
+        """Write them durably. They have their own file, because `join` may write the membership meanwhile."""
+        text = json.dumps({"joined": member.url, "learned": list(urls)}, indent=2)
+        with self._errors():
+            write_private(self.identity / "addresses.json", f"{text}\n".encode())
 
     def credential(self, *, create: bool = False) -> str:
         """Return the credential. With `create`, a missing one is made, and is on the disk when this returns."""

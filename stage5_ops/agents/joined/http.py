@@ -1,4 +1,4 @@
-"""HttpConnection: one keep-alive connection to the server, with time limits that also cover DNS. Internal.
+"""HttpConnection: one keep-alive connection to one of the servers, with time limits that also cover DNS. Internal.
 
 It uses http.client, because urllib3 would add a tenth to the memory of an agent.
 """
@@ -8,13 +8,16 @@ import socket
 import ssl
 import threading
 import time
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from functools import partial
 from http.client import HTTPConnection, HTTPException
 from typing import NamedTuple, Protocol
+from weakref import WeakSet
 
 from common.domain.errors import Unanswered, Unavailable
 from common.process.release import release
+from dts_client.dialer import Dialer, detect_lost_link, first_connection, peer_of
 from dts_client.errors import Untrusted
 from dts_client.tls import UNKNOWN_ISSUER, WRONG_ADDRESS, WRONG_HOST, handshake_error
 
@@ -26,6 +29,8 @@ STALE_WITHIN = 0.5
 LARGEST_ANSWER = 256 * 1_048_576
 BLOCK = 16_384
 """Bodies are sent in parts of this size, so that on a slow line the time limit holds for each part."""
+SERVED = (200, 409, 413, 422, 429)
+"""After an answer with any other status, another server may do better."""
 
 
 class Response(NamedTuple):
@@ -62,13 +67,77 @@ class Route:
     """Returns a connection with this time limit, which is not connected yet."""
     prefix: str = ""
     """The path in the server's URL."""
+    dialer: Dialer = field(default_factory=Dialer)
+
+
+class Peer(NamedTuple):
+    """The other end of a connection. The host name of a route can have several IP addresses."""
+
+    route: Route
+    ip: str
+
+
+class Routes:
+    """The ways to the servers, shared by an agent's connections. They use one server until it fails. Thread-safe."""
+
+    def __init__(self, *routes: Route) -> None:
+        self._lock, self._routes = threading.Lock(), list(routes)
+        self._failed: set[Peer] = set()
+        self._connections: WeakSet[HttpConnection] = WeakSet()
+
+    @property
+    def name(self) -> str:
+        """All of them, for messages."""
+        return ", ".join(route.name for route in self._routes)
+
+    def replace(self, routes: Sequence[Route]) -> None:
+        """Use only these from now on. Those that are known already keep their order, and come first."""
+        with self._lock:
+            new = {route.name: route for route in routes}
+            kept = [route for route in self._routes if new.pop(route.name, None)]
+            self._routes = [*kept, *new.values()]
+
+    def connect(self, user: "HttpConnection", timeout: float) -> tuple[Peer, HTTPConnection]:
+        """Connect to the first server that can be reached; see the function `connect`."""
+        chosen, http = connect(self._routes, timeout)
+        with self._lock:
+            self._connections.add(user)
+            self._routes = sorted(self._routes, key=lambda route: route is not chosen)
+        if self._has_choice(chosen):
+            detect_lost_link(http.sock)
+        return Peer(chosen, peer_of(http.sock)), http
+
+    def should_leave(self, peer: Peer) -> bool:
+        """Return whether a connection to this server should be replaced."""
+        return peer in self._failed or peer.route not in self._routes
+
+    def failed(self, peer: Peer) -> None:
+        """Try this server last from now on, if there are others."""
+        with self._lock:
+            if self._has_choice(peer.route):
+                peer.route.dialer.failed(peer.ip)
+                self._failed.add(peer)
+                self._routes = sorted(self._routes, key=lambda route: route is peer.route)
+
+    def served(self, peer: Peer) -> None:
+        """Note that this server works, and end the requests that still wait for failed ones, such as a long poll."""
+        with self._lock:
+            failed, self._failed = self._failed - {peer}, set()
+            for connection in self._connections if failed else ():
+                if connection.peer in failed:
+                    connection.interrupt()
+
+    def _has_choice(self, route: Route) -> bool:
+        return len(self._routes) > 1 or route.dialer.has_choice
 
 
 class HttpConnection:
     """A Connection that connects when it is needed, and again after each failure."""
 
-    def __init__(self, route: Route, credential: str = "") -> None:
-        self.name, self._route = route.name, route
+    def __init__(self, routes: Route | Routes, credential: str = "") -> None:
+        self._routes = routes if isinstance(routes, Routes) else Routes(routes)
+        self.name, self._prefix = self._routes.name, ""
+        self.peer: Peer | None = None
         self._headers = {"Content-Type": "application/json", "User-Agent": f"dts-agent/{release()}"}
         if credential:
             self._headers["Authorization"] = f"Bearer {credential}"
@@ -77,27 +146,47 @@ class HttpConnection:
         self._closed, self._sending = False, threading.Lock()
 
     def send(self, path: str, body: bytes, timeout: float) -> Response:
-        began = time.monotonic()
         with self._sending:
-            if self._http and self._http.sock and began < self._used_at + IDLE:
-                try:
-                    return self._exchange(self._http, path, body, timeout)
-                except Unanswered:
-                    if self._closed or time.monotonic() > began + min(STALE_WITHIN, timeout / 2):
-                        raise
-            self._disconnect()
-            self._http = connect(self._route, min(timeout - (time.monotonic() - began), CONNECT_WITHIN))
-            return self._exchange(self._http, path, body, max(0.01, began + timeout - time.monotonic()))
+            served = False
+            try:
+                response = self._send(path, body, timeout)
+                served = response.status in SERVED
+                return response
+            finally:
+                if self.peer and served:
+                    self._routes.served(self.peer)
+                elif self.peer and not self._closed:
+                    self._routes.failed(self.peer)
 
     def close(self) -> None:
         self._closed = True
         if self._sending.acquire(blocking=False):
             self._disconnect()
             self._sending.release()
-        elif (http := self._http) and (line := http.sock):
+        else:
+            self.interrupt()
+
+    def interrupt(self) -> None:
+        """Cut the connection; the next request opens another. Any thread may call it."""
+        if (http := self._http) and (line := http.sock):
             # Only a shutdown wakes the thread that reads. That of SSLSocket would also turn the encryption off.
             with contextlib.suppress(OSError):
                 socket.socket.shutdown(line, socket.SHUT_RDWR)
+
+    def _send(self, path: str, body: bytes, timeout: float) -> Response:
+        began = time.monotonic()
+        reusable = self.peer and not self._routes.should_leave(self.peer) and began < self._used_at + IDLE
+        if reusable and self._http and self._http.sock:
+            try:
+                return self._exchange(self._http, path, body, timeout)
+            except Unanswered:
+                if self._closed or time.monotonic() > began + min(STALE_WITHIN, timeout / 2):
+                    raise
+        self._disconnect()
+        self.peer = None
+        self.peer, self._http = self._routes.connect(self, min(timeout - (time.monotonic() - began), CONNECT_WITHIN))
+        self.name, self._prefix = self.peer.route.name, self.peer.route.prefix
+        return self._exchange(self._http, path, body, max(0.01, began + timeout - time.monotonic()))
 
     def _exchange(self, http: HTTPConnection, path: str, body: bytes, timeout: float) -> Response:
         try:
@@ -122,7 +211,7 @@ class HttpConnection:
         parts = body if len(body) <= BLOCK else (body[at : at + BLOCK] for at in range(0, len(body), BLOCK))
         # A proxy that refuses a large body may answer and close before it has read all of it.
         with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
-            http.request("POST", self._route.prefix + path, parts, {**self._headers, "Content-Length": str(len(body))})
+            http.request("POST", self._prefix + path, parts, {**self._headers, "Content-Length": str(len(body))})
 
     def _disconnect(self) -> None:
         if self._http:
@@ -130,30 +219,33 @@ class HttpConnection:
             self._http = None
 
 
-def connect(route: Route, timeout: float) -> HTTPConnection:
-    """Return an open connection. Raises Unavailable, or its subclass Untrusted. Blocks for at most `timeout` seconds.
+def connect(routes: Sequence[Route], timeout: float) -> tuple[Route, HTTPConnection]:
+    """Return the first route that leads to a trusted server, and the connection. Blocks for at most `timeout` seconds.
 
-    It connects in a thread, because looking up a name has no time limit, and a renewal must end before the lease.
+    It connects in threads, because looking up a name has no time limit, and a renewal must end before the lease.
+    Raises Unavailable, or its subclass Untrusted if that is the error of every route.
     """
-    http, errors, late = route.open(timeout), list[Exception](), threading.Event()
+    errors: dict[Route, Exception] = {}
 
-    def attempt() -> None:
+    def attempt(route: Route) -> HTTPConnection:
+        http = route.open(timeout)
         try:
-            http.connect()
+            route.dialer.connect(http)
         except (OSError, HTTPException, UnicodeError) as error:
-            errors.append(error)
-        if errors or late.is_set():
             http.close()
+            errors[route] = _unreachable(error, route.name)
+            raise errors[route] from error
+        return http
 
-    thread = threading.Thread(target=attempt, name="connect", daemon=True)
-    thread.start()
-    thread.join(timeout)
-    if thread.is_alive():
-        late.set()
-        raise Unavailable(f"can't reach {route.name}: no connection within {timeout:.3g} s")
-    if errors:
-        raise _unreachable(errors[0], route.name) from errors[0]
-    return http
+    try:
+        index, http = first_connection([partial(attempt, route) for route in routes], timeout)
+    except (Unavailable, TimeoutError) as error:
+        reasons = [
+            errors.get(route, f"can't reach {route.name}: no connection within {timeout:.3g} s") for route in routes
+        ]
+        kind = Untrusted if all(isinstance(reason, Untrusted) for reason in reasons) else Unavailable
+        raise kind("; ".join(map(str, reasons))) from error
+    return routes[index], http
 
 
 def _unreachable(error: Exception, name: str) -> Exception:

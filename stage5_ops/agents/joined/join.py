@@ -2,7 +2,7 @@
 
 import logging
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
@@ -15,10 +15,13 @@ from stage5_ops.agents.enrollment.token_format import JoinToken
 from stage5_ops.agents.joined.address import ServerAddress
 from stage5_ops.agents.joined.client import Backoff, GatewayClient
 from stage5_ops.agents.joined.directory import AgentDirectory, Membership
-from stage5_ops.agents.joined.http import HttpConnection
+from stage5_ops.agents.joined.http import HttpConnection, Routes
 from stage5_ops.base.agent_api.protocol import JOIN, JoinAnswer, JoinRequest, WrongServer, credential_hash
 
 log = logging.getLogger("dts.join")
+
+NEXT_AFTER = 3.0
+"""After so many seconds without a connection, the next server is asked for the CA."""
 
 T = TypeVar("T")
 
@@ -38,10 +41,15 @@ class Enrollment:
 
         `wanted.ca` replaces the CA that the token names. Raises Refused, Untrusted, WrongServer and BadSetting.
         """
-        address, earlier, ca = ServerAddress.parse(wanted.url), self.directory.membership(), wanted.ca
-        if not ca and address.secure and token.fingerprint:
-            ca = self._patiently(partial(address.fetch_ca, token.fingerprint, self.environ))
-        if earlier and earlier.url != address.url and not (ca and ca == earlier.ca):
+        addresses, earlier, ca = ServerAddress.parse_list(wanted.url), self.directory.membership(), wanted.ca
+        urls = ",".join(address.url for address in addresses)
+        if not ca and addresses[0].secure and token.fingerprint:
+            ca = self._patiently(partial(self._fetch_ca, addresses, token.fingerprint))
+        if (
+            earlier
+            and not set(addresses) <= set(ServerAddress.parse_list(earlier.url))
+            and not (ca and ca == earlier.ca)
+        ):
             # Another server would see the credential, and could use it at the first one.
             raise BadSetting(
                 f"this machine has joined {earlier.url}. For another server, choose another --data. If that server "
@@ -50,10 +58,21 @@ class Enrollment:
         # Saved before it is used: if the answer is lost, the same request can be made again.
         digest = credential_hash(self.directory.credential(create=True))
         request = JoinRequest(token=token.secret, agent=wanted.agent, credential_hash=digest)
-        with closing(GatewayClient(partial(HttpConnection, address.route(ca, self.environ)), self.clock)) as client:
+        routes = Routes(*(address.route(ca, self.environ) for address in addresses))
+        with closing(GatewayClient(partial(HttpConnection, routes), self.clock)) as client:
             answer = self._patiently(partial(client.call, JOIN, request, urgent=True))
-        self.directory.save(Membership(address.url, answer.agent, ca, wanted.slots))
+        self.directory.save(Membership(urls, answer.agent, ca, wanted.slots))
         return answer
+
+    def _fetch_ca(self, addresses: Sequence[ServerAddress], fingerprint: str) -> str:
+        for address in addresses[:-1]:
+            try:
+                return address.fetch_ca(fingerprint, self.environ, NEXT_AFTER)
+            except Untrusted:
+                raise
+            except Unavailable as error:
+                log.debug("trying the next server: %s", error)
+        return addresses[-1].fetch_ca(fingerprint, self.environ)
 
     def _patiently(self, request: Callable[[], T]) -> T:
         backoff, logged = Backoff(self.clock), ""

@@ -19,6 +19,8 @@ USUAL_LEASE = 30.0
 """The duration until the server has named one, in seconds."""
 SLOW_ANSWER = 2.0
 """A renewal may take at least so many seconds, if the lease lasts that long."""
+NEXT_SERVER_AFTER = 0.5
+"""The longest pause after a failed renewal if there are several servers, in seconds."""
 
 
 class GatewayLeases:
@@ -32,6 +34,8 @@ class GatewayLeases:
         self.heartbeat: Callable[[int], Heartbeat] | None = None
         self.failing: Callable[[], list[FailingService]] = list
         self.before_take: Callable[[], None] = lambda: None
+        self.on_servers: Callable[[list[str]], None] = lambda _: None
+        self._several_servers = False
         self._seconds, self._renew_every = USUAL_LEASE, USUAL_LEASE / 3
         self._renewed_at: float | None = None
         self._beats = 0
@@ -40,8 +44,12 @@ class GatewayLeases:
     def timing(self) -> LeaseTiming:
         """Return the times that the server has named. After a failure, the pauses are those of the back-off."""
         pause = self._client.pause
+        if self._several_servers:
+            pause = min(pause, NEXT_SERVER_AFTER)
         renew_after = min(pause, self._renew_every / 2) if pause else self._renew_every
-        return LeaseTiming(self._seconds, max(0.2, self._seconds / 10), renew_after, take_after=max(0.2, pause))
+        return LeaseTiming(
+            self._seconds, max(0.2, self._seconds / 10), renew_after, take_after=max(0.2, self._client.pause)
+        )
 
     def take(self, agent: str, boot: str, seconds: float, info: Mapping[str, str | int]) -> bool:
         """Raises Revoked. A new boot waits for the lease of another boot; one that has had the lease gives up."""
@@ -99,12 +107,16 @@ class GatewayLeases:
     def _note(self, answer: LeaseAnswer | RenewAnswer, sent: float, unready: str) -> None:
         self._seconds, self._renew_every = answer.seconds, min(answer.renew_every, answer.seconds / 2)
         self._renewed_at, self._unready_sent = sent, unready
+        if answer.servers is not None:
+            self._several_servers = len(answer.servers) > 1
+            self.on_servers(answer.servers)
 
     def _time_left(self) -> float:
         """Return the time limit of a renewal: generous, but over before the fence's deadline."""
         timing = self.timing()
         left = (self._renewed_at or 0.0) + timing.seconds - timing.margin - self._clock.monotonic()
-        return max(timing.answer_within, min(left - timing.answer_within, max(SLOW_ANSWER, timing.seconds / 5)))
+        usual = timing.seconds / (10 if self._several_servers else 5)
+        return max(timing.answer_within, min(left - timing.answer_within, max(SLOW_ANSWER, usual)))
 
 
 def lease_request(boot: str, info: Mapping[str, Any], weight: float, unready: str) -> protocol.LeaseRequest:

@@ -25,11 +25,14 @@ REVOKED = 77
 """The exit code of a revoked agent: EX_NOPERM. Its systemd unit doesn't restart it."""
 
 
-def run_joined(settings: Settings, connect: Callable[[], Connection]) -> None:
+def run_joined(
+    settings: Settings, connect: Callable[[], Connection], on_servers: Callable[[list[str]], None] = lambda _: None
+) -> None:
     """Run the agent `settings.agent` until a signal stops it. Raises Revoked after it has ended its tasks.
 
     Call it in the main thread, before others are started. This process becomes the fence, which exits with the agent's
     exit code; the call returns only in the agent. `connect` returns a new connection, which adds the credential.
+    `on_servers` gets the servers' addresses with each renewal of the lease.
     """
     check_settings(settings)
     running.setup_logging(settings, "agent")
@@ -46,7 +49,7 @@ def run_joined(settings: Settings, connect: Callable[[], Connection]) -> None:
             log.error("revoked by the server; ending all tasks", extra={"agent": settings.agent})
 
     with suppress(Revoked):
-        running.run(lambda: compose(settings, connect, signals, fence_link, on_revoked), signals)
+        running.run(lambda: compose(settings, connect, signals, fence_link, on_revoked, on_servers=on_servers), signals)
     if revoked.is_set():
         raise Revoked(f"the agent {settings.agent} was revoked, and has ended its tasks")
     log.info("stopped", extra={"agent": settings.agent})

@@ -21,3 +21,5 @@ class GatewayKeys:
         self.heartbeats = f"{keys.namespace}joined:heartbeats"
         self.gateway = f"{keys.namespace}joined:gateway"
         self.wakeups = f"{keys.namespace}joined:wakeups"
+        self.servers = f"{keys.namespace}problems:servers"
+        """ExpectedServers writes it; the gateway reads only the URLs."""

@@ -26,9 +26,12 @@ STALLS_WITHIN = 120.0
 """Stalls of an agent count as a series while they are at most so many seconds apart."""
 
 
-def renew_every(lease: float) -> float:
-    """Return the seconds between two renewals of a lease of this length."""
-    return lease / 3
+def renew_every(lease: float, servers: int = 1) -> float:
+    """Return the seconds between two renewals of a lease of this length.
+
+    With several servers, enough of the lease must be left at any moment to outlast a failover of the store.
+    """
+    return lease / (6 if servers > 1 else 3)
 
 
 class Presence:

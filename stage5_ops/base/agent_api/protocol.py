@@ -193,6 +193,8 @@ class LeaseAnswer(Model):
     labels: dict[str, str]
     seconds: float
     renew_every: float
+    servers: list[str] | None = None
+    """The URLs of all servers that have one. Servers before version 0.11.0 leave it out."""
 
 
 class Beat(Model):
@@ -227,6 +229,7 @@ class RenewAnswer(Model):
 
     seconds: float
     renew_every: float
+    servers: list[str] | None = None
 
 
 class ReleaseRequest(Model):

@@ -42,6 +42,9 @@ class LongPolls(Service):
         except DtsError as error:
             # /readyz and the requests themselves report this. The next store may have other cursors.
             log.debug("no wake-ups for agents: %s", error)
+            if self._cursor:
+                # If this server is cut off from the store, the polls fail, and their agents go to another server.
+                self._wake(None)
             self._cursor = ""
             return AGAIN
         # Without a cursor, any wake-up may have been missed.

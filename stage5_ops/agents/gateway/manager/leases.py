@@ -56,8 +56,13 @@ class JoinedLeases:
             raise Unavailable("the lease ended while it was taken")
         if answer == Answer.OK:
             log.info("a joined agent took its lease", extra={"agent": agent, "boot": boot})
+        _, servers = self._gateway.lease_and_servers(agent)
         return protocol.LeaseAnswer(
-            agent=agent, labels=dict(who.labels), seconds=seconds, renew_every=renew_every(seconds)
+            agent=agent,
+            labels=dict(who.labels),
+            seconds=seconds,
+            renew_every=renew_every(seconds, len(servers)),
+            servers=servers,
         )
 
     def renew(self, who: Identity, request: protocol.RenewRequest) -> protocol.RenewAnswer:
@@ -66,7 +71,7 @@ class JoinedLeases:
         With another server's setting, a renewal whose answer is lost could end the lease before the agent's deadline.
         """
         agent, boot = who.agent, request.boot
-        lease = read_lease(self._store, agent, StoredLease.boot, StoredLease.length_ms, StoredLease.failing)
+        lease, servers = self._gateway.lease_and_servers(agent)
         if lease.boot != boot or not lease.length_ms:
             raise _lost()
         seconds = lease.length_ms / 1000
@@ -78,7 +83,7 @@ class JoinedLeases:
             # A full store must not cost the agent its lease.
             with suppress(Unavailable):
                 self._presence.failing(agent, boot, failing)
-        return protocol.RenewAnswer(seconds=seconds, renew_every=renew_every(seconds))
+        return protocol.RenewAnswer(seconds=seconds, renew_every=renew_every(seconds, len(servers)), servers=servers)
 
     def release(self, who: Identity, request: protocol.ReleaseRequest) -> protocol.ReleaseAnswer:
         """End the lease, if this boot has it."""

@@ -9,10 +9,12 @@ from common.domain.output import MARK_WITHIN
 from common.domain.status import Answer
 from common.domain.task import Task
 from common.domain.timestamps import to_ms_or_zero
+from common.store.fields import decode_row, names_of
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.store.writing import milliseconds
 from common.transports.redis.client import redis_errors
+from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.base.store.leases import StoredLease
 from stage5_ops.base.store.tasks import StoredTask
 
@@ -50,6 +52,16 @@ class GatewayStore:
     def __init__(self, store: TaskStore) -> None:
         self._redis, self._keys = store.redis, store.keys
         self._scripts = Scripts(store.redis, store.keys, SCRIPTS)
+
+    def lease_and_servers(self, agent: str) -> tuple[StoredLease, list[str]]:
+        """Return the fields of a lease that a renewal needs, and the sorted URLs of the servers."""
+        fields = StoredLease.boot, StoredLease.length_ms, StoredLease.failing
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            pipe.hmget(self._keys.agent(agent), names_of(fields))
+            pipe.hgetall(GatewayKeys(self._keys).servers)
+            values, servers = pipe.execute()
+        urls = {str(url) for text in servers.values() if (url := json_object(text).get("url"))}
+        return StoredLease(decode_row(fields, values)), sorted(urls)
 
     def take_lease(
         self, agent: str, boot: str, seconds: float, ended: str, fields: Sequence[str | int | float]

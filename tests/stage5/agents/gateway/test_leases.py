@@ -10,6 +10,7 @@ from common.store.leases import Leases
 from stage5_ops.agents.gateway.endpoints import Endpoints
 from stage5_ops.agents.presence.store import Presence
 from stage5_ops.base.agent_api.calls import CALLS
+from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedServers
 from tests.stage5.agents.gateway.rig import INFO, Agent, Rig
 from tests.stage5.agents.unreachable.waiting import PAST
 
@@ -18,9 +19,18 @@ def test_name_and_labels_come_from_the_credential_not_from_the_request(rig: Rig)
     agent, claims = rig.agent("db1", leased=False), {"agent": "web1", "labels": {"role": "admin"}, "joined": "0"}
     answer = agent.ask("lease", info=INFO | claims, **claims)
     lease: Any = rig.redis.hgetall("agent:db1")
-    assert answer == {"agent": "db1", "labels": {"role": "db"}, "seconds": 30, "renewEvery": 10}
+    assert answer == {"agent": "db1", "labels": {"role": "db"}, "seconds": 30, "renewEvery": 10, "servers": []}
     assert json.loads(lease["labels"]) == json.loads(lease["info"])["labels"] == {"role": "db"}
     assert (lease["joined"], rig.redis.exists("agent:web1")) == ("1", 0)
+
+
+def test_renewals_name_the_servers_and_are_more_frequent_if_there_are_several(rig: Rig) -> None:
+    agent, servers = rig.agent("db1"), ExpectedServers(rig.store)
+    for name, url in {"one": "https://a", "two": "https://b", "old": ""}.items():
+        servers.add(name, ExpectedServer(name, "", url))
+    assert agent.ask("renew") == {"seconds": 30, "renewEvery": 5, "servers": ["https://a", "https://b"]}
+    servers.forget("one")
+    assert agent.ask("renew") == {"seconds": 30, "renewEvery": 10, "servers": ["https://b"]}
 
 
 def test_a_new_boot_waits_for_the_lease_unless_it_proves_the_end_of_the_old_one(rig: Rig) -> None:

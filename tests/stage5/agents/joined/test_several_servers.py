@@ -1,0 +1,109 @@
+"""A joined agent learns the addresses of its servers, and leaves a server that fails."""
+
+import socket
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from common.domain.errors import BadSetting, Unanswered
+from dts_tools.lab.ports import LOOPBACK
+from dts_tools.lab.until import until
+from stage5_ops.agents.joined.address import ServerAddress
+from stage5_ops.agents.joined.directory import AgentDirectory, Membership
+from stage5_ops.agents.joined.http import HttpConnection, Routes
+from stage5_ops.agents.joined.known_servers import KnownServers
+from stage5_ops.base.agent_api.protocol import WrongServer
+from tests.stage5.agents.joined.proxies import ReverseProxy
+from tests.stage5.agents.joined.test_connections import https, join
+from tests.support.patience import PATIENCE
+
+MEMBER = Membership("https://first", "db1")
+Pair = tuple[ReverseProxy, ReverseProxy]
+
+
+@pytest.fixture
+def directory(tmp_path: Path) -> AgentDirectory:
+    (tmp_path / "identity").mkdir()
+    return AgentDirectory(tmp_path)
+
+
+@pytest.fixture
+def pair() -> Iterator[Pair]:
+    with ReverseProxy(0) as first, ReverseProxy(0) as second:
+        first.before = second.before = lambda _: 200
+        yield first, second
+
+
+def test_learned_addresses_outlast_a_restart_until_they_are_forgotten(directory: AgentDirectory) -> None:
+    KnownServers(directory, MEMBER, {}).learn(["https://a", "https://b", "http://127.0.0.1:1", "http://c", "?"])
+    servers = KnownServers(directory, MEMBER, {})
+    assert servers.routes.name == "https://first, https://a, https://b"
+    servers.learn(["https://b"])
+    assert servers.routes.name == KnownServers(directory, MEMBER, {}).routes.name == "https://first, https://b"
+    assert KnownServers(directory, replace(MEMBER, url="https://moved"), {}).routes.name == "https://moved"
+
+
+def test_nothing_is_learned_from_a_single_server(directory: AgentDirectory) -> None:
+    servers = KnownServers(directory, MEMBER, {})
+    servers.learn(["https://a"])
+    assert (servers.routes.name, list(directory.identity.iterdir())) == ("https://first", [])
+
+
+def test_addresses_are_used_even_if_their_file_is_unusable(directory: AgentDirectory) -> None:
+    (directory.identity / "addresses.json").mkdir()
+    servers = KnownServers(directory, MEMBER, {})
+    servers.learn(["https://first", "https://a"])
+    assert servers.routes.name == "https://first, https://a"
+
+
+@pytest.mark.parametrize("urls", ["https://a,b", "https://a:1,b:1", "https://a,", "https://a,http://127.0.0.1"])
+def test_each_address_of_a_list_needs_https(urls: str) -> None:
+    with pytest.raises(BadSetting):
+        ServerAddress.parse_list(urls)
+
+
+def test_learned_servers_that_are_silent_or_untrusted_get_no_request(directory: AgentDirectory, pair: Pair) -> None:
+    ours, other = pair
+    with (
+        https(ours, directory.path / "ours") as (port, ca),
+        https(other, directory.path / "other") as (other_port, _),
+        socket.create_server((LOOPBACK, 0)) as silent,
+    ):
+        servers = KnownServers(directory, Membership(f"https://{LOOPBACK}:{port}", "db1", ca.path.read_text()), {})
+        servers.learn([f"https://{LOOPBACK}:{learned}" for learned in (silent.getsockname()[1], other_port)])
+        ours.before = lambda path: int(path[1:])
+        with closing(HttpConnection(servers.routes)) as connection:
+            assert [connection.send(path, b"", PATIENCE).status for path in ("/502", "/200")] == [502, 200]
+    assert not other.seen
+
+
+def test_a_poll_leaves_a_server_at_which_another_request_has_failed(pair: Pair) -> None:
+    (first, second), over = pair, threading.Event()
+    first.before = lambda path: 200 if path == "/poll" and over.wait(2 * PATIENCE) else 503
+    routes = Routes(ServerAddress.parse(first.url).route("", {}))
+    with (
+        ThreadPoolExecutor() as pool,
+        closing(HttpConnection(routes)) as polls,
+        closing(HttpConnection(routes)) as lease,
+    ):
+        poll = pool.submit(polls.send, "/poll", b"", 2 * PATIENCE)
+        until(lambda: first.seen, what="the poll")
+        assert lease.send("/renew", b"", PATIENCE).status == 503
+        routes.replace([ServerAddress.parse(server.url).route("", {}) for server in pair])
+        until(lambda: lease.send("/renew", b"", PATIENCE).status == 200, what="the other server")
+        assert isinstance(poll.exception(PATIENCE), Unanswered)
+        over.set()
+        until(lambda: polls.send("/next", b"", PATIENCE).status == 200 and "/next" in second.seen, what="the next poll")
+
+
+def test_joining_skips_a_server_that_is_off(pair: Pair, tmp_path: Path) -> None:
+    with https(pair[0], tmp_path) as (port, ca), socket.socket() as off:
+        off.bind((LOOPBACK, 0))
+        with pytest.raises(WrongServer, match="did not answer like a dts server"):
+            join(tmp_path, f"https://{LOOPBACK}:{off.getsockname()[1]},https://{LOOPBACK}:{port}", ca.fingerprint)
+    assert pair[0].seen == ["/agent/v1/join"]
