@@ -2,6 +2,7 @@
 
 import fcntl
 import json
+import logging
 import os
 import pwd
 import secrets
@@ -16,16 +17,22 @@ from typing import Any
 
 from common.domain.errors import BadSetting, Unready
 from common.process.settings import Settings
+from common.transports.redis.client import has_master
+from stage5_ops.base.cluster import PASSWORD, store_url
 from stage5_ops.base.data_option import data_option, default_path
 from stage5_ops.base.files import PARTIAL, sync, write_private
 from stage5_ops.base.sqlite_urls import sqlite_file, sqlite_url
-from stage5_ops.base.valkey import Valkey
+from stage5_ops.base.valkey import ANSWER_WITHIN, Valkey, has_files
 
 __all__ = ["DataDirectory", "DirectoryInUse", "State", "data_option", "default_path"]
+
+log = logging.getLogger("dts.store")
 
 FORMAT = 2
 """The format of a directory that has had an archive. 0.4.0 would delete tasks that are not archived, so it refuses."""
 FIRST_FORMAT = 1
+MEMBER_FORMAT = 3
+"""The format of a cluster's member. 0.10.0 would run its copy of the store as a second system, so it refuses."""
 ARCHIVE_SETTINGS = tuple(
     name for name in Settings.model_fields if name.startswith("archive_") and "retention" not in name
 )
@@ -69,6 +76,8 @@ class State:
     """IP:PORT of this server's Valkey, if it is a member of a cluster."""
     peers: list[str] = field(default_factory=list)
     """The private addresses of the other members, as they were last known."""
+    sole_primary: bool = False
+    """Whether this member confirms changes without a replica. No other one can become the primary meanwhile."""
 
 
 class DataDirectory:
@@ -80,6 +89,7 @@ class DataDirectory:
         self.keys = self.path / "keys"
         """The secrets that all servers of one store share."""
         self.valkey = self.path / "store"
+        self.sentinel = self.path / "sentinel"
         self.archive = self.path / "archive"
         self.archive_database = self.archive / "archive.db"
         self._state, self._lock = self.path / "server.json", self.path / "lock"
@@ -130,8 +140,19 @@ class DataDirectory:
     def update(self, **changes: Any) -> None:
         """Change fields of the state, under the lock. Fields of later versions are kept. Raises OSError."""
         before = self.state()
-        if (after := replace(before, **changes)) != before:
+        after = replace(before, **changes)
+        if after.private_address:
+            after = replace(after, format=MEMBER_FORMAT)
+        if after != before:
             self._write(self._read() | asdict(after))
+
+    def store_password(self) -> str:
+        """Return the password of a cluster's Valkeys and Sentinels. Raises BadSetting."""
+        file = self.keys / PASSWORD
+        with suppress(OSError):
+            if (password := file.read_bytes().strip()).isalnum():
+                return password.decode()
+        raise BadSetting(f"{file} is missing or damaged. Copy it from another server of the cluster")
 
     def own_archive(self) -> dict[str, str]:
         """Return the settings for the archive in this directory."""
@@ -172,19 +193,38 @@ class DataDirectory:
 
         That is the external Redis of the last start, or the Valkey of the running server, or else a Valkey that runs
         for this block, under the lock. The archive is that of the last start, if it had one.
+        In a cluster it is the primary; if there is none and this server is stopped, its own copy, only for reading.
         `create` makes the directory if necessary. Raises BadSetting, Unavailable.
         """
         if create:
             self.create()
         state = self.state()
         with ExitStack() as stack:
-            url = state.redis_url or self._embedded(stack)
+            url = state.redis_url or (self._replicated(stack) if state.private_address else self._embedded(stack))
             used = state.installation or state.redis_url
             archive: dict[str, Any] = state.archive or (self.own_archive() if self.archive_database.exists() else {})
             settings = Settings.load(namespace=state.namespace if used else None, **archive)
             yield settings.model_copy(update={"redis_url": url})
 
-    def _embedded(self, stack: ExitStack) -> str:
+    def _replicated(self, stack: ExitStack) -> str:
+        state, until = self.state(), time.monotonic() + ANSWER_WITHIN
+        url = store_url([state.private_address, *state.peers], self.store_password())
+        while not has_master(url):
+            if not self.has_server():
+                if state.peers and not has_files(self.valkey):
+                    raise Unready(f"the cluster has no primary, and {self.path} has no copy of its store")
+                if not state.sole_primary:
+                    log.warning("the cluster has no primary; reading the copy in %s, which may be older", self.valkey)
+                return self._embedded(stack, read_only=not state.sole_primary)
+            if time.monotonic() > until:
+                raise Unready(
+                    f"the server on {self.path} runs, but its cluster has no primary. Start the other servers. "
+                    "If they are gone for good, see `dts docs server#back-to-one-server`"
+                )
+            threading.Event().wait(0.2)
+        return url
+
+    def _embedded(self, stack: ExitStack, *, read_only: bool = False) -> str:
         try:
             lock = stack.enter_context(self.lock("another dts command"))
         except DirectoryInUse as error:
@@ -195,6 +235,8 @@ class DataDirectory:
                 raise Unready(f"the server on {self.path} runs, but its store does not answer; see its log") from None
             return valkey.url
         valkey = stack.enter_context(Valkey(self.valkey, lock))
+        if read_only:
+            valkey.arguments = [*valkey.arguments, "--min-replicas-to-write", "1"]
         valkey.start()
         return valkey.url
 
@@ -218,14 +260,14 @@ class DataDirectory:
             raise BadSetting(f"{self.path} is not a data directory of `dts server`. Name the right one with --data")
         try:
             stored: dict[str, Any] = json.loads(self._state.read_bytes())
-            newer = stored["format"] > FORMAT
+            newer = stored["format"] > MEMBER_FORMAT
         except (ValueError, KeyError, TypeError):
             raise BadSetting(
                 f'{self._state} is damaged. Replace its content by {{"format": {FORMAT}}}; tasks and keys are kept'
             ) from None
         if newer:
             raise BadSetting(
-                f"{self.path} has format {stored['format']}, and this dts reads only formats up to {FORMAT}. "
+                f"{self.path} has format {stored['format']}, and this dts reads only formats up to {MEMBER_FORMAT}. "
                 "A newer dts has used it: install that version again. Nothing was changed"
             )
         return stored

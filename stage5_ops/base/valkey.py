@@ -10,7 +10,7 @@ import subprocess
 import threading
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Self
@@ -31,18 +31,26 @@ MIN_FREE = 1_048_576
 STOP_WITHIN = 30.0
 ANSWER_WITHIN = 20.0
 """How many seconds a command waits for the Valkey of a server that is starting."""
-OPTIONS = (
+PROCESS_OPTIONS = (
     # The socket's path is relative, so that the directory's path may have any length.
     *("--port", "0", "--unixsocket", SOCKET, "--unixsocketperm", "600"),
+    *("--loglevel", "warning", "--set-proc-title", "no"),
+)
+OPTIONS = (
+    *PROCESS_OPTIONS,
     *("--appendonly", "yes", "--appendfsync", "always", "--save", "", "--maxmemory-policy", "noeviction"),
     # Otherwise Valkey would cut a half-written file without a copy.
     *("--aof-load-truncated", "no"),
     # Otherwise each backup would wait 5 s for further replicas.
     *("--repl-diskless-sync-delay", "0"),
-    *("--loglevel", "warning", "--set-proc-title", "no"),
 )
 _PREFIX = re.compile(r"^\d+:\w \d+ \w+ \d+ [\d:.]+ . ")
 _ROUTINE = re.compile(r"overcommit|TCP backlog|Transparent Huge|ready to exit|requested shutdown|scheduling shutdown")
+
+
+def has_files(directory: Path) -> bool:
+    """Return whether a Valkey has kept data in this directory."""
+    return any(directory.glob("appendonlydir/*.manifest"))
 
 
 class Valkey:
@@ -61,6 +69,8 @@ class Valkey:
         if len(os.fsencode(self._socket)) > LONGEST_SOCKET_PATH or not self._socket.isascii():
             self._socket = f"/proc/self/fd/{self.handle}/{SOCKET}"
         self.url = f"unix://{quote(self._socket)}"
+        self.arguments: Sequence[str] = OPTIONS
+        """For its next start. A member of a cluster changes them, and runs its Sentinel with this class, too."""
         self.process: subprocess.Popen[bytes] | None = None
         self._last_lines: deque[str] = deque(maxlen=3)
 
@@ -156,7 +166,7 @@ class Valkey:
         if binary is None:
             raise BadSetting("this machine has no Valkey or Redis; install redis-server, or set DTS_REDIS_URL")
         self.process = subprocess.Popen(
-            [binary, *OPTIONS],
+            [binary, *self.arguments],
             cwd=self._directory,
             # Valkey refuses to start with a locale that is not installed.
             env=without_settings(os.environ) | {"LC_ALL": "C"},
@@ -186,6 +196,6 @@ class Valkey:
             try:
                 connection.connect(self._socket)
                 connection.sendall(b"PING\r\n")
-                return connection.recv(64).startswith(b"+PONG")
+                return connection.recv(64).startswith((b"+PONG", b"-NOAUTH"))
             except OSError:
                 return False

@@ -1,9 +1,10 @@
 """Connecting to Redis: two kinds of client."""
 
+from contextlib import suppress
 from typing import Any, cast
 from urllib.parse import urlsplit
 
-from redis import DriverInfo, __version__
+from redis import DriverInfo, RedisError, __version__
 from redis.backoff import ExponentialBackoff
 
 from common.domain.errors import BadSetting
@@ -58,6 +59,13 @@ def connect(
         raise BadSetting(f"not a Redis url: {why}") from None
     client.copies, client.copied_within = copies, answer_within / 2
     return client
+
+
+def has_master(url: str) -> bool:
+    """Return whether the Sentinels in this URL name a master that answers. Internal."""
+    with suppress(RedisError), connect(url, repeats=0) as client:
+        return bool(client.ping())
+    return False
 
 
 def _client(url: str, options: dict[str, Any]) -> ReplicatedClient:

@@ -11,6 +11,7 @@ https://redis.io/docs/latest/commands/wait/
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from functools import cached_property
+from types import SimpleNamespace
 from typing import Any
 from urllib.parse import parse_qsl, urlencode, urlsplit
 
@@ -24,6 +25,11 @@ from common.transports.redis.errors import redis_errors
 
 REPLICAS_OPTION = "replicas"
 MOST = 10
+AUTO = "auto"
+"""For the Valkeys of `dts server`: wait for as many replicas as the primary's min-replicas-to-write says. Internal."""
+AS_PRIMARY_SAYS = -1
+PROGRESS, PROGRESS_DATABASE = "progress", 1
+"""With AUTO, this hash counts the changes in each epoch of the Sentinels. It is apart from the data and its backups."""
 FREQUENT = {"EVALSHA", "BRPOP", "EXISTS", "LRANGE"}
 """Commands whose answers redis-py does not convert."""
 COMMON = {
@@ -41,6 +47,9 @@ _WRITE_TO_REPLICAS = """#!lua flags=allow-oom
 redis.set_repl(redis.REPL_REPLICA)
 redis.call('SET', KEYS[1], '')
 redis.call('DEL', KEYS[1])"""
+_COUNT_CHANGE = f"""#!lua flags=allow-oom
+redis.call('SELECT', {PROGRESS_DATABASE})
+redis.call('HINCRBY', '{PROGRESS}', ARGV[1], 1)"""
 
 
 class ReplicatedClient(Redis):
@@ -109,11 +118,12 @@ def split_replicas_option(url: str) -> tuple[str, int]:
     values = [value for name, value in query if name == REPLICAS_OPTION]
     if not values:
         return url, 0
+    plain = parts._replace(query=urlencode([pair for pair in query if pair[0] != REPLICAS_OPTION])).geturl()
+    if values[-1] == AUTO:
+        return plain, AS_PRIMARY_SAYS
     if not values[-1].isdigit() or int(values[-1]) > MOST:
         raise ValueError(f"replicas={values[-1]} is not a number from 0 to {MOST}")
-    return parts._replace(query=urlencode([pair for pair in query if pair[0] != REPLICAS_OPTION])).geturl(), int(
-        values[-1]
-    )
+    return plain, int(values[-1])
 
 
 def run_script(client: ReplicatedClient, sha: str, text: str, keys: list[str], args: list[Any]) -> Any:
@@ -142,19 +152,48 @@ def _confirmed(client: ReplicatedClient, key: str, command: Sequence[Any], **opt
     """Run a command, and return its answer when enough replicas have all that it wrote or read."""
     pipe = client.pipeline(transaction=False)
     pipe.execute_command(*command, **options)  # type: ignore[no-untyped-call]
-    pipe.execute_command(*_marker(client, f"{key}:replicated"))  # type: ignore[no-untyped-call]
-    pipe.wait(client.copies, int(client.copied_within * 1000))
-    answer, marked, copies = pipe.execute(raise_on_error=False)
+    if client.copies == AS_PRIMARY_SAYS:
+        answer, marked, copies, needed = _wait_as_primary_says(client, pipe)
+    else:
+        pipe.execute_command(*_marker(client, f"{key}:replicated"))  # type: ignore[no-untyped-call]
+        pipe.wait(needed := client.copies, int(client.copied_within * 1000))
+        answer, marked, copies = pipe.execute(raise_on_error=False)
     if isinstance(answer, Exception):
         raise answer
     refused = next((one for one in (copies, marked) if isinstance(one, ResponseError)), None)
-    if refused or copies < client.copies:
+    if refused or copies < needed:
         _leave(client)
         raise Unanswered(
-            f"the change is stored, but {client.copies} of its replicas must confirm it, and "
+            f"the change is stored, but {needed} of its replicas must confirm it, and "
             f"{refused or f'{copies} did'}; check that they run, and that this server is still the master"
         )
     return answer
+
+
+def _wait_as_primary_says(client: ReplicatedClient, pipe: Any) -> tuple[Any, Any, Any, int]:
+    """Return the answers to the pipeline's command, to the marker and to WAIT, and how many replicas are needed.
+
+    That number is read after the change, so a new value holds for all clients from the same moment on.
+    """
+    with client.direct.connection() as connection:
+        # WAIT must follow on the same connection.
+        pipe.connection_pool = SimpleNamespace(get_connection=lambda: connection, release=lambda _: None)
+        epoch = getattr(connection, "epoch", 0)
+        pipe.eval(_COUNT_CHANGE, 0, epoch).config_get("min-replicas-to-write")
+        answer, marked, setting = pipe.execute(raise_on_error=False)
+        if refused := next((one for one in (answer, marked, setting) if isinstance(one, Exception)), None):
+            return answer, refused, 0, 1
+        if not (needed := int(setting["min-replicas-to-write"])):
+            return answer, marked, 0, 0
+        try:
+            if getattr(connection, "epoch", 0) != epoch:
+                # The pipeline was repeated on a new primary.
+                connection.send_command("EVAL", _COUNT_CHANGE, 0, connection.epoch)
+                connection.read_response()
+            connection.send_command("WAIT", needed, int(client.copied_within * 1000))
+            return answer, marked, connection.read_response(), needed
+        except ResponseError as error:
+            return answer, marked, error, needed
 
 
 def _marker(client: ReplicatedClient, name: str) -> Sequence[Any]:

@@ -104,6 +104,8 @@ class MasterLocator:
         self._known: Address | None = None
         self._look_at = 0.0
         self._turn = 0
+        self.epoch = 0
+        """The number of the failover that chose the known master."""
 
     def address(self) -> Address:
         """Return the master's address. Raises ConnectionError if no Sentinel knows a live one."""
@@ -150,6 +152,7 @@ class MasterLocator:
         if best is None:
             why = "; ".join(f"{one.where}: {one.trouble}" for one in self._sentinels)
             raise exceptions.ConnectionError(f"connecting to the master {self._service!r}: {why}")
+        self.epoch = best.epoch
         return best.address
 
 
@@ -235,6 +238,7 @@ class _ToMaster(ReconnectOnFailover, OpenSocketHook):
 
     def open_socket(self) -> Any:
         self.host, self.port = self._master.address()
+        self.epoch = self._master.epoch
         try:
             return super().open_socket()
         except OSError as error:

@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
+from stage4_api.api.hosts import is_local
 
 _ADVICE = {
     errno.EADDRINUSE: "Another program uses this port. Stop it, or choose another port with --listen {other}",
@@ -73,6 +74,17 @@ class Address:
             other = replace(self, port=self.port + 1 if 1024 <= self.port < 65535 else 8443)
             advice = _ADVICE.get(getattr(error, "errno", 0), "Check the host in --listen").format(other=other)
             raise BadSetting(f"can't listen at {self}: {getattr(error, 'strerror', error)}. {advice}") from error
+
+
+def advertised_url(text: str) -> str:
+    """Return the value of --advertise without a final slash. Raises BadSetting."""
+    found = re.fullmatch(r"(https?)://(\[[0-9a-f:.]+\]|[a-z0-9._-]+)(?::([0-9]{1,5}))?/?", text.lower())
+    host = found[2].strip("[]") if found else ""
+    if not found or not 0 < int(found[3] or 443) <= 65535 or Address(host, 0).is_wildcard:
+        raise BadSetting("--advertise: write one URL without a path or a password, like https://dts-1.example.com:8443")
+    if found[1] == "http" and not is_local(host):
+        raise BadSetting("--advertise: agents send their credentials to this URL, so it must begin with https://")
+    return found[0].removesuffix("/")
 
 
 def rpc_host(listen: Address, settings: Settings) -> str:

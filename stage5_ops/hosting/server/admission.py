@@ -9,10 +9,12 @@ from redis import Redis
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
 from common.store.keys import Keys
+from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.hosting.server.shared_keys import RPC_SECRET, SharedKeys, fingerprints
 from stage5_ops.hosting.server.store import ServerStore
+from stage5_ops.system.problems.servers_store import ExpectedServers
 
 
 def check_store_kind(directory: DataDirectory, settings: Settings) -> None:
@@ -30,6 +32,7 @@ class Admission:
     def __init__(self, directory: DataDirectory, settings: Settings, redis: Redis, *, embedded: bool) -> None:
         self._directory, self._settings, self._embedded = directory, settings, embedded
         self._store, self._shared = ServerStore(redis, Keys(settings.namespace)), SharedKeys(directory.keys)
+        self._servers = ExpectedServers(TaskStore(redis, Keys(settings.namespace)))
 
     def admit(self) -> str:
         """Check data and keys, create missing keys, and return this server's name, which is unique in the store."""
@@ -78,7 +81,7 @@ class Admission:
         if self._settings.rpc_secret:
             keys[RPC_SECRET] = self._settings.rpc_secret.encode()
         ours = fingerprints(keys, installation)
-        if self._embedded and RPC_SECRET in ours:
+        if self._embedded and not self._directory.state().peers and RPC_SECRET in ours:
             # No other server can use this store, so the secret may change.
             self._store.replace_fingerprint(RPC_SECRET, ours[RPC_SECRET])
         stored = self._store.record_fingerprints(ours)
@@ -102,7 +105,12 @@ class Admission:
 
     def _name(self) -> str:
         host = re.sub(r"[^A-Za-z0-9._-]", "-", socket.gethostname()).lstrip("._-")[:54] or "server"
-        if self._embedded:
+        state = self._directory.state()
+        if self._embedded and not state.private_address:
             return host
-        ours = self._directory.state().id
+        ours = state.id
+        if state.private_address and (earlier := self._servers.at(state.private_address)):
+            # A machine with a new disk takes the place of the old one.
+            self._directory.update(id=earlier[0])
+            return earlier[1].name
         return host if self._store.claim_name(host, ours) else f"{host}-{ours[:6]}"

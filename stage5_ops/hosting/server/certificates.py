@@ -77,11 +77,12 @@ class CertificateAuthority:
         """The SHA-256 hash of its certificate, as `dts login --fingerprint` takes it."""
         return f"sha256:{self.certificate.fingerprint(hashes.SHA256()).hex()}"
 
-    def issue(self, file: Path, names: Iterable[str], now: datetime | None = None) -> bool:
+    def issue(self, file: Path, names: Iterable[str], now: datetime | None = None, *, client: bool = False) -> bool:
         """Make sure that `file` has a key and a certificate for these names and addresses. Returns whether it changed.
 
         Call it regularly: it renews the certificate RENEW_BEFORE its end. Key and certificate share one file, so that
         they change in one step. The CA's certificate follows, because `dts login` reads it from the handshake.
+        With `client`, it is also valid for the calling side of a connection.
         """
         now = now or datetime.now(UTC)
         begins, ends = self.certificate.not_valid_before_utc, self.certificate.not_valid_after_utc
@@ -94,11 +95,12 @@ class CertificateAuthority:
         if self._is_current(file, wanted, now):
             return False
         key = ec.generate_private_key(ec.SECP256R1())
+        usages = [ExtendedKeyUsageOID.SERVER_AUTH, *([ExtendedKeyUsageOID.CLIENT_AUTH] if client else [])]
         certificate = (
             _builder(_name("dts server"), key, now, min(now + LIFETIME, ends), ca=False)
             .issuer_name(self.certificate.subject)
             .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key()), critical=False)
-            .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
+            .add_extension(x509.ExtendedKeyUsage(usages), critical=False)
             .add_extension(x509.SubjectAlternativeName(wanted), critical=False)
             .sign(self._key, hashes.SHA256())
         )

@@ -29,6 +29,8 @@ FILE = click.Path(dir_okay=False, readable=False, path_type=Path)
 @click.option("--certificate", type=FILE, help="Serve HTTPS with this certificate; it is read again if it changes.")
 @click.option("--key", type=FILE, help="The key of that certificate.")
 @click.option("--name", "names", metavar="HOST", multiple=True, help="A name by which clients reach it (repeatable).")
+@click.option("--private-address", metavar="IP[:PORT]", help="Replicate the store to other servers from this address.")
+@click.option("--advertise", metavar="URL", help="The address at which agents reach this one of several servers.")
 @click.option("--behind-proxy", is_flag=True, help="Serve plain HTTP on any address, for a proxy that speaks HTTPS.")
 @click.option("--oidc-config", type=FILE, help="Let people log in with OpenID Connect; see `dts docs login`.")
 @click.option("--json", "as_json", is_flag=True, help="Log JSON, one object per line.")
@@ -86,7 +88,15 @@ def _run(data: Path | None, given: dict[str, Any]) -> None:
         untrusted=given["untrusted"],
         log_format="json" if given["as_json"] else None,
     )
-    options = Options(not given["no_agent"], given["behind_proxy"], given["names"], given["separate_agent"], archive)
+    options = Options(
+        not given["no_agent"],
+        given["behind_proxy"],
+        given["names"],
+        given["separate_agent"],
+        archive,
+        given["private_address"],
+        given["advertise"],
+    )
     Server(directory, settings, options).run()
 
 

@@ -11,12 +11,13 @@ from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
 from stage4_api.api.hosts import is_local
 from stage5_ops.base.data_directory import DataDirectory
-from stage5_ops.hosting.server.addresses import Address
+from stage5_ops.hosting.server.addresses import Address, advertised_url
 
 log = logging.getLogger("dts.server")
 
@@ -27,7 +28,16 @@ PORT_WAIT = 5.0
 class Endpoint:
     """Checks the settings of the API at once, and raises BadSetting. `names` are added to its own certificate."""
 
-    def __init__(self, directory: DataDirectory, settings: Settings, names: Sequence[str], *, proxied: bool) -> None:
+    def __init__(
+        self,
+        directory: DataDirectory,
+        settings: Settings,
+        names: Sequence[str],
+        *,
+        proxied: bool,
+        advertise: str | None = None,
+    ) -> None:
+        self._advertise = "" if advertise is None else advertised_url(advertise)
         self._directory, self._names = directory, names
         self.address = Address.parse(settings.api_listen)
         self._given = settings.api_certificate
@@ -80,6 +90,13 @@ class Endpoint:
             address = replace(address, host=_resolvable_host_name() or address.local.host)
         return f"{'https' if self._https else 'http'}://{address}"
 
+    def advertised(self, own_host: str) -> str:
+        """Return the URL of this one server, or ''. `own_host` is the address at which the other servers reach it."""
+        if self._advertise or not self.has_own_ca:
+            return self._advertise
+        address = replace(self.address, host=own_host) if self.address.is_wildcard else self.address
+        return f"https://{address}"
+
     @property
     def login_command(self) -> str:
         """The command that logs in on this machine."""
@@ -114,7 +131,8 @@ class Endpoint:
         from stage5_ops.hosting.server.certificates import CertificateAuthority, machine_names
 
         authority = CertificateAuthority.open(self._directory.keys)
-        authority.issue(self._certificate, [*machine_names(), self.address.host, *self._names])
+        advertised = filter(None, [urlsplit(self._advertise).hostname])
+        authority.issue(self._certificate, [*machine_names(), self.address.host, *self._names, *advertised])
         self.fingerprint = authority.fingerprint
         return authority.path
 

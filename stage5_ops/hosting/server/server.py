@@ -39,6 +39,9 @@ from stage5_ops.hosting.server.cgroups import vacate_own_group
 from stage5_ops.hosting.server.endpoint import Endpoint
 from stage5_ops.hosting.server.local_agent.enrollment import enroll
 from stage5_ops.hosting.server.local_agent.files import LocalIdentity
+from stage5_ops.hosting.server.member.founding import found_cluster, member_address
+from stage5_ops.hosting.server.member.member import Member
+from stage5_ops.hosting.server.member.rpc_certificate import RpcCertificate
 from stage5_ops.hosting.server.parts import roles, run_agent, run_watchdog, with_console
 from stage5_ops.hosting.server.shared_keys import SharedKeys
 from stage5_ops.hosting.server.store import ServerStore
@@ -63,6 +66,8 @@ class Options:
     separate_agent: bool = False
     """Whether `dts server agent` runs the local agent."""
     archive: bool = True
+    private_address: str | None = None
+    advertise: str | None = None
 
 
 class Server:
@@ -71,6 +76,8 @@ class Server:
     def __init__(self, directory: DataDirectory, settings: Settings, options: Options) -> None:
         self._directory, self._settings, self._options = directory, settings, options
         self._embedded = not settings.redis_url
+        self._private = member_address(directory, settings, options.private_address)
+        self._rpc_certificate: RpcCertificate | None = None
         if not self._embedded:
             running.check_redis(settings)
         default_receivers(settings)
@@ -78,7 +85,9 @@ class Server:
             from stage5_ops.access.login.config import checked_config
 
             checked_config(settings.oidc_config)
-        self._endpoint = Endpoint(directory, settings, options.names, proxied=options.behind_proxy)
+        self._endpoint = Endpoint(
+            directory, settings, options.names, proxied=options.behind_proxy, advertise=options.advertise
+        )
         self._runs_agent = options.agent and not options.separate_agent
         self._agent: LocalIdentity | None = None
 
@@ -94,6 +103,8 @@ class Server:
             lock = stack.enter_context(self._directory.lock(SERVER))
             check_store_kind(self._directory, self._settings)
             self._endpoint.reserve(stack)
+            if self._private:
+                found_cluster(self._directory, self._private)
             self._settings = keep_untrusted(self._settings, self._directory.path)
             stack.enter_context(redirect_stderr(sys.stdout))
             running.setup_logging(self._settings, "server")
@@ -101,6 +112,11 @@ class Server:
             log.info("dts %s starts, with %s as its store", release(), store)
             supervisor = Supervisor([lock])
             valkey = stack.enter_context(Valkey(self._directory.valkey, lock)) if self._embedded else None
+            if valkey and self._private:
+                supervisor.member = stack.enter_context(Member(self._directory, valkey, lock))
+                self._change(redis_url=supervisor.member.url, redis_user="", redis_password="")
+                # The parts use the primary, which may be on another machine.
+                supervisor.valkey, valkey = valkey, None
             if self._settings.notify_url:
                 # Before the store, which may not start.
                 gc.freeze()
@@ -111,6 +127,8 @@ class Server:
                 stack.callback(supervisor.stop, "watchdog")
             if valkey:
                 self._start_valkey(supervisor, valkey)
+            while supervisor.valkey and not (supervisor.valkey.process or supervisor.stopping()):
+                supervisor.step(DISK_CHECK_INTERVAL)
             if self._with_store(supervisor, self._admit) and self._with_store(supervisor, self._register):
                 stack.callback(self._stop, supervisor)
                 self._serve(supervisor, cgroup)
@@ -143,18 +161,19 @@ class Server:
         check_server_safety(redis, settings.durability, settings.namespace)
         self._check_hold(store)
         name = Admission(self._directory, settings, redis, embedded=self._embedded).admit()
+        alone = self._embedded and not self._directory.state().peers
         if not self._options.archive:
             refuse_if_archived(self._directory, store)
         # With an external Redis there may be several servers, which can't share an archive in one data directory.
-        archived = with_archive(self._directory, settings, store, create=self._embedded and self._options.archive)
+        archived = with_archive(self._directory, settings, store, create=alone and self._options.archive)
         self._first_token(store)
         if not settings.secret_keys:
-            ensure_key_file(self._directory.keys / SECRET_KEYS, store, alone=self._embedded)
+            ensure_key_file(self._directory.keys / SECRET_KEYS, store, alone=alone)
         if not ServerStore(redis, store.keys).is_durable():
             log.warning("this Redis can lose confirmed tasks in a power cut; `dts docs deployment` has its settings")
         self._settings = archived
         self._complete_settings(name)
-        log_archive(self._directory, archived, shared_store=not self._embedded)
+        log_archive(self._directory, archived, shared_store=bool(self._private) or not self._embedded)
 
     def _register(self, store: TaskStore) -> None:
         """Store what agents need to join, enroll the local one, and let the other servers expect this one."""
@@ -163,8 +182,10 @@ class Server:
         if self._options.agent:
             shares_user = self._runs_agent and os.geteuid() != 0
             self._agent = enroll(self._directory.path, self._settings, store, shares_user=shares_user)
-        if not self._embedded:
-            ours = ExpectedServer(self._settings.manager, self._agent.agent if self._agent else "")
+        if self._private or not self._embedded:
+            host = self._private.host if self._private else rpc_host(self._endpoint.address, self._settings)
+            agent, url = self._agent.agent if self._agent else "", self._endpoint.advertised(host)
+            ours = ExpectedServer(self._settings.manager, agent, url, str(self._private or ""))
             ExpectedServers(store).add(self._directory.state().id, ours)
 
     def _check_hold(self, store: TaskStore) -> None:
@@ -188,7 +209,8 @@ class Server:
     def _serve(self, supervisor: Supervisor, cgroup: Path | None) -> None:
         settings, data = self._settings, self._directory.path
         running.setup_logging(settings, "server")
-        run = roles(settings, supervisor.valkey, data if self._options.agent else None, self._endpoint.url)
+        valkey = None if self._private else supervisor.valkey
+        run = roles(settings, valkey, data if self._options.agent else None, self._endpoint.url)
         # Otherwise the garbage collectors of the forks would write to the memory that they share, and so copy it.
         gc.freeze()
         memory.trim()
@@ -208,13 +230,22 @@ class Server:
             supervisor.step(RENEW_INTERVAL)
             if time.monotonic() - renewed >= RENEW_INTERVAL:
                 self._endpoint.renew()
+                if self._rpc_certificate and self._rpc_certificate.renew():
+                    log.info("the certificate for RPC was renewed; the API and the manager start again to read it")
+                    supervisor.stop("api")
+                    supervisor.stop("manager")
                 renewed = time.monotonic()
 
     def _complete_settings(self, name: str) -> None:
         settings = self._settings
         defaults: dict[str, Any] = dict.fromkeys(("agent", "scheduler", "manager", "api"), name)
         defaults["home"] = self._directory.path / "agent"
-        if not self._embedded:
+        if self._private:
+            defaults["rpc_listen"] = str(self._private.rpc)
+            if not settings.tls("rpc"):
+                self._rpc_certificate = RpcCertificate(self._directory, self._private, settings)
+                self._change(**self._rpc_certificate.settings())
+        elif not self._embedded:
             defaults["rpc_listen"] = str(Address(rpc_host(self._endpoint.address, settings), 0))
         else:
             # No other server could take over its clients.

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from common.domain.errors import BadSetting
 from stage5_ops.base.children import run_in_fork
+from stage5_ops.base.cluster import PASSWORD
 from stage5_ops.base.data_directory import SECRET_KEYS
 from stage5_ops.base.files import PARTIAL, sync, write_private
 
@@ -92,12 +93,12 @@ class SharedKeys:
 def fingerprints(keys: Mapping[str, bytes], installation: str) -> dict[str, str]:
     """Return a hash of each key. It is slow and salted, because a person may have chosen the RPC secret.
 
-    The keys of secrets have none; stage5_ops/access/secrets/server.py says why.
+    The keys of secrets have none; stage5_ops/access/secrets/server.py says why. The store checks its own password.
     """
     return {
         name: hashlib.pbkdf2_hmac("sha256", content.strip(), installation.encode(), 10_000).hex()
         for name, content in keys.items()
-        if name != SECRET_KEYS
+        if name not in (SECRET_KEYS, PASSWORD)
     }
 
 

@@ -18,6 +18,7 @@ from common.startup.options import StartupError
 from stage1_mvp.agent.safety.fence import set_process_name
 from stage5_ops.base.children import describe_exit, die_with
 from stage5_ops.base.valkey import Valkey
+from stage5_ops.hosting.server.member.member import Member
 
 log = logging.getLogger("dts.server")
 
@@ -67,7 +68,8 @@ class Supervisor:
     def __init__(self, private: Sequence[int]) -> None:
         self.parts: list[Part] = []
         self.valkey: Valkey | None = None
-        """The store to keep running. Set it after its first start."""
+        """The store to keep running. Set it after its first start, unless there is a `member`."""
+        self.member: Member | None = None
         self._store_backoff, self._disk_full = Backoff(started=time.monotonic()), False
         self._stop_requests = 0
         # Signals arrive as bytes in a pipe, so that one `select` waits for them and for Valkey's output.
@@ -94,6 +96,8 @@ class Supervisor:
         waiting = [part.backoff.due for part in self.parts if not part.pid]
         if self.valkey and not self.valkey.process:
             waiting.append(self._store_backoff.due)
+        if self.member:
+            waiting.append(self.member.due)
         self._wait(min([seconds, *(due - time.monotonic() for due in waiting)]))
         self._keep_store()
         for part in list(self.parts):
@@ -130,6 +134,8 @@ class Supervisor:
             os.read(self._signals, 512)
         if self.valkey:
             self.valkey.log_output()
+        if self.member:
+            self.member.step()
 
     def _keep_store(self) -> None:
         valkey, backoff = self.valkey, self._store_backoff
@@ -143,6 +149,9 @@ class Supervisor:
             return
         backoff.started = time.monotonic()
         try:
+            if self.member and not self.member.prepare_valkey():
+                backoff.due = time.monotonic() + FIRST_PAUSE
+                return
             valkey.start(self.stopping)
         except (DtsError, OSError) as error:
             valkey.stop()

@@ -63,6 +63,8 @@ def install() -> None:
 @click.option("--certificate", type=FILE, help="The certificate for HTTPS.")
 @click.option("--key", type=FILE, help="The key of that certificate.")
 @click.option("--name", "names", metavar="HOST", multiple=True, help="A name by which clients reach it (repeatable).")
+@click.option("--private-address", metavar="IP[:PORT]", help="Replicate the store to other servers from this address.")
+@click.option("--advertise", metavar="URL", help="The address at which agents reach this one of several servers.")
 @click.option("--behind-proxy", is_flag=True, help="Allow plain HTTP, because a proxy adds TLS.")
 @click.option("--no-agent", is_flag=True, help="Run no tasks on this machine.")
 @click.option("--no-archive", is_flag=True, help="Keep ended tasks only in the store, for DTS_RETENTION.")
@@ -101,7 +103,8 @@ def install_server(
     Exit codes: 0 installed · 2 wrong usage, or it didn't start · 4 another unit is in the way · 5 no systemd
     """
     from stage5_ops.access.login.config import checked_config
-    from stage5_ops.hosting.server.addresses import Address
+    from stage5_ops.base.cluster import own_private_address
+    from stage5_ops.hosting.server.addresses import Address, advertised_url
     from stage5_ops.hosting.systemd.installation import dts_program, uninstall_local_agent
     from stage5_ops.hosting.systemd.scope import current_scope
     from stage5_ops.hosting.systemd.units import LOCAL_AGENT, Unit
@@ -118,6 +121,9 @@ def install_server(
     command = [dts_program(), "server", "--data", str(directory)]
     if listen is not None:
         command += ["--listen", str(Address.parse(listen))]
+    private, advertise = how.pop("private_address", None), how.pop("advertise", None)
+    command += [] if private is None else ["--private-address", own_private_address(private)]
+    command += [] if advertise is None else ["--advertise", advertised_url(advertise)]
     # Links are not resolved: a renewed certificate often has a new target.
     files = [path.absolute() for path in (certificate, key) if path]
     if files:

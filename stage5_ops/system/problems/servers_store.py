@@ -35,6 +35,10 @@ class ExpectedServers:
         """Return the servers, sorted by name."""
         return sorted(set(self._by_directory().values()))
 
+    def at(self, private_address: str) -> tuple[str, ExpectedServer] | None:
+        """Return the id of the data directory, and the server, of the member with this address."""
+        return next((item for item in self._by_directory().items() if item[1].private_address == private_address), None)
+
     def forget(self, name: str) -> bool:
         """Stop expecting a server until it starts again. Returns False if none has this name."""
         ids = [directory_id for directory_id, server in self._by_directory().items() if server.name == name]

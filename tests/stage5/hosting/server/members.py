@@ -1,0 +1,57 @@
+"""Servers on loopback that form a cluster."""
+
+import random
+import shutil
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+from dts_tools.lab.until import until
+from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.hosting.server.member.node_store import Nodes, ValkeyState
+from tests.stage5.hosting.server.running import ServerProcess
+
+ENV = {"DTS_API_DRAIN": "0", "DTS_DURABILITY": "durable", "DTS_SESSION": "10"}
+
+
+class MemberProcess(ServerProcess):
+    """Each has a loopback address of its own, so that its three ports are free."""
+
+    def __init__(self, home: Path) -> None:
+        shared = home.parent
+        archive = {"DTS_ARCHIVE_URL": f"sqlite:///{shared}/archive.db", "DTS_ARCHIVE_FILES": f"{shared}/files"}
+        super().__init__(home, env=ENV | archive)
+        self.address = "127.{}.{}.{}:7379".format(*random.SystemRandom().sample(range(1, 255), 3))
+        self.directory = DataDirectory(self.data)
+
+    def launch(self, *options: str) -> None:
+        super().launch("--no-agent", *options)
+
+    def join(self, other: "MemberProcess") -> None:
+        """Write what `dts server join` writes, and the admin token."""
+        state = other.directory.state()
+        self.directory.create()
+        shutil.copytree(other.directory.keys, self.directory.keys)
+        shutil.copy(other.directory.admin_token, self.data)
+        peers = sorted({other.address, *state.peers} - {self.address})
+        self.directory.update(
+            installation=state.installation, private_address=self.address, peers=peers, token_created=True
+        )
+
+    def valkey(self) -> ValkeyState | None:
+        with closing(Nodes(self.directory.store_password())) as nodes:
+            return nodes.valkey(self.address)
+
+
+def new_members(stack: ExitStack, home: Path, count: int) -> list[MemberProcess]:
+    return [stack.enter_context(MemberProcess(home / f"server-{number + 1}")) for number in range(count)]
+
+
+def settled(*members: MemberProcess) -> MemberProcess:
+    """Wait until one is the primary and each of the others could replace it. Returns the primary."""
+
+    def primary() -> MemberProcess | None:
+        states = {member: state for member in members if (state := member.valkey())}
+        ready = sum(state.linked and state.promotable for state in states.values()) == len(members) - 1
+        return next((member for member, state in states.items() if state.is_primary and ready), None)
+
+    return until(primary, within=90)
