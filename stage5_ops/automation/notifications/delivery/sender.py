@@ -1,6 +1,7 @@
 """NotificationSender: sends one notification to its URL."""
 
 import os
+import socket
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -112,6 +113,20 @@ class NotificationSender:
         except NotSent as error:
             return str(error)
         return ""
+
+    def reach(self, default: int) -> None:
+        """Raise NotSent unless this default receiver accepts a connection. Sends nothing. Can block. Internal."""
+        url = self._defaults[default].url
+        if name := secret_of(url):
+            url = self._in_secret(name, "").url
+        try:
+            if urlsplit(url).scheme != MAIL:
+                self._poster.reach(detect_format(url)[1])
+            elif self._mail:
+                socket.create_connection((self._mail.host, self._mail.port), self._within).close()
+        except (NotSent, OSError, ValueError):
+            # The reason could contain a part of a secret URL.
+            raise NotSent("it can't be reached") from None
 
     def refused_defaults(self) -> Iterator[str]:
         """Yield a sentence for each receiver in DTS_NOTIFY_URL that will get nothing. Can block. Internal."""

@@ -72,6 +72,13 @@ class WebhookClient:
         except (OSError, ValueError) as error:
             raise NotSent(_reason(error)) from error
 
+    def reach(self, url: str) -> None:
+        """Connect to the URL's host or its proxy, and send nothing. Raises NotSent, OSError or ValueError. Internal."""
+        parts, end = urlsplit(url), monotonic() + self._within
+        port = parts.port or (443 if parts.scheme == "https" else 80)
+        proxy, addresses = self._route(parts.scheme, ascii_host(parts.hostname or ""), port)
+        (_to_proxy(proxy, end) if proxy else _connect(addresses, port, end)).close()
+
     def _exchange(self, url: str, body: bytes | None, headers: Mapping[str, str], now: float) -> Reply:
         end = monotonic() + self._within
         try:

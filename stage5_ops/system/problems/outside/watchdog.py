@@ -14,6 +14,7 @@ from common.domain.timestamps import from_seconds, to_seconds
 from common.process.service import Service
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
+from common.transports.redis.url import uses_sentinels
 from stage5_ops.automation.notifications.delivery.sender import NotificationSender, default_receivers
 from stage5_ops.automation.notifications.delivery.webhooks import NotSent
 from stage5_ops.automation.notifications.store import TRIED_FOR
@@ -24,6 +25,7 @@ from stage5_ops.system.problems.outside.outage import LONGEST_ERROR, Outage, Out
 from stage5_ops.system.problems.outside.reporting import ReportingWatch
 from stage5_ops.system.problems.outside.store import check_writable
 from stage5_ops.system.problems.scan import SETTLED
+from stage5_ops.system.problems.store import ProblemStore
 
 log = logging.getLogger("dts.problems")
 
@@ -32,7 +34,11 @@ INTERVAL, INTERVAL_WHILE_DOWN = 30.0, 2.0
 
 
 class StoreWatchdog(Service):
-    """Each server runs one. Several servers can't agree without the store, so each sends its own messages."""
+    """Each server runs one. Several servers can't agree without the store, so each sends its own messages.
+
+    With Sentinels, only this machine may have been cut off, which the others report. When its network returns, it
+    reaches the receivers sooner than the store, and must not report an outage then.
+    """
 
     name = "watchdog"
 
@@ -60,11 +66,15 @@ class StoreWatchdog(Service):
         self._first_failure = self._last_failure if self._outage and not self._outage.ended_at else None
         self._next_tries: dict[int, float] = {}
         self._send_errors: dict[int, str] = {}
+        self._replicated = uses_sentinels(settings.redis_url)
+        self._reached_at: dict[int, float] = {}
+        """When each receiver first accepted a connection during this outage."""
 
     def step(self) -> float:
         try:
             check_writable(self._store)
             self._secrets.refresh()
+            self._drop_own_absence()
             kind, why = ProblemKind.CHECK_FAILING, self._reporting.obstacle()
         except Unavailable as error:
             self._reporting.restart()
@@ -74,9 +84,37 @@ class StoreWatchdog(Service):
         else:
             self._on_success()
         for receiver, events in self._events.items():
+            if down and self._may_be_cut_off(receiver):
+                continue
             if self._outage and self._clock.monotonic() >= self._next_tries.get(receiver, -inf):
                 self._notify(self._outage, receiver, events, down=down)
         return min(self._interval, INTERVAL_WHILE_DOWN) if down else self._interval
+
+    def _may_be_cut_off(self, receiver: int) -> bool:
+        """Return True until the network to this receiver has worked for long enough to find the store again."""
+        if not self._replicated:
+            return False
+        if receiver not in self._reached_at:
+            try:
+                self._sender.reach(receiver)
+            except NotSent as error:
+                self._log_failure(receiver, "an outage", error)
+                return True
+            self._reached_at[receiver] = self._clock.monotonic()
+        return self._clock.monotonic() - self._reached_at[receiver] < min(self._delay, SETTLED)
+
+    def _drop_own_absence(self) -> None:
+        """Forget an outage that nobody was told of, if others have been using the store and missing a server."""
+        outage = self._outage
+        if not outage or outage.kind is not ProblemKind.STORE_DOWN or outage.notified_at or outage.ended_at:
+            return
+        scan = ProblemStore(self._store).read()
+        # `lasted` starts again after a time without scans.
+        missed = [entry.lasted for entry in scan.entries if entry.problem.kind is ProblemKind.REDUNDANCY_LOST]
+        if self._store.now() - scan.at < self._delay and max(missed, default=0.0) > self._delay / 4:
+            self._first_failure = None
+            self._reached_at.clear()
+            self._record(None)
 
     def _on_failure(self, kind: ProblemKind, error: str) -> None:
         self._last_failure = now = self._clock.monotonic()
@@ -90,6 +128,7 @@ class StoreWatchdog(Service):
         if self._clock.monotonic() - self._last_failure < min(self._delay, SETTLED):
             return
         self._first_failure = None
+        self._reached_at.clear()
         if not (outage := self._outage):
             return
         if not outage.ended_at:
@@ -117,15 +156,19 @@ class StoreWatchdog(Service):
         try:
             self._sender.send(message_id[:32], "", body, default=receiver)
         except NotSent as error:
-            if self._send_errors.get(receiver) != str(error):
-                log.warning("can't report %s to receiver %d of DTS_NOTIFY_URL: %s", problem.id, receiver + 1, error)
-            self._send_errors[receiver] = str(error)
+            self._log_failure(receiver, problem.id, error)
+            self._reached_at.pop(receiver, None)
             pause = max(self._interval, min(error.again_after, TRIED_FOR))
             self._next_tries[receiver] = self._clock.monotonic() + pause
             return error.final
         self._send_errors.pop(receiver, None)
         log.info("sent `%s` for %s to receiver %d of DTS_NOTIFY_URL", event, problem.id, receiver + 1)
         return True
+
+    def _log_failure(self, receiver: int, what: str, error: NotSent) -> None:
+        if self._send_errors.get(receiver) != str(error):
+            log.warning("can't report %s to receiver %d of DTS_NOTIFY_URL: %s", what, receiver + 1, error)
+        self._send_errors[receiver] = str(error)
 
     def _record(self, outage: Outage | None) -> None:
         self._outage = outage

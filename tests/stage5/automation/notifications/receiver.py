@@ -43,8 +43,8 @@ class WebhookReceiver:
 
 
 @contextmanager
-def receiving(tls: ssl.SSLContext | None = None) -> Iterator[WebhookReceiver]:
-    """Start a receiver on a free port."""
+def receiving(tls: ssl.SSLContext | None = None, port: int = 0) -> Iterator[WebhookReceiver]:
+    """Start a receiver, by default on a free port."""
     receiver = WebhookReceiver()
 
     class Handler(BaseHTTPRequestHandler):
@@ -73,7 +73,7 @@ def receiving(tls: ssl.SSLContext | None = None) -> Iterator[WebhookReceiver]:
         def log_request(self, *_: object) -> None:
             """Say nothing."""
 
-    server = ThreadingHTTPServer((LOOPBACK, 0), Handler)
+    server = ThreadingHTTPServer((LOOPBACK, port), Handler)
     server.daemon_threads = True
     if tls:
         server.socket = tls.wrap_socket(server.socket, server_side=True)

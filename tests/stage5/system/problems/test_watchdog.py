@@ -1,6 +1,7 @@
 """The server reports by itself that the store is down."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -11,13 +12,16 @@ from common.domain.errors import BadSetting
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
+from dts_tools.lab.ports import free_ports
 from dts_tools.lab.until import until
 from stage5_ops.access.secrets.models import SecretChange
 from stage5_ops.access.secrets.vault import Vault
 from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.hosting.server.server import Options, Server
 from stage5_ops.system.problems.outside.outage import OutageFile
 from stage5_ops.system.problems.outside.watchdog import StoreWatchdog
+from stage5_ops.system.problems.store import Entry, ProblemStore
 from tests.conftest import OwnRedis
 from tests.stage5.access.secrets.conftest import add_keyring, key_file
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
@@ -89,6 +93,23 @@ def test_short_outages_send_nothing_but_a_store_that_comes_and_goes_is_one_probl
     watched.epoch += 3 * 86_400
     assert watched.down(100) + watched.up(100) == []
     assert [event for _ in range(8) for event in watched.down(100) + watched.up(20)] == [PROBLEM]
+
+
+@pytest.mark.parametrize(
+    ("others_worked", "still_down", "expected"),
+    [(True, 40, []), (False, 40, [PROBLEM, RESOLVED]), (True, 100, [PROBLEM, RESOLVED])],
+)
+def test_a_server_that_was_cut_off_reports_no_outage_if_the_others_have_worked_on(
+    watched: Watched, others_worked: bool, still_down: int, expected: list[str]
+) -> None:
+    port, problems = next(free_ports()), ProblemStore(watched.store)
+    missed = Entry(Problem(ProblemKind.REDUNDANCY_LOST, "one", "It is away.", "Start it."), "two", lasted=400)
+    scanned_at = watched.store.now() - (0 if others_worked else 400)
+    problems.record(replace(problems.read(), at=scanned_at, entries=[missed]), {}, "two")
+    watched.restart(notify_url=f"http://127.0.0.1:{port}", redis_url="redis+sentinel://127.0.0.1:1/dts")
+    watched.down(400)
+    with receiving(port=port) as watched.receiver:
+        assert watched.down(still_down) + watched.up(65) == expected
 
 
 def test_a_receiver_that_was_away_gets_both_messages_later_and_delays_no_other(watched: Watched) -> None:
