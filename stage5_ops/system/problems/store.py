@@ -153,9 +153,12 @@ class ProblemStore:
 def silencing_ids(problem_id: str) -> list[str]:
     """Return the ids whose silence counts for this problem.
 
-    An agent whose machine reboots is either lost or stopped, so the silence of `agent-lost` counts for both.
+    An agent whose machine reboots is either lost or stopped, so the silence of `agent-lost` counts for both. That of
+    `redundancy-lost` counts for each server of a cluster.
     """
     kind, _, subject = problem_id.partition(":")
+    if kind == ProblemKind.REDUNDANCY_LOST and subject:
+        return [problem_id, kind]
     return [problem_id, f"{ProblemKind.AGENT_LOST}:{subject}"] if kind == ProblemKind.NO_AGENT_FITS else [problem_id]
 
 

@@ -4,6 +4,7 @@ from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.base.problems import ProblemKind as Kind
+from stage5_ops.system.problems.servers_store import ExpectedServers
 
 _OF_THE_SYSTEM = frozenset({
     Kind.NO_LEADER, Kind.CLOCK_JUMPED, Kind.MEMORY_FULL, Kind.STEPS_STUCK, Kind.ARCHIVE_FAILING, Kind.ARCHIVE_BEHIND,
@@ -19,6 +20,8 @@ def can_begin(store: TaskStore, problem_id: str) -> bool:
         return True
     if kind in (Kind.AGENT_LOST, Kind.AGENT_UNREADY, Kind.AGENT_FULL, Kind.NO_AGENT_FITS, Kind.DISK_FULL):
         return subject in store.agents()
+    if kind == Kind.REDUNDANCY_LOST:
+        return any(server.name == subject and server.private_address for server in ExpectedServers(store).all())
     if kind in (Kind.SCHEDULE_BROKEN, Kind.SCHEDULE_STUCK):
         return subject in store.schedule_ids()
     if kind in (Kind.FOLLOWER_STUCK, Kind.HOOK_FAILING):

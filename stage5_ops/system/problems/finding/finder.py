@@ -83,6 +83,7 @@ class ProblemFinder:
             Check("calendars", expiry.calendars, [Kind.CALENDAR_EXPIRES]),
             Check("services", lambda survey: services.failing(survey, agents.fleet, registry), [Kind.SERVICE_FAILING]),
             Check("redundancy", lambda survey: redundancy.lost(survey, sentinels), [Kind.REDUNDANCY_LOST]),
+            Check("two-servers", redundancy.PairCheck().find, [Kind.REDUNDANCY_LOST]),
         ]
 
     def with_disks(self, state: Callable[[], FullCluster]) -> Callable[[], FullCluster]:

@@ -1,11 +1,13 @@
 """Servers of dts, Redis replicas and Sentinels that are away while the system still works. Internal.
 
-They are one problem, so that the loss of a machine with all three is one message.
+The loss of a machine with all three is one message. In a cluster, each server has a problem of its own. With an
+external Redis, dts doesn't know which of them share a machine, so all are one problem.
 """
 
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial, reduce
+from math import inf
 
 from common.clock import Clock
 from common.domain.phrases import phrase
@@ -21,6 +23,8 @@ from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedSer
 
 EVERY, WAIT = 3.0, 0.3
 """The fewest seconds between two rounds of requests to the Sentinels, and how long a scan waits for one."""
+PAIR, SETUP_TIME = "two-servers", 3600.0
+"""The subject for a cluster of two servers, and for how many seconds that counts as a set-up in progress."""
 SentinelPoller = Poller[RedisLosses]
 
 
@@ -32,24 +36,70 @@ def sentinel_poller(settings: Settings, clock: Clock) -> SentinelPoller | None:
 
 
 def lost(survey: Survey, sentinels: SentinelPoller | None) -> Iterator[Problem]:
-    """Yield one problem for all that is away. Run it after the checks that read the problems of agents."""
-    servers, redis = _missing_servers(survey), sentinels.latest(EVERY)[0] if sentinels else None
+    """Yield the problems for all that is away. Run it after the checks that read the problems of agents."""
+    expected, redis = ExpectedServers(survey.store).all(), sentinels.latest(EVERY)[0] if sentinels else None
+    servers = _missing_servers(survey, expected)
     for server in servers:
         _drop_idle_agent(survey, server.agent)
-    if facts := list(_facts(servers, redis)):
-        summary = sentences(phrase("found.redundancy", "The system has lost redundancy."), reduce(sentences, facts))
-        yield Problem(Kind.REDUNDANCY_LOST, "", summary, reduce(sentences, _advice(servers, redis)), page="/system")
-    elif survey.cluster["managers"] is None or (sentinels and not redis):
+    if survey.cluster["managers"] is None or (sentinels and not redis):
         # A missing answer is not a repair.
-        yield from survey.earlier(Kind.REDUNDANCY_LOST)
+        yield from (problem for problem in survey.known.values() if problem.kind is Kind.REDUNDANCY_LOST)
+    if not any(server.private_address for server in expected):
+        yield from _problem("", _facts(servers, redis), _advice(servers, redis))
+    elif len(expected) > 1:
+        for server in expected:
+            facts = _facts([server] if server in servers else [], _losses_of(server, redis))
+            yield from _problem(server.name, facts, _member_advice(server))
 
 
-def _missing_servers(survey: Survey) -> list[ExpectedServer]:
-    expected, managers = ExpectedServers(survey.store).all(), survey.cluster["managers"]
-    if len(expected) <= 1 or managers is None:
+class PairCheck:
+    """Finds a cluster that stays at two servers. Its time starts again with the task-manager."""
+
+    def __init__(self) -> None:
+        self._since = inf
+
+    def find(self, survey: Survey) -> Iterator[Problem]:
+        members = {server.private_address for server in ExpectedServers(survey.store).all()} - {""}
+        if len(members) != 2:
+            self._since = inf
+            return
+        self._since = min(self._since, survey.now)
+        if survey.now - self._since >= SETUP_TIME or survey.earlier(Kind.REDUNDANCY_LOST, PAIR):
+            summary = phrase("found.pair", "The cluster has only two servers, so one failure may stop everything.")
+            advice = phrase("found.pair-do", "Run `dts server token` on one of them, and join a third machine.")
+            yield Problem(Kind.REDUNDANCY_LOST, PAIR, summary, advice, page="/system")
+
+
+def _problem(subject: str, facts: Iterable[str], advice: Iterable[str]) -> Iterator[Problem]:
+    if found := list(facts):
+        summary = sentences(phrase("found.redundancy", "The system has lost redundancy."), reduce(sentences, found))
+        yield Problem(Kind.REDUNDANCY_LOST, subject, summary, reduce(sentences, advice), page="/system")
+
+
+def _missing_servers(survey: Survey, expected: Sequence[ExpectedServer]) -> list[ExpectedServer]:
+    if len(expected) <= 1 or (managers := survey.cluster["managers"]) is None:
         return []
     running = {manager["name"] for manager in managers}
     return [server for server in expected if server.name not in running]
+
+
+def _losses_of(member: ExpectedServer, redis: RedisLosses | None) -> RedisLosses | None:
+    if not (redis and member.private_address):
+        return None
+    host, _, port = member.private_address.rpartition(":")
+    valkey, sentinel = (f"{host.strip('[]')}:{int(port) + offset}" for offset in (0, 1))
+    return redis._replace(
+        replicas=[valkey] if valkey in redis.replicas else [],
+        sentinels=[sentinel] if sentinel in redis.sentinels else [],
+    )
+
+
+def _member_advice(member: ExpectedServer) -> Iterator[str]:
+    text = (
+        "Check {} and its network, and start it again. If its disk is empty, run `dts server token` on another server, "
+        "and join it again. If it is gone for good, run `dts server forget {}` there, and join a new machine."
+    )
+    yield phrase("found.member-away-do", text, member.name, shlex.quote(member.name))
 
 
 def _drop_idle_agent(survey: Survey, name: str) -> None:

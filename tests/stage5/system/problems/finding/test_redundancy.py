@@ -1,8 +1,11 @@
 """Lost redundancy, with real Redis servers, Sentinels and servers of dts."""
 
+import re
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
+from types import SimpleNamespace
+from typing import cast
 
 import pytest
 
@@ -13,10 +16,12 @@ from common.transports.redis.sentinel import parse_sentinel_url
 from dts_tools.lab.until import until
 from stage5_ops.hosting.backup.selection import KeySelection
 from stage5_ops.system.problems.finding.finder import ProblemFinder
-from stage5_ops.system.problems.finding.redundancy import sentinel_poller
+from stage5_ops.system.problems.finding.redundancy import SentinelPoller, sentinel_poller
 from stage5_ops.system.problems.finding.sentinel_store import RedisLosses, read_losses
 from stage5_ops.system.problems.keys import ProblemKeys
 from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedServers
+from stage5_ops.system.problems.store import silencing_ids
+from stage5_ops.system.problems.subjects import can_begin
 from tests.conftest import BinaryOf
 from tests.stage5.automation.notifications.receiver import receiving
 from tests.stage5.hosting.server.running import QUICK, ServerProcess
@@ -73,6 +78,36 @@ def test_the_agent_of_a_missing_server_is_listed_only_if_work_waits_for_it(syste
     system.only(LOST)
     system.submit()
     assert system.problems() == [LOST, "agent-lost:db1"]
+
+
+def form_cluster(system: Watched, size: int, running: str) -> None:
+    for number, name in enumerate("abcde"[:size], 1):
+        ExpectedServers(system.store).add(name, ExpectedServer(name, "", "", f"10.0.0.{number}:7379"))
+    system.cluster["managers"] = [Member(name=name, boot=None, host=None, pid=None, url=None) for name in running]
+
+
+def test_each_server_of_a_cluster_has_one_problem_with_its_valkey_and_sentinel(system: Watched) -> None:
+    form_cluster(system, 3, running="ac")
+    losses = RedisLosses("dts", ["10.0.0.2:7379"], ["10.0.0.2:7380", "10.0.0.3:7380"], can_fail_over=False)
+    sentinels = cast(SentinelPoller, SimpleNamespace(latest=lambda _: (losses, "")))
+    second, third = ProblemFinder(system.store, Settings(), lambda: system.cluster, sentinels=sentinels).find()
+    assert (second.id, third.id) == (f"{LOST}:b", f"{LOST}:c")
+    assert re.findall(r": (\S+)\.", second.summary) == ["b", "10.0.0.2:7379", "10.0.0.2:7380"]
+    assert re.findall(r": (\S+)\.", third.summary) == ["10.0.0.3:7380"]
+    assert re.findall(r"`(.*?)`", second.advice) == ["dts server token", "dts server forget b"]
+    assert silencing_ids(second.id) == [second.id, LOST]
+    assert [can_begin(system.store, f"{LOST}:{name}") for name in ("a", "typo")] == [True, False]
+
+
+def test_a_cluster_of_two_is_a_problem_after_an_hour_and_until_a_third_server_joins(system: Watched) -> None:
+    form_cluster(system, 2, running="ab")
+    for system.ahead, expected in ((0, []), (3000, []), (3700, [f"{LOST}:two-servers"])):
+        known = system.finder.find(only=["two-servers"])
+        assert [problem.id for problem in known] == expected
+    system.restart()
+    assert system.finder.find(known, only=["two-servers"]) == known
+    form_cluster(system, 3, running="abc")
+    assert system.finder.find(only=["two-servers"]) == []
 
 
 def test_a_missing_answer_neither_begins_nor_ends_the_problem(system: Watched) -> None:
