@@ -1,5 +1,6 @@
 """Internal. Opens the archive that the settings name. Importing this module does not import SQLAlchemy."""
 
+from contextlib import closing
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Self
 
@@ -47,3 +48,10 @@ def open_archive(settings: Settings) -> Archive | None:
 
     objects = open_objects(settings)
     return Archive(ArchiveDatabase(settings.archive_url), objects, ArtifactLimits.of(settings))
+
+
+def opened_archive(settings: Settings) -> closing[Archive]:
+    """Like `open_archive`, for a `with` block. The settings must name an archive."""
+    archive = open_archive(settings)
+    assert archive  # noqa: S101
+    return closing(archive)

@@ -4,24 +4,29 @@ The server's main process loads no SQL library, because the API and the local ag
 """
 
 import logging
-from contextlib import closing
+import time
+from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from typing import Any
 
-from common.domain.errors import BadSetting
+from common.domain.errors import BadSetting, DtsError, Unavailable
 from common.process.settings import Settings
+from common.store.keys import Keys
 from common.store.limits import check_retention
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
-from stage5_ops.base.children import run_in_fork
+from stage5_ops.base.children import supervise_fork
 from stage5_ops.base.data_directory import DataDirectory
-from stage5_ops.history.archive.opening import open_archive
-from stage5_ops.history.archive.store.binding import bound_id, check_binding
+from stage5_ops.history.archive.opening import Archive, opened_archive
+from stage5_ops.history.archive.store.binding import bound_id, check_binding, check_whole
 
 log = logging.getLogger("dts.server")
 
 RETENTION = 86_400.0
 """How many seconds ended tasks stay in Redis if there is an archive."""
+PROGRESS_INTERVAL = 5.0
 
 
 def load_settings(*, archive: bool, **overrides: Any) -> Settings:
@@ -34,14 +39,26 @@ def load_settings(*, archive: bool, **overrides: Any) -> Settings:
     return settings
 
 
-def with_archive(directory: DataDirectory, settings: Settings, store: TaskStore, *, create: bool) -> Settings:
+def with_archive(
+    directory: DataDirectory,
+    settings: Settings,
+    store: TaskStore,
+    *,
+    create: bool,
+    go_on: Callable[[], bool] = lambda: True,
+) -> Settings:
     """Return the settings with the archive to use. `create`: whether to begin one in the directory, if there is none.
 
+    If the settings name a new archive, the directory's own is moved there. `go_on` can interrupt that.
     Call it under the directory's lock. Raises BadSetting if the store needs another archive, and Unavailable.
     """
     bound = bound_id(store.redis, store.keys)
     if settings.archive_url:
-        _admit_external(directory, settings, store)
+        if directory.state().archive != directory.archive_settings(settings):
+            supervise_fork(
+                partial(_admit_external, directory, settings, store.keys, bound), go_on, "preparing the archive"
+            )
+            directory.record_archive(settings)
     elif bound or create:
         if bound:
             _check_own(directory)
@@ -91,7 +108,7 @@ def _check_own(directory: DataDirectory) -> None:
         raise BadSetting(
             "the Redis in DTS_REDIS_URL has an archive, and this server has none. Set DTS_ARCHIVE_URL and "
             "DTS_ARCHIVE_FILES as on the other servers. If the archive is in another server's data directory, move it "
-            "to PostgreSQL and S3 first: `dts docs backup#move-to-other-servers`"
+            "to PostgreSQL and S3 first: `dts docs archive#move-it-to-postgresql-and-s3`"
         )
     raise BadSetting(
         f"the archive's database {directory.archive_database} is missing. Put it back, or restore a backup into a new "
@@ -100,19 +117,42 @@ def _check_own(directory: DataDirectory) -> None:
     )
 
 
-def _admit_external(directory: DataDirectory, settings: Settings, store: TaskStore) -> None:
-    if directory.state().archive == directory.archive_settings(settings):
-        return
-    check = partial(_check_external, directory, settings, store)
-    if not run_in_fork(check):
-        # This raises the reason.
-        check()
-
-
-def _check_external(directory: DataDirectory, settings: Settings, store: TaskStore) -> None:
-    archive = open_archive(settings)
-    assert archive  # noqa: S101  the settings name one
-    with closing(archive), connect(settings.redis_url) as redis:
+def _admit_external(directory: DataDirectory, settings: Settings, keys: Keys, bound: str) -> None:
+    """Check the archive in the settings, and move the directory's own one there if it has the id `bound`."""
+    with opened_archive(settings) as archive, connect(settings.redis_url) as redis:
+        if bound and not directory.state().archive:
+            with opened_archive(settings.model_copy(update=directory.own_archive())) as own:
+                if own.tables.identify()[0] == bound:
+                    _move(own, archive, TaskStore(redis, keys))
         # Tasks must also run while the archive is away. The task-manager checks it when it is back.
-        check_binding(redis, store.keys, archive)
-    directory.record_archive(settings)
+        with suppress(Unavailable):
+            check_whole(redis, keys, archive)
+            check_binding(redis, keys, archive)
+
+
+def _move(own: Archive, target: Archive, store: TaskStore) -> None:
+    from stage5_ops.hosting.backup.archive.moving import ArchiveMove
+
+    files = Path(own.objects.place)
+    began = logged = time.monotonic()
+
+    def progress(text: str) -> None:
+        nonlocal logged
+        if time.monotonic() - logged >= PROGRESS_INTERVAL:
+            log.info("moving the archive: %s", text)
+            logged = time.monotonic()
+
+    try:
+        if target.tables.identify()[0] == own.tables.identify()[0]:
+            # The settings name this archive, or a copy that was made by hand.
+            return
+        if Path(target.objects.place).resolve().is_relative_to(files.resolve()):
+            raise BadSetting(f"its files are in {files} now. Name an empty folder or bucket in DTS_ARCHIVE_FILES")
+        log.info("moving the archive to %s and %s", target.tables.connections.name, target.objects.place)
+        ArchiveMove(own, target, progress).run(store)
+    except DtsError as error:
+        raise BadSetting(
+            f"can't move the archive: {error}. Nothing is lost. Remove the cause and start the server again, or remove "
+            f"the DTS_ARCHIVE_* settings to go on with {files.parent}"
+        ) from None
+    log.info("moved the archive in %.0f s; %s is no longer used", time.monotonic() - began, files.parent)

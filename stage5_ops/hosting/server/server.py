@@ -129,7 +129,8 @@ class Server:
                 self._start_valkey(supervisor, valkey)
             while supervisor.valkey and not (supervisor.valkey.process or supervisor.stopping()):
                 supervisor.step(DISK_CHECK_INTERVAL)
-            if self._with_store(supervisor, self._admit) and self._with_store(supervisor, self._register):
+            admit = partial(self._admit, supervisor)
+            if self._with_store(supervisor, admit) and self._with_store(supervisor, self._register):
                 stack.callback(self._stop, supervisor)
                 self._serve(supervisor, cgroup)
 
@@ -149,13 +150,13 @@ class Server:
                     work(TaskStore(redis, Keys(settings.namespace), limits_of(settings)))
                     return True
             except Unavailable as error:
-                if logged != str(error):
+                if logged != str(error) and not supervisor.stopping():
                     log.warning("waiting: %s", error)
                 logged = str(error)
                 supervisor.step(0.3)
         return False
 
-    def _admit(self, store: TaskStore) -> None:
+    def _admit(self, supervisor: Supervisor, store: TaskStore) -> None:
         """Check that the store is the right one, and complete the settings."""
         settings, redis = self._settings, store.redis
         check_server_safety(redis, settings.durability, settings.namespace)
@@ -165,7 +166,8 @@ class Server:
         if not self._options.archive:
             refuse_if_archived(self._directory, store)
         # With an external Redis there may be several servers, which can't share an archive in one data directory.
-        archived = with_archive(self._directory, settings, store, create=alone and self._options.archive)
+        create = alone and self._options.archive
+        archived = with_archive(self._directory, settings, store, create=create, go_on=supervisor.goes_on)
         self._first_token(store)
         if not settings.secret_keys:
             ensure_key_file(self._directory.keys / SECRET_KEYS, store, alone=alone)

@@ -85,6 +85,11 @@ class Supervisor:
         """Return whether a signal has asked the server to stop."""
         return self._stop_requests > 0
 
+    def goes_on(self) -> bool:
+        """Restart what has died, without waiting, and return whether the server is to keep running."""
+        self.step(0)
+        return not self.stopping()
+
     def add(self, *parts: Part) -> None:
         """Start these parts, and keep them running."""
         self.parts += parts

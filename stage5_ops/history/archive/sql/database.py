@@ -10,7 +10,7 @@ from common.domain.audit import AuditQuery
 from common.domain.batches import batches
 from common.domain.query import Query, has_field_filters
 from stage5_ops.base.runs import RunRef
-from stage5_ops.history.archive.sql import audit, counts, lookups, migrations, run_numbers, schema, writing
+from stage5_ops.history.archive.sql import audit, counts, lookups, migrations, move_mark, run_numbers, schema, writing
 from stage5_ops.history.archive.sql.connections import Connections
 from stage5_ops.history.archive.sql.lists import filters, finding, job_tasks
 from stage5_ops.history.archive.sql.records import (
@@ -73,6 +73,18 @@ class ArchiveDatabase:
         with self.connections.transaction(write=False) as connection:
             version = migrations.version_of(connection)
             return version and migrations.id_of(connection), version
+
+    def unfinished_move(self) -> move_mark.MoveMark | None:
+        """Return the mark of a move into this database that has not finished. Creates and changes nothing."""
+        if not self.identify()[0]:
+            return None
+        with self.connections.transaction(write=False) as connection:
+            return move_mark.read(connection)
+
+    def mark_move(self, mark: move_mark.MoveMark | None) -> None:
+        """Mark this database as an incomplete copy; None removes the mark."""
+        with self.writing() as connection:
+            move_mark.write(connection, mark)
 
     def store(self, tasks: Sequence[ArchivedTask], workflows: Sequence[ArchivedWorkflow] = ()) -> None:
         """Store tasks. Only a higher revision replaces one, and it keeps the output of attempts that it doesn't name.

@@ -44,6 +44,13 @@ def sample(connection: sa.Connection, size: int) -> list[ArchivedTask]:
     return lookups.load_tasks(connection, list(lookups.where_in(connection, sa.select(schema.tasks), task.id, ids)))
 
 
+def summary(connection: sa.Connection) -> list[tuple[int, ...]]:
+    """Return a few numbers that change when a record is added, replaced or deleted."""
+    times = (schema.tasks.c.revision, schema.workflows.c.revision, schema.audit.c.at_ms)
+    # The sum of the whole numbers could overflow.
+    return [tuple(connection.execute(sa.select(sa.func.count(), sa.func.sum(ms % 2**31))).one()) for ms in times]
+
+
 def is_empty(connection: sa.Connection) -> bool:
     """Return whether it has no record of any kind."""
     return not any(connection.scalar(sa.select(sa.exists().select_from(table))) for table in _data_tables())

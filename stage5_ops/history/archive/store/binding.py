@@ -52,10 +52,32 @@ def bind(redis: Redis, keys: Keys, archive: "Archive") -> str:
     Raises BadSetting if the store has another, and Unavailable.
     """
     archive_id = archive.tables.archive_id()
+    check_whole(redis, keys, archive)
     with redis_errors():
         redis.set(keys.archive_id, archive_id, nx=True)
     _require_same(bound_id(redis, keys), archive_id)
     return archive_id
+
+
+def rebind(redis: Redis, keys: Keys, copy: "Archive") -> None:
+    """Replace the store's archive by a complete copy of it. Raises Unavailable."""
+    with redis_errors():
+        redis.set(keys.archive_id, copy.tables.archive_id())
+
+
+def check_whole(redis: Redis, keys: Keys, archive: "Archive") -> None:
+    """Raise BadSetting if a move into this archive has not finished. Raises Unavailable.
+
+    If the move has finished, its mark is removed, so that no later move can overwrite the archive.
+    """
+    if not archive.tables.unfinished_move():
+        return
+    if bound_id(redis, keys) != archive.tables.archive_id():
+        raise OtherArchive(
+            f"DTS_ARCHIVE_URL: {archive.tables.connections.name} has only a part of an archive, because a move into "
+            "it has not finished. Let the server that began the move finish it, or name an empty database and bucket"
+        )
+    archive.tables.mark_move(None)
 
 
 def keep_others_out(redis: Redis, keys: Keys) -> None:

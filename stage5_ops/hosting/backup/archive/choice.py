@@ -1,7 +1,7 @@
 """Decides which archive `dts backup` reads and `dts restore` writes. Internal; loads SQL only if there is one."""
 
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -9,7 +9,7 @@ from common.domain.errors import DtsError
 from common.process.settings import Settings
 from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.base.target import Target
-from stage5_ops.history.archive.opening import Archive, open_archive
+from stage5_ops.history.archive.opening import opened_archive
 from stage5_ops.history.archive.store.binding import bound_id
 from stage5_ops.hosting.backup.errors import BackupError
 from stage5_ops.hosting.backup.file import Manifest, Progress
@@ -37,7 +37,7 @@ def archive_to_save(target: Target, *, without: bool) -> Iterator["ArchiveBackup
 
     directory = target.directory
     own = directory and target.settings.archive_url == directory.own_archive()["archive_url"]
-    with _opened(target.settings) as archive:
+    with opened_archive(target.settings) as archive:
         yield ArchiveBackup(archive, archive_id, directory.path if directory and own else None)
 
 
@@ -60,7 +60,7 @@ def archive_to_restore(
         return
     from stage5_ops.hosting.backup.archive.restoring import ArchiveRestore
 
-    with _opened(settings) as archive:
+    with opened_archive(settings) as archive:
         yield ArchiveRestore(archive, progress)
 
 
@@ -69,14 +69,8 @@ def _is_still_in_place(manifest: Manifest) -> bool:
     contents = manifest.archive
     if contents and contents.directory:
         own = DataDirectory(Path(contents.directory)).own_archive()
-        with suppress(DtsError, OSError), _opened(Settings.load({}).model_copy(update=own)) as archive:
+        with suppress(DtsError, OSError), opened_archive(Settings.load({}).model_copy(update=own)) as archive:
             if archive.tables.identify()[0] == manifest.archive_id:
                 now = sum(archive.tables.totals().values()), archive.tables.last_audit_id()
                 return now == (contents.tasks, contents.last_audit_id)
     return False
-
-
-def _opened(settings: Settings) -> closing[Archive]:
-    archive = open_archive(settings)
-    assert archive  # noqa: S101  the settings name one
-    return closing(archive)

@@ -2,7 +2,7 @@
 
 import tarfile
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -38,16 +38,22 @@ def write_objects(objects: ObjectStore, out: IO[bytes], folder: Path) -> Iterato
 
 def read_objects(source: IO[bytes], objects: ObjectStore) -> Iterator[int]:
     """Put all objects into the store, and yield the size of each. Raises BadBackup and Unavailable."""
+    streams = ((header.name, header.size, iter(partial(file.read, BLOCK), b"")) for header, file in _members(source))
+    return put_objects(streams, objects)
+
+
+def put_objects(streams: Iterable[tuple[str, int, Iterable[bytes]]], objects: ObjectStore) -> Iterator[int]:
+    """Store objects that are given as name, size and content, and yield the size of each. Raises Unavailable."""
     batch: dict[str, bytes] = {}
-    for header, content in _members(source):
-        if header.size > BATCH_BYTES:
-            objects.put_stream(header.name, iter(partial(content.read, BLOCK), b""))
+    for name, size, chunks in streams:
+        if size > BATCH_BYTES:
+            objects.put_stream(name, chunks)
         else:
-            batch[header.name] = content.read()
+            batch[name] = b"".join(chunks)
         if len(batch) >= BATCH or sum(map(len, batch.values())) >= BATCH_BYTES:
             objects.put_many(batch)
             batch = {}
-        yield header.size
+        yield size
     objects.put_many(batch)
 
 

@@ -10,7 +10,7 @@ from typing import IO
 
 from common.domain.batches import batches
 from stage5_ops.base.store.tasks import StoredTask
-from stage5_ops.history.archive.objects import DamagedObject, MissingObject, StoredOutput, read_output
+from stage5_ops.history.archive.objects import DamagedObject, MissingObject, ObjectStore, StoredOutput, read_output
 from stage5_ops.history.archive.objects.names import LASTING
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.sql import dump
@@ -28,8 +28,9 @@ ADVICE = "Nothing was changed. Restore into a new directory (--data), or name an
 class ArchiveRestore:
     """Call `check`, `create`, `clear` and `write`. All raise BackupError, BadSetting and Unavailable."""
 
-    def __init__(self, archive: Archive, progress: Progress) -> None:
+    def __init__(self, archive: Archive, progress: Progress, advice: str = ADVICE) -> None:
         self._archive, self._tables, self._progress = archive, archive.tables, progress
+        self._advice = advice
 
     def check(self, interrupted: str) -> None:
         """Raise TargetInUse if it has data, unless its id is `interrupted`, that of an unfinished restore."""
@@ -39,12 +40,16 @@ class ArchiveRestore:
         if found:
             with self._tables.connections.transaction(write=False) as connection:
                 empty = dump.is_empty(connection)
-            if not empty:
+            if not empty or self._tables.unfinished_move():
                 name = self._tables.connections.name
-                raise TargetInUse(f"the archive's database {name} has data already. {ADVICE} DTS_ARCHIVE_URL")
+                raise TargetInUse(f"the archive's database {name} has data already. {self._advice} DTS_ARCHIVE_URL")
+        self.check_files()
+
+    def check_files(self) -> None:
+        """Raise TargetInUse if the object store has files of an archive."""
         if any(next(self._archive.objects.list(prefix), None) for prefix in LASTING):
             place = self._archive.objects.place
-            raise TargetInUse(f"{place} has files of an archive already. {ADVICE} DTS_ARCHIVE_FILES")
+            raise TargetInUse(f"{place} has files of an archive already. {self._advice} DTS_ARCHIVE_FILES")
 
     def create(self) -> str:
         """Check that both parts can be written, and return the archive's id."""
@@ -55,7 +60,7 @@ class ArchiveRestore:
         """Delete what an interrupted restore has left."""
         more = True
         while more:
-            self._progress("deleting what an earlier restore has left …")
+            self._progress("deleting what an earlier attempt has left …")
             with self._tables.writing(600) as connection:
                 more = dump.delete_some(connection)
         for prefix in LASTING:
@@ -70,24 +75,30 @@ class ArchiveRestore:
                 self._progress(f"restoring the archive's files: {size / 1e6:,.0f} of {contents.bytes / 1e6:,.0f} MB …")
         with backup.member(ROWS) as lines:
             for rows in _batches(lines):
-                found = [self._with_excerpts(row) for row in rows if isinstance(row, ArchivedTask)]
-                self._tables.store(found, [row for row in rows if isinstance(row, ArchivedWorkflow)])
-                if entries := [row for row in rows if isinstance(row, AuditRecord)]:
-                    self._tables.store_audit(entries)
-                tasks += len(found)
+                tasks += self.store(rows, self._archive.objects)
                 self._progress(f"restoring archived tasks: {tasks:,} of {contents.tasks:,} …")
 
-    def _with_excerpts(self, task: ArchivedTask) -> ArchivedTask:
-        encoding = StoredTask(task.fields).output_encoding
-        return replace(task, outputs=[self._with_excerpt(output, encoding) for output in task.outputs])
+    def store(self, rows: Sequence[Row], objects: ObjectStore) -> int:
+        """Store rows, and index their output, which is read from `objects`. Returns the number of tasks."""
+        tasks = [_with_excerpts(row, objects) for row in rows if isinstance(row, ArchivedTask)]
+        self._tables.store(tasks, [row for row in rows if isinstance(row, ArchivedWorkflow)])
+        if entries := [row for row in rows if isinstance(row, AuditRecord)]:
+            self._tables.store_audit(entries)
+        return len(tasks)
 
-    def _with_excerpt(self, output: ArchivedOutput, encoding: str) -> ArchivedOutput:
-        read = partial(read_output, self._archive.objects, StoredOutput(output.size, output.key, output.data))
-        try:
-            return replace(output, excerpt=excerpt_of(output.size, lambda at, size: read(at, at + size), encoding).text)
-        except (MissingObject, DamagedObject):
-            # It was so in the original. Reading this output says what is wrong.
-            return output
+
+def _with_excerpts(task: ArchivedTask, objects: ObjectStore) -> ArchivedTask:
+    encoding = StoredTask(task.fields).output_encoding
+    return replace(task, outputs=[_with_excerpt(output, encoding, objects) for output in task.outputs])
+
+
+def _with_excerpt(output: ArchivedOutput, encoding: str, objects: ObjectStore) -> ArchivedOutput:
+    read = partial(read_output, objects, StoredOutput(output.size, output.key, output.data))
+    try:
+        return replace(output, excerpt=excerpt_of(output.size, lambda at, size: read(at, at + size), encoding).text)
+    except (MissingObject, DamagedObject):
+        # It was so in the original. Reading this output says what is wrong.
+        return output
 
 
 def _batches(lines: IO[bytes]) -> Iterator[Sequence[Row]]:

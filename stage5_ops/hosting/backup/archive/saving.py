@@ -95,8 +95,7 @@ class ArchiveBackup:
                 lines.write(line_of(row))
                 entries += isinstance(row, AuditRecord)
                 if isinstance(row, ArchivedTask):
-                    self._named |= {one.key: row.key for one in row.outputs if one.key}
-                    self._named |= dict.fromkeys(stored_objects(row.task_id, row.fields), row.key)
+                    self._named |= dict.fromkeys(named_objects(row), row.key)
                     if bundle_id := StoredTask(row.fields).files:
                         self._bundles[bundle_id] = row.key
                     if tasks % dump.BATCH == 0:
@@ -112,3 +111,8 @@ class ArchiveBackup:
                 raise UnlistedObject.at(self._archive.objects.place)
         lacking = {*self._named.values(), *self._bundles.values()}
         return sorted(key.task_id for key in self._archive.tables.revisions(list(lacking)))
+
+
+def named_objects(task: ArchivedTask) -> list[str]:
+    """Return the names of the objects with a task's output and artifacts."""
+    return [*(output.key for output in task.outputs if output.key), *stored_objects(task.task_id, task.fields)]

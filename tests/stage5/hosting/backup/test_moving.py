@@ -1,15 +1,18 @@
-"""A busy server on one machine is backed up, and restored onto Redis, PostgreSQL and S3."""
+"""The data of a server on one machine moves to PostgreSQL and S3: with a backup, or at the server's start."""
 
+import shutil
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
+import psycopg
 import pytest
 
 from dts_client import Client, Status
 from dts_tools.lab.until import until
+from stage5_ops.history.archive.sql.connections import WRITERS_LOCK
 from tests.stage5.agents.joined.servers import Site
 from tests.support.archives import on_shared_servers
 from tests.support.servers import RedisProcess
@@ -90,3 +93,39 @@ def test_history_files_jobs_secrets_and_agents_move_with_a_backup_under_load(
                 assert (task.status, task.agent) == (Status.SUCCESS, "db1")
                 assert client.log(task.task_id).splitlines()[1] == str(len(VALUE))
             assert "archive id" in new.server.succeeds("doctor", "--data", new.server.data)
+
+
+def test_a_server_moves_its_own_archive_and_can_be_stopped_or_killed_meanwhile(
+    tmp_path: Path, server_address: Callable[[str], str]
+) -> None:
+    with Site(tmp_path, {"DTS_RETENTION": "1"}) as site, on_shared_servers(server_address) as archive:
+        site.start()
+        site.join("db1")
+        server, plain, listen = site.server, site.server.env, ("--listen", site.url.removeprefix("http://"))
+        (tmp_path / "script.sh").write_text("echo from the bundle")
+        (tmp_path / "job.yaml").write_text("jobId: script\nfiles: [script.sh]\ntask: {content: sh script.sh}\n")
+        with site.client() as client:
+            task_ids = fill(site, client)
+        assert site.dts("apply", tmp_path / "job.yaml").returncode == 0
+        before = answers(site, task_ids)
+        server.stop()
+        server.env = plain | archive
+        with psycopg.connect(archive["DTS_ARCHIVE_URL"], autocommit=True) as other_writer:
+            other_writer.execute("SELECT pg_advisory_lock(%s)", [WRITERS_LOCK])
+            for end in (server.stop, server.kill):
+                server.launch(*listen)
+                until(lambda: "moving the archive to postgresql://" in server.log, within=60)
+                end()
+                assert "ready" not in server.log
+        site.start(*listen)
+        assert "moved the archive" in server.log
+        shutil.rmtree(server.data / "archive")
+        assert answers(site, task_ids) == before
+        with site.client() as client:
+            run = client.wait_for_run(client.run_job("script"), 60).run_id
+            until(lambda: server.is_stub(run), within=60)
+            assert client.log(run) == "from the bundle\n"
+        server.succeeds("doctor", "--history", "--data", server.data)
+        server.stop()
+        server.env = plain
+        assert "Set them again" in server.refused()
