@@ -204,6 +204,7 @@ def compose_api(
     from stage4_api.api.app import create_app
     from stage4_api.api.process import ApiProcess, why_not_ready
     from stage4_api.api.server import ApiServer
+    from stage5_ops.access.proxies import TrustedProxies
     from stage5_ops.agents.gateway.api.wiring import add_agent_api
     from stage5_ops.system.metrics.api import RequestMetrics, routes
     from stage5_ops.system.pages.blueprint import add_to as add_console
@@ -217,6 +218,8 @@ def compose_api(
     measured.watch(app)
     first = [*first, add_agent_api(app, settings, measured.posted)]
     alerts = add_console(app, settings).alerts
+    if settings.api_proxies:
+        app.wsgi_app = TrustedProxies(app.wsgi_app, settings.api_proxies)  # type: ignore[method-assign]
     first = [*first, *(create(app) for create in beside)]
     return ApiProcess(resources, ApiServer(app, settings), *first, app.refusals, *([alerts] if alerts else []))
 

@@ -52,7 +52,7 @@
     notifications:ended        list     JSON notes on ends of tasks, from which notifications may follow, oldest first
     audit                      stream   who changed what, and who was refused; trimmed by time and size
     restore:hold               hash     exists after a restore, until `dts server resume`: nothing starts meanwhile
-    restore:holds              list     one JSON entry per hold that has ended: the times of backup, restore and resume
+    restore:holds              list     JSON for each past hold (times of backup, restore, resume) or switch of brokers
     clock                      hash     the last known time of Redis, its last jump, and until when deletion waits (ms)
     clock:deletions            zset     keys that expire only while the clock is trusted, by when they do (ms)
     leader:epoch               string   the largest epoch of a leader so far

@@ -50,6 +50,9 @@ class ApiSettings:
     api_behind_proxy: bool = Field(
         False, description="whether a proxy speaks HTTPS for the API, so that joined agents may come by plain HTTP"
     )
+    api_proxies: tuple[str, ...] = Field(
+        (), description="stage 5: addresses or networks of proxies whose X-Forwarded-For is trusted, comma-separated"
+    )
     api_threads: int = Field(32, ge=1, le=1000, description="how many requests an API process serves at once")
     api_body: ByteSize = Field(ByteSize(8_388_608), ge=1024, description="the largest request body, like 8MiB")
     api_drain: float = Field(

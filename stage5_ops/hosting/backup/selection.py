@@ -7,7 +7,15 @@ from stage5_ops.access.tokens.keys import TokenKeys
 from stage5_ops.history.archive.keys import ArchiveKeys
 
 _OF_PROCESSES = (KeyKind.LEASE, KeyKind.MEMBERS, KeyKind.INFOS, KeyKind.OFFICE)
-_OF_DIRECTORIES = ("server:keys", "server:names", "problems:servers", "join:server", "secrets:key", "secrets:managers")
+_OF_DIRECTORIES = (
+    "server:brokers",
+    "server:keys",
+    "server:names",
+    "problems:servers",
+    "join:server",
+    "secrets:key",
+    "secrets:managers",
+)
 """They describe the data directories of `dts server` and their secret keys. A restored system may have new ones."""
 
 

@@ -3,6 +3,7 @@
 from common.store.keys import Keys
 
 KEYS = {
+    "server:brokers": ("hash", "a server's name -> whether it is set to use ZooKeeper and Kafka; * -> what is in use"),
     "server:installation": ("string", "the id of this data; a data directory refuses a store with another one"),
     "server:keys": ("hash", "fingerprints of the keys that all servers of this store must have"),
     "server:names": ("hash", "a server's name -> the id of its data directory"),
@@ -14,6 +15,7 @@ class ServerKeys:
     """Builds these keys in the namespace of `keys`. Thread-safe."""
 
     def __init__(self, keys: Keys) -> None:
+        self.brokers = f"{keys.namespace}server:brokers"
         self.installation = f"{keys.namespace}server:installation"
         self.fingerprints = f"{keys.namespace}server:keys"
         self.names = f"{keys.namespace}server:names"

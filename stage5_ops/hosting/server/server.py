@@ -35,6 +35,7 @@ from stage5_ops.base.valkey import Valkey
 from stage5_ops.hosting.server.addresses import Address, rpc_host
 from stage5_ops.hosting.server.admission import Admission, check_store_kind
 from stage5_ops.hosting.server.archive import log_archive, refuse_if_archived, with_archive
+from stage5_ops.hosting.server.brokers import agree_on_brokers
 from stage5_ops.hosting.server.cgroups import vacate_own_group
 from stage5_ops.hosting.server.endpoint import Endpoint
 from stage5_ops.hosting.server.local_agent.enrollment import enroll
@@ -130,7 +131,7 @@ class Server:
             while supervisor.valkey and not (supervisor.valkey.process or supervisor.stopping()):
                 supervisor.step(DISK_CHECK_INTERVAL)
             admit = partial(self._admit, supervisor)
-            if self._with_store(supervisor, admit) and self._with_store(supervisor, self._register):
+            if all(self._with_store(supervisor, step) for step in (admit, self._register, self._agree)):
                 stack.callback(self._stop, supervisor)
                 self._serve(supervisor, cgroup)
 
@@ -189,6 +190,9 @@ class Server:
             agent, url = self._agent.agent if self._agent else "", self._endpoint.advertised(host)
             ours = ExpectedServer(self._settings.manager, agent, url, str(self._private or ""))
             ExpectedServers(store).add(self._directory.state().id, ours)
+
+    def _agree(self, store: TaskStore) -> None:
+        agree_on_brokers(self._settings, store)
 
     def _check_hold(self, store: TaskStore) -> None:
         """Warn if the store was restored and starts nothing. Raises BadSetting if that restore has not finished."""

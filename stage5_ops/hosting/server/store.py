@@ -1,10 +1,12 @@
 """ServerStore: what `dts server` reads and writes in Redis about itself. Internal."""
 
-from collections.abc import Mapping
+import json
+from collections.abc import Mapping, Sequence
 from itertools import chain
 
 from redis import Redis
 
+from common.domain.timestamps import from_ms
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 from common.transports.redis.safety import risks
@@ -17,6 +19,23 @@ return redis.call('HGETALL', KEYS[1])
 """
 _END_TERM = """
 if redis.call('HGET', KEYS[1], 'candidate') == ARGV[1] then redis.call('HSET', KEYS[1], 'until', 0) end
+"""
+_PROPOSE_BROKERS = """
+-- KEYS  1 server:brokers  2 leader:epoch  3 leader:epoch:current  4 restore:holds
+-- ARGV  1 this server  2 its brokers  3 the hold to record, then all servers
+redis.call('HSET', KEYS[1], ARGV[1], ARGV[2])
+redis.call('HSETNX', KEYS[1], '*', ARGV[2])
+local answer = { redis.call('HGET', KEYS[1], '*') }
+if answer[1] == ARGV[2] then return answer end
+for i = 4, #ARGV do
+  if redis.call('HGET', KEYS[1], ARGV[i]) ~= ARGV[2] then table.insert(answer, ARGV[i]) end
+end
+if #answer > 1 then return answer end
+-- All servers wait, so none leads. The epochs of ZooKeeper are lower than those of Redis, and would be fenced for ever.
+redis.call('SET', KEYS[redis.call('GET', KEYS[2]) == '9999999999999999999' and 3 or 2], 0, 'XX')
+redis.call('RPUSH', KEYS[4], ARGV[3])
+redis.call('HSET', KEYS[1], '*', ARGV[2])
+return { ARGV[2] }
 """
 
 
@@ -68,6 +87,21 @@ class ServerStore:
         """End the term of the leading scheduler at once, if it has this name."""
         with redis_errors():
             self._redis.eval(_END_TERM, 1, self._keys.office("scheduler"), scheduler)
+
+    def propose_brokers(self, server: str, brokers: str, servers: Sequence[str]) -> tuple[str, list[str]]:
+        """Record the brokers of a starting server. They come into use when all `servers` have proposed them.
+
+        Returns the brokers that are in use, and the servers for which this one must wait.
+        """
+        keys = [self._own.brokers, self._keys.epoch, self._keys.current_epoch, self._keys.past_holds]
+        with redis_errors():
+            # `dts doctor --history` lets epochs start again with each hold, so a switch counts as one without length.
+            seconds, micros = self._redis.time()
+            hold = json.dumps(
+                dict.fromkeys(("backupAt", "since", "resumedAt"), from_ms(seconds * 1000 + micros // 1000))
+            )
+            used, *others = self._redis.eval(_PROPOSE_BROKERS, len(keys), *keys, server, brokers, hold, *servers)
+        return used, others
 
     def is_durable(self) -> bool:
         """Return False if this Redis is known to lose confirmed changes in a power cut."""

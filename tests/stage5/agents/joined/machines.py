@@ -13,6 +13,7 @@ from typing import Self
 from dts_tools.lab.until import until
 from stage5_ops.base.children import die_with
 from stage5_ops.hosting.server.certificates import CertificateAuthority
+from tests.stage5.deployment_files import DEPLOY
 from tests.stage5.processes import Words, run_dts
 
 SERVER = "192.0.2.1"
@@ -71,14 +72,20 @@ class Network:
         self.run(name, "ip link set lo up")
 
 
+def shipped_nginx(certificate: Path) -> str:
+    """Return the configuration that comes with dts, with this file as certificate and key."""
+    return re.sub(r"/etc/ssl/dts/(fullchain|privkey)\.pem", str(certificate), (DEPLOY / "nginx/dts.conf").read_text())
+
+
 @contextmanager
 def nginx(network: Network, home: Path) -> Iterator[Path]:
     """Run nginx on the server, with the configuration in the documentation. Yields the CA of its certificate."""
     home.mkdir()
     authority = CertificateAuthority.open(home)
     authority.issue(home / "certificate.pem", [SERVER])
-    documented = re.findall(r"```nginx\n(.*?)```", DOCUMENT.read_text(), re.DOTALL)[0]
-    server = re.sub(r"(ssl_certificate(?:_key)?)\s+\S+;", rf"\1 {home}/certificate.pem;", documented)
+    (documented,) = re.findall(r"`(proxy_pass .*?)`", DOCUMENT.read_text())
+    server = re.sub(r"upstream dts \{[^}]*\}|proxy_ssl_.*", "", shipped_nginx(home / "certificate.pem"))
+    server = re.sub(r"proxy_pass .*", documented, server)
     with run_nginx(home, server, network.on("server")):
         yield authority.path
 

@@ -1,0 +1,28 @@
+"""Lets all servers of a store begin or cease to use ZooKeeper and Kafka together. Internal.
+
+Servers that differ in that would each elect a leader, and would not see each other's agents and messages.
+"""
+
+from common.domain.errors import Unavailable
+from common.process.settings import Settings
+from common.store.tasks import TaskStore
+from stage5_ops.hosting.server.store import ServerStore
+from stage5_ops.system.problems.servers_store import ExpectedServers
+
+
+def agree_on_brokers(settings: Settings, store: TaskStore) -> None:
+    """Raise Unavailable while this server must wait for the others. Call it before the server's parts start."""
+    ours, names = _brokers(settings), [server.name for server in ExpectedServers(store).all()]
+    used, others = ServerStore(store.redis, store.keys).propose_brokers(settings.manager, ours, names)
+    if others:
+        raise Unavailable(
+            f"this server is set to use {ours}, but the others use {used}. Correct DTS_ZOOKEEPER and DTS_KAFKA here, "
+            f"or restart these servers with the same settings: {', '.join(others)}"
+        )
+
+
+def _brokers(settings: Settings) -> str:
+    """The text is stored and compared, so don't reword it. It has no hosts, because those may change one by one."""
+    path = settings.zookeeper.partition("/")[2].strip("/")
+    zookeeper = f"ZooKeeper at /{path}" if settings.zookeeper else "no ZooKeeper"
+    return f"{zookeeper} and {'Kafka' if settings.kafka else 'no Kafka'}"
