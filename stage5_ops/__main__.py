@@ -10,6 +10,7 @@ import dts_start.first  # noqa: F401  # first, so that no file in the current fo
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import TYPE_CHECKING
 
 from redis import Redis
 
@@ -66,6 +67,9 @@ from stage5_ops.system.metrics.endpoint import process_metrics
 from stage5_ops.system.metrics.joined import JoinedEndMetrics, export_joined_load
 from stage5_ops.system.metrics.scheduler import LeaderMetrics
 from stage5_ops.system.metrics.store import StoreMetrics, TaskLatencyMetrics
+
+if TYPE_CHECKING:
+    from stage4_api.api.routes import Route
 
 
 def compose_agent(
@@ -195,10 +199,12 @@ def compose_api(
     beside: Sequence[Callable[..., Service]] = (),
     *,
     task_service: Callable[[ManagerClient, Resources], RemoteService] = lambda managers, _: RemoteService(managers),
+    unlisted: Sequence["Route"] = (),
 ) -> RegisteredProcess:
     """Create one boot of a task-api. `client` is the same as in `compose_agent`; only a registry in Redis needs it.
 
-    Each function in `beside` gets the application, and returns a service that runs beside its server.
+    Each function in `beside` gets the application, and returns a service that runs beside its server. `unlisted` are
+    more routes.
     """
     # Imported here, because the other processes don't need Flask.
     from stage4_api.api.app import create_app
@@ -213,7 +219,7 @@ def compose_api(
     metrics, first = process_metrics(resources, "api")
     service = task_service(resources.opened(ManagerClient(settings, resources.registry, resources.clock)), resources)
     ready, more = partial(why_not_ready, service), routes(metrics, resources.registry)
-    app = create_app(service, settings, resources.clock, resources.ids, ready=ready, more=more)
+    app = create_app(service, settings, resources.clock, resources.ids, ready=ready, more=more, unlisted=unlisted)
     measured = RequestMetrics(metrics)
     measured.watch(app)
     first = [*first, add_agent_api(app, settings, measured.posted)]

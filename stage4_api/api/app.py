@@ -124,10 +124,12 @@ def create_app(
     *,
     ready: Callable[[], str],
     more: Sequence[Route] = (),
+    unlisted: Sequence[Route] = (),
 ) -> Api:
     """Create the application, with `more` routes beside its own. Starts no thread.
 
-    `ready` returns why this process can't serve requests now; '' if it can.
+    `ready` returns why this process can't serve requests now; '' if it can. The routes in `unlisted` are served,
+    but are not in the OpenAPI document.
     """
     routes = [*ROUTES, *more]
     refusals = DenialLog(service, settings.api, clock)
@@ -147,7 +149,7 @@ def create_app(
     )
     app.followers = [app.context.follower]
     app.url_map.strict_slashes, app.url_map.merge_slashes = True, False
-    for route in [*routes, *UNLISTED_ROUTES]:
+    for route in [*routes, *UNLISTED_ROUTES, *unlisted]:
         _add(app, route, access, settings)
     add_middleware(app, access, ids, frozenset(settings.api_origins))
     register_error_handlers(app)

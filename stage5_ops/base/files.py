@@ -35,3 +35,9 @@ def state_directory(name: str) -> Path:
     state = Path(os.environ.get("XDG_STATE_HOME", ""))
     # The XDG specification says to ignore relative paths.
     return (state if state.is_absolute() else Path.home() / ".local/state") / name
+
+
+def config_directory() -> Path:
+    """Return the directory with the settings of this user's services."""
+    config = Path("/etc" if os.geteuid() == 0 else os.environ.get("XDG_CONFIG_HOME", ""))
+    return (config if config.is_absolute() else Path.home() / ".config") / "dts"

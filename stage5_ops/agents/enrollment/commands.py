@@ -31,8 +31,8 @@ _WARNINGS = {
 }
 
 
-def _place_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Add --json, and the options for `_open`."""
+def place_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Add --json, and the options for `open_place`."""
     return tasks_option(data_option(json_option(command)))
 
 
@@ -52,7 +52,7 @@ def _url(ctx: click.Context, param: click.Parameter, value: str | None) -> str |
 @click.option("--no-labels", is_flag=True, help="With --reuse: don't take the labels of the revoked agent.")
 @click.option("--url", callback=_url, help="The server's address for the machine.  [default: that of your login]")
 @click.option("--no-fingerprint", is_flag=True, help="Leave out the server's CA, because a proxy has another one.")
-@_place_options
+@place_options
 def token(
     labels: Sequence[tuple[str, str]], url: str | None, no_fingerprint: bool, as_json: bool, **options: Any
 ) -> None:
@@ -77,7 +77,7 @@ def token(
     no_labels = options.pop("no_labels")
     if no_labels and (labels or not terms["reuse"]):
         raise click.UsageError("--no-labels needs --reuse, and can't be combined with --label.")
-    with _open(**options) as place:
+    with open_place(**options) as place:
         created = place.create_join_token(dict(labels) if labels or no_labels else None, **terms)
     url = url or choose_url(place.url, created["url"] or "")
     text = JoinToken.parse(created["token"]).secret if no_fingerprint else created["token"]
@@ -114,10 +114,10 @@ def _check(labels: Mapping[str, str], expires: float, uses: int, reuse: str) -> 
 
 
 @click.command(short_help="List the join tokens.")
-@_place_options
+@place_options
 def tokens(as_json: bool, **where: Any) -> None:
     """List the join tokens, without their secrets, until a day after they have expired. In a pipe the columns are: id,
-    state, used, expires, labels, reuses, created by.
+    state, used, expires, labels, reuses, created by. Those of `dts server token` have "(server)" in place of labels.
 
     \b
     Example:
@@ -126,7 +126,7 @@ def tokens(as_json: bool, **where: Any) -> None:
     \b
     Exit codes: 0 listed · 4 not allowed · 5 no server
     """
-    with _open(**where) as place:
+    with open_place(**where) as place:
         found = place.join_tokens()
     if as_json:
         print_json({"joinTokens": found})
@@ -139,14 +139,14 @@ def _pairs(labels: Mapping[str, str]) -> str:
 
 
 def _row(one: Mapping[str, Any]) -> Sequence[str]:
-    labels = _pairs(one["labels"])
+    labels = "(server)" if one.get("server") else _pairs(one["labels"])
     used = f"{one['used']}/{one['uses']}"
     return one["tokenId"], one["state"], used, one["expiresAt"], labels, one["reuse"] or "", one["createdBy"]
 
 
 @click.command("revoke-token", short_help="Revoke a join token.")
 @click.argument("token_id", metavar="ID")
-@_place_options
+@place_options
 def revoke_token(token_id: str, as_json: bool, **where: Any) -> None:
     """Revoke the join token with this ID from `dts agent tokens`. Agents that have joined with it stay.
 
@@ -157,12 +157,12 @@ def revoke_token(token_id: str, as_json: bool, **where: Any) -> None:
     \b
     Exit codes: 0 revoked · 3 there is no such token · 4 not allowed · 5 no server
     """
-    from stage5_ops.agents.enrollment.token_format import ID_LENGTH, JoinToken
+    from stage5_ops.agents.enrollment.token_format import FOR_AGENT, FOR_SERVER, ID_LENGTH, JoinToken
 
-    if token_id.startswith("dts_join_"):
+    if token_id.startswith((FOR_AGENT, FOR_SERVER)):
         # The secret itself must not become part of a URL.
-        token_id = JoinToken.parse(token_id).digest[:ID_LENGTH]
-    with _open(**where) as place:
+        token_id = JoinToken.parse(token_id, server=token_id.startswith(FOR_SERVER)).digest[:ID_LENGTH]
+    with open_place(**where) as place:
         if not (token_id.isalnum() and place.revoke_join_token(token_id)):
             raise NotFound("there is no join token with this id; `dts agent tokens` lists them")
     if as_json:
@@ -173,7 +173,7 @@ def revoke_token(token_id: str, as_json: bool, **where: Any) -> None:
 
 @click.command(short_help="End the access of a joined agent.")
 @click.argument("agent", metavar="ID")
-@_place_options
+@place_options
 def revoke(agent: str, as_json: bool, **where: Any) -> None:
     """Revoke a joined agent. The server refuses its requests at once, and gives it no more tasks. Its running tasks
     start elsewhere after its lease has ended. This can't be undone; to stop an agent for a while, drain it.
@@ -187,7 +187,7 @@ def revoke(agent: str, as_json: bool, **where: Any) -> None:
     """
     from stage5_ops.agents.enrollment.models import AGENT_ID
 
-    with _open(**where) as place:
+    with open_place(**where) as place:
         if not (re.fullmatch(AGENT_ID, agent) and place.revoke_agent(agent)):
             raise NotFound(
                 f"no agent has joined as {agent!r}; `dts agent list` shows the names. A direct agent can't be revoked: "
@@ -204,7 +204,7 @@ def revoke(agent: str, as_json: bool, **where: Any) -> None:
 @click.argument("agent", metavar="ID")
 @click.argument("labels", metavar="[NAME=VALUE]...", type=PairType(), nargs=-1)
 @click.option("--remove", metavar="NAME", multiple=True, help="A label to remove. Can be repeated.")
-@_place_options
+@place_options
 def label(agent: str, labels: Sequence[tuple[str, str]], remove: Sequence[str], as_json: bool, **where: Any) -> None:
     """Set and remove labels of a joined agent, and print all that it has then. The agent needs no restart, and keeps
     the tasks that it has already. Labels also decide which secrets it gets.
@@ -229,7 +229,7 @@ def label(agent: str, labels: Sequence[tuple[str, str]], remove: Sequence[str], 
         first = error.errors()[0]
         given = f"{first['input'][:64]!r}: " if isinstance(first["input"], str) else ""
         raise click.UsageError(f"{given}{error_message(first)}.") from None
-    with _open(**where) as place:
+    with open_place(**where) as place:
         found = place.label_agent(agent, change.labels, remove=change.remove) if re.fullmatch(AGENT_ID, agent) else None
     if found is None:
         raise NotFound(
@@ -245,7 +245,7 @@ SUBCOMMANDS = {"agent": [token, tokens, revoke_token, label, revoke]}
 
 
 @contextmanager
-def _open(redis_url: str | None, data: Path | None) -> Iterator["ApiPlace | StorePlace"]:
+def open_place(redis_url: str | None, data: Path | None) -> Iterator["ApiPlace | StorePlace"]:
     """Yield the server of the options, the settings or the login; else that of the default data directory."""
     from common.domain.tracing import called_by
     from dts_tools.cli.connection import current_caller, open_tasks

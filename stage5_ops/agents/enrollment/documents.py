@@ -15,6 +15,7 @@ class ListedJoinToken(TypedDict):
     expiresAt: str
     createdAt: str
     createdBy: str
+    server: NotRequired[bool]
 
 
 class IssuedJoinToken(ListedJoinToken):

@@ -77,6 +77,10 @@ class Identities:
         """Revoke an agent's credential. Returns OK, SAME or NOT_FOUND."""
         return Answer(self._call("revoke_agent", by, agent))
 
+    def retire(self, agent: str) -> None:
+        """Revoke a server's own agent until `enroll_local` is called for it again."""
+        self._call("revoke_agent", "server", agent, "1")
+
     def label(self, agent: str, change: LabelChange, by: str) -> tuple[str, Identity | None]:
         """Change an agent's labels. Returns the answer of label_agent.lua, and the identity unless it was refused."""
         arguments = json.dumps(change.labels), json.dumps(change.remove), str(MAX_LABELS)

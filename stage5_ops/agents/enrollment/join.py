@@ -14,11 +14,14 @@ from stage5_ops.base.current_api import current_api
 
 _NEW = "create a new one with `dts agent token`"
 _REUSE = "`dts agent token --reuse {agent}`"
+TOKEN_REFUSALS = {
+    "UNKNOWN": "the join token is unknown here: it is for another server, or expired long ago",
+    "REVOKED": "the join token was revoked",
+    "USED": "the join token was used already",
+    "EXPIRED": "the join token has expired",
+}
 _REFUSALS: dict[str, tuple[ProblemType, str]] = {
-    "UNKNOWN": (JOIN_REFUSED, f"the join token is unknown here: it is for another server, or expired long ago; {_NEW}"),
-    "REVOKED": (JOIN_REFUSED, f"the join token was revoked; {_NEW}"),
-    "USED": (JOIN_REFUSED, f"the join token was used already; {_NEW}"),
-    "EXPIRED": (JOIN_REFUSED, f"the join token has expired; {_NEW}"),
+    **{answer: (JOIN_REFUSED, f"{reason}; {_NEW}") for answer, reason in TOKEN_REFUSALS.items()},
     "RESERVED": (JOIN_REFUSED, "the join token is for another name than {agent}; use the --id that came with it"),
     "CREDENTIAL_REVOKED": (
         JOIN_REFUSED,
@@ -70,17 +73,17 @@ def join(context: Context, request: Request) -> Reply:
     try:
         digest = JoinToken.parse(body.token).digest
     except BadSetting as error:
-        raise _audited(JOIN_REFUSED, str(error)) from None
+        raise audited_refusal(JOIN_REFUSED, str(error)) from None
     service = Enrollment.on(context.service)
     # Anybody can call this, so it must not start more calls to task-managers than other requests can.
     with context.working:
         result = retry_once(lambda: service.join_agent(body.agent, digest, body.credential_hash, request.by))
     if refusal := _REFUSALS.get(result["answer"]):
-        raise _audited(refusal[0], refusal[1].format(agent=body.agent, own=result.get("agent")))
+        raise audited_refusal(refusal[0], refusal[1].format(agent=body.agent, own=result.get("agent")))
     return Reply({"agent": result["agent"], "labels": result["labels"]}, headers={"Cache-Control": "no-store"})
 
 
-def _audited(kind: ProblemType, detail: str) -> Problem:
+def audited_refusal(kind: ProblemType, detail: str) -> Problem:
     """The API's log of refusals counts equal ones, so they can't fill the store."""
     current_api().refusals.note(kind.code)
     return Problem(kind, detail)

@@ -43,7 +43,7 @@ class JoinTokens:
     def create(self, digest: str, asked: NewJoinToken, by: str) -> tuple[Answer, ListedJoinToken | None]:
         """Store a token. Returns OK or SAME with the token, or FULL."""
         token_id, terms = digest[:ID_LENGTH], (json.dumps(asked.labels), asked.seconds, asked.uses, asked.reuse or "")
-        arguments = (token_id, digest, *terms, MAX_TOKENS, _KEPT)
+        arguments = (token_id, digest, *terms, MAX_TOKENS, _KEPT, "serverDigest" if asked.server else "digest")
         answer, *stored = self._scripts.call("create_join_token", by, [self._keys.tokens], arguments)
         return Answer(answer), _document(token_id, stored[0], 0) if stored else None
 
@@ -56,6 +56,11 @@ class JoinTokens:
             with suppress(ValueError, TypeError, KeyError):
                 found.append(_document(token_id, text, now))
         return sorted(found, key=lambda token: token["createdAt"])
+
+    def use_for_server(self, digest: str, claim_hash: str, *, spend: bool) -> str:
+        """Check a server's token, and use it up if `spend` is set. Returns the answer of join_server.lua."""
+        arguments = digest[:ID_LENGTH], digest, claim_hash, int(spend)
+        return str(self._scripts.call("join_server", "", [self._keys.tokens], arguments))
 
     def revoke(self, token_id: str, by: str) -> Answer:
         """Revoke a token. Returns OK, SAME or NOT_FOUND."""
@@ -79,4 +84,5 @@ def _document(token_id: str, text: str, now: float) -> ListedJoinToken:
         "expiresAt": stored["expiresAt"],
         "createdAt": stored["createdAt"],
         "createdBy": stored["createdBy"],
+        "server": "serverDigest" in stored,
     }

@@ -10,6 +10,7 @@ from common.domain.workflows.expansion import AGENT_LABEL
 
 AGENT_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"
 MAX_SECONDS = 366 * 86_400
+MAX_SERVER_SECONDS = 86_400
 MAX_USES = 10_000
 MAX_LABELS = 32
 
@@ -52,6 +53,7 @@ class NewJoinToken(BaseModel):
     reuse: Annotated[str, Field(pattern=AGENT_ID)] | None = Field(
         None, description="the name of a revoked agent, or of a stopped direct one, that the new agent takes"
     )
+    server: bool = Field(default=False, description="whether it is for a further server, which gets every key")
 
     _check_labels = field_validator("labels")(_not_reserved)
 
@@ -59,4 +61,10 @@ class NewJoinToken(BaseModel):
     def _one_agent_per_name(self) -> Self:
         if self.reuse and self.uses > 1:
             raise ValueError("a token that reuses a name is for one agent, so `uses` must be 1")
+        return self
+
+    @model_validator(mode="after")
+    def _one_server_soon(self) -> Self:
+        if self.server and (self.labels or self.reuse or self.uses > 1 or self.seconds > MAX_SERVER_SECONDS):
+            raise ValueError("a token for a server works once, for a day at most, and has no `labels` or `reuse`")
         return self

@@ -35,6 +35,12 @@ _CREATED = Audited(
 _JOINED = Audited(
     "agent.join", changed=lambda agent, result: [agent, result["tokenId"]] if result["answer"] == Answer.OK else []
 )
+_SERVER_JOINED = Audited(
+    "server.join",
+    changed=lambda server, result: [server, result["tokenId"]] if "tokenId" in result else [],
+    # Without an answer, no key is handed over.
+    attempted=lambda _: [],
+)
 _LABELLED = Audited("agent.label", changed=lambda agent, result: [agent] if result["answer"] == Answer.OK else [])
 _LABELS_REFUSED = {
     "REVOKED": phrase("page.labels-revoked", "this agent is revoked; it gets new labels when it joins again"),
@@ -70,6 +76,14 @@ class Enrollment(Operations):
         if found is None:
             return {"answer": answer}
         return {"answer": answer, "agent": found.agent, "labels": dict(found.labels), "tokenId": found.token}
+
+    @changes(_SERVER_JOINED, None)
+    def join_server(self, server: str, token_hash: str, claim_hash: str, spend: bool, by: str) -> JoinResult:
+        """Check the token of a further server, and use it up if `spend` is set."""
+        answer = self._join_tokens().use_for_server(token_hash, claim_hash, spend=spend)
+        if spend and answer == Answer.OK:
+            return {"answer": answer, "tokenId": token_hash[:ID_LENGTH]}
+        return {"answer": answer}
 
     @reads(Role.VIEWER, "GET /api/v1/joined-agents", fresh=1.0)
     def list_joined_agents(self) -> list[EnrolledAgent]:
@@ -137,8 +151,10 @@ def issue(service: TaskService, asked: NewJoinToken, by: str) -> IssuedJoinToken
     if asked.reuse and "labels" not in asked.model_fields_set:
         labels = {agent["agent"]: agent["labels"] for agent in Enrollment.on(service).list_joined_agents()}
         asked = asked.model_copy(update={"labels": labels.get(asked.reuse, {})})
-    token = JoinToken.new()
-    result = retry_once(lambda: Enrollment.on(service).create_join_token(token.digest, asked.model_dump(), by))
+    token = JoinToken.new(server=asked.server)
+    # Task-managers before 0.11.0 refuse the field.
+    fields = asked.model_dump(exclude=set() if asked.server else {"server"})
+    result = retry_once(lambda: Enrollment.on(service).create_join_token(token.digest, fields, by))
     if not result["token"]:
         raise TooManyTokens(f"{MAX_TOKENS} join tokens are valid, which is the limit; see `dts agent tokens`")
     text = replace(token, fingerprint=result["server"]["fingerprint"]).text

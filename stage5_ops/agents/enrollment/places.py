@@ -6,7 +6,7 @@ from math import ceil
 from typing import TYPE_CHECKING
 
 from common.domain.status import Answer
-from dts_client.agents import Agents
+from dts_client.agents import TOKENS, Agents
 from dts_client.http import Document, Http
 
 if TYPE_CHECKING:
@@ -18,6 +18,9 @@ class ApiPlace(Agents):
 
     def __init__(self, http: Http) -> None:
         self._http, self.url = http, http.urls
+
+    def create_server_token(self, seconds: int) -> Document:
+        return self._http.ask("POST", TOKENS, {"server": True, "seconds": seconds}, again=False)
 
 
 class StorePlace:
@@ -36,8 +39,13 @@ class StorePlace:
         from stage5_ops.agents.enrollment.models import NewJoinToken
 
         given = {} if labels is None else {"labels": dict(labels)}
-        asked = NewJoinToken(**given, seconds=ceil(expires), uses=uses, reuse=reuse or None)
+        asked = NewJoinToken(**given, seconds=ceil(expires), uses=uses, reuse=reuse or None, server=False)
         return dict(self._issue(asked, "cli"))
+
+    def create_server_token(self, seconds: int) -> Document:
+        from stage5_ops.agents.enrollment.models import NewJoinToken
+
+        return dict(self._issue(NewJoinToken(server=True, seconds=seconds, uses=1, reuse=None), "cli"))
 
     def join_tokens(self) -> list[Document]:
         return [dict(one) for one in self._service.list_join_tokens()]

@@ -24,6 +24,7 @@ class JoinTokenFields(ApiModel):
     expires_at: str
     created_at: str
     created_by: str
+    server: bool = False
 
 
 class CreatedJoinToken(JoinTokenFields):
@@ -87,7 +88,7 @@ def label_agent(context: Context, request: Request) -> Reply:
 
 
 def create_join_token(context: Context, request: Request) -> Reply:
-    """Create a token with which a machine joins as an agent. Only this answer contains its secret."""
+    """Create a token with which a machine joins as an agent or a server. Only this answer contains its secret."""
     try:
         created = issue(context.service, request.body, request.by)
     except TooManyTokens as error:

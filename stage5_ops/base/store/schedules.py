@@ -6,6 +6,13 @@ from common.store.field_reads import read_fields
 from common.store.fields import Field
 from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+
+
+def schedule_ids(store: TaskStore) -> list[str]:
+    """Return the ids of all schedules, sorted. Raises Unavailable."""
+    with redis_errors():
+        return sorted(map(str, store.redis.zrange(store.keys.schedules, 0, -1)))
 
 
 def read_schedules(

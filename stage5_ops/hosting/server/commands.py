@@ -15,6 +15,7 @@ from dts_tools.output.console import print_json
 from stage5_ops.base.data_option import data_option, default_path
 from stage5_ops.base.untrusted_option import untrusted_option
 from stage5_ops.hosting.backup.commands import resume
+from stage5_ops.hosting.server.joining.commands import join, token
 
 FILE = click.Path(dir_okay=False, readable=False, path_type=Path)
 
@@ -294,5 +295,7 @@ def _report(text: str, document: dict[str, Any], as_json: bool) -> None:
         click.echo(text)
 
 
+server.add_command(token)
+server.add_command(join)
 server.add_command(resume)
 COMMANDS = [server]

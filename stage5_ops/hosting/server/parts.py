@@ -7,10 +7,11 @@ while the manager loads the SQL library on another core.
 import logging
 import socket
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from redis import Redis
 
@@ -37,7 +38,16 @@ from stage5_ops.system.problems.outside.watchdog import StoreWatchdog
 Client = Callable[..., Redis]
 
 
-def roles(settings: Settings, valkey: Valkey | None, data: Path | None, url: str) -> dict[str, Callable[[], None]]:
+class Host(NamedTuple):
+    """What the API needs to let further servers join. `names` are those of --name."""
+
+    directory: DataDirectory
+    names: Sequence[str]
+
+
+def roles(
+    settings: Settings, valkey: Valkey | None, data: Path | None, url: str, host: Host
+) -> dict[str, Callable[[], None]]:
     """Return the functions that run the manager and the API until SIGTERM. They raise DtsError or StartupError.
 
     `data` is the directory for the socket of the local agent, if there is one. `url` is the server's address.
@@ -47,7 +57,7 @@ def roles(settings: Settings, valkey: Valkey | None, data: Path | None, url: str
     client = _client(settings, valkey)
     return {
         "manager": partial(_run_manager_and_scheduler, with_console(settings, url), client),
-        "api": partial(_run_api, settings, client, data),
+        "api": partial(_run_api, settings, client, data, host),
     }
 
 
@@ -77,12 +87,14 @@ def _later_metrics_port(settings: Settings, by: int) -> Settings:
     return settings.model_copy(update=moved)
 
 
-def _run_api(settings: Settings, client: Client, data: Path | None) -> None:
+def _run_api(settings: Settings, client: Client, data: Path | None, host: Host) -> None:
+    from stage5_ops.hosting.server.joining.inviter import Inviter
     from stage5_ops.hosting.server.local_agent.api_socket import ApiSocket
 
     signals = running.start(settings, logging.getLogger("dts.api"), "api")
     beside = [partial(ApiSocket, data)] if data else []
-    running.run(partial(compose_api, settings, client, beside, task_service=DirectWaiting), signals)
+    joining = Inviter(host.directory, settings, client, host.names).routes()
+    running.run(partial(compose_api, settings, client, beside, task_service=DirectWaiting, unlisted=joining), signals)
 
 
 def run_agent(data: Path, identity: LocalIdentity, settings: Settings, cgroup: Path | None) -> None:

@@ -38,12 +38,14 @@ from stage5_ops.hosting.server.archive import log_archive, refuse_if_archived, w
 from stage5_ops.hosting.server.brokers import agree_on_brokers
 from stage5_ops.hosting.server.cgroups import vacate_own_group
 from stage5_ops.hosting.server.endpoint import Endpoint
+from stage5_ops.hosting.server.joining.record import refuse_unfinished_join
 from stage5_ops.hosting.server.local_agent.enrollment import enroll
 from stage5_ops.hosting.server.local_agent.files import LocalIdentity
+from stage5_ops.hosting.server.local_agent.retirement import KEPT_AGENT, retire
 from stage5_ops.hosting.server.member.founding import found_cluster, member_address
 from stage5_ops.hosting.server.member.member import Member
 from stage5_ops.hosting.server.member.rpc_certificate import RpcCertificate
-from stage5_ops.hosting.server.parts import roles, run_agent, run_watchdog, with_console
+from stage5_ops.hosting.server.parts import Host, roles, run_agent, run_watchdog, with_console
 from stage5_ops.hosting.server.shared_keys import SharedKeys
 from stage5_ops.hosting.server.store import ServerStore
 from stage5_ops.hosting.server.supervisor import DISK_CHECK_INTERVAL, Part, Supervisor
@@ -91,6 +93,7 @@ class Server:
         )
         self._runs_agent = options.agent and not options.separate_agent
         self._agent: LocalIdentity | None = None
+        self._agent_notes: list[str] = []
 
     def run(self) -> None:
         """Run until a signal stops it. It takes over this process. Raises DtsError or OSError if it can't start."""
@@ -102,6 +105,7 @@ class Server:
         self._directory.create()
         with ExitStack() as stack:
             lock = stack.enter_context(self._directory.lock(SERVER))
+            refuse_unfinished_join(self._directory)
             check_store_kind(self._directory, self._settings)
             self._endpoint.reserve(stack)
             if self._private:
@@ -185,6 +189,8 @@ class Server:
         if self._options.agent:
             shares_user = self._runs_agent and os.geteuid() != 0
             self._agent = enroll(self._directory.path, self._settings, store, shares_user=shares_user)
+        else:
+            self._agent_notes += retire(self._directory.path, store)
         if self._private or not self._embedded:
             host = self._private.host if self._private else rpc_host(self._endpoint.address, self._settings)
             agent, url = self._agent.agent if self._agent else "", self._endpoint.advertised(host)
@@ -216,7 +222,8 @@ class Server:
         settings, data = self._settings, self._directory.path
         running.setup_logging(settings, "server")
         valkey = None if self._private else supervisor.valkey
-        run = roles(settings, valkey, data if self._options.agent else None, self._endpoint.url)
+        host = Host(self._directory, self._options.names)
+        run = roles(settings, valkey, data if self._options.agent else None, self._endpoint.url, host)
         # Otherwise the garbage collectors of the forks would write to the memory that they share, and so copy it.
         gc.freeze()
         memory.trim()
@@ -295,6 +302,10 @@ class Server:
         if endpoint.fingerprint:
             log.info("the fingerprint of its CA is %s", endpoint.fingerprint)
         log.info("ready: the console is at %s, the data directory is %s", endpoint.url, directory.path)
+        for note in self._agent_notes:
+            log.warning("%s", note)
+        if self._agent and self._private:
+            log.info("%s", KEPT_AGENT)
         if directory.state().welcomed:
             return
         commands = (endpoint.login_command, *FIRST_COMMANDS)

@@ -52,9 +52,10 @@ class SharedKeys:
         if self.read().get(RPC_SECRET, b"").strip() != secret.encode():
             write_private(self.path / RPC_SECRET, f"{secret}\n".encode())
 
-    def export(self) -> str:
-        """Return all keys as one line for `parse_export`."""
-        document = {name: base64.b64encode(content).decode() for name, content in sorted(self.read().items())}
+    def export(self, secret_keys: Path | None = None) -> str:
+        """Return all keys as one line for `parse_export`. `secret_keys` is the key file, if that is elsewhere."""
+        keys = self.read() | ({SECRET_KEYS: secret_keys.read_bytes()} if secret_keys and secret_keys.exists() else {})
+        document = {name: base64.b64encode(content).decode() for name, content in sorted(keys.items())}
         return EXPORT_PREFIX + base64.b64encode(json.dumps(document).encode()).decode()
 
     def replace(self, keys: Mapping[str, bytes]) -> Path | None:

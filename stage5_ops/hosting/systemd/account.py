@@ -1,8 +1,10 @@
 """The account of system services: creates it, and checks that it can use the files of a service. Internal."""
 
+import os
 import pwd
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
 from common.domain.errors import BadSetting
@@ -20,6 +22,22 @@ def ensure_account(name: str) -> pwd.struct_passwd:
     if account.pw_uid == 0:
         raise BadSetting(f"the account {name} has the id 0, so tasks would run as root. Give it another id")
     return account
+
+
+@contextmanager
+def acting_as(name: str) -> Iterator[None]:
+    """Let root use files with the rights of this account, which owns the new ones. Does nothing for ''."""
+    if not name:
+        yield
+        return
+    account, user, group = pwd.getpwnam(name), os.geteuid(), os.getegid()
+    try:
+        os.setegid(account.pw_gid)
+        os.seteuid(account.pw_uid)
+        yield
+    finally:
+        os.seteuid(user)
+        os.setegid(group)
 
 
 def check_program(account: pwd.struct_passwd, program: Sequence[str]) -> None:

@@ -1,6 +1,7 @@
 """`dts service`: installs and removes the systemd units of the server and of an agent."""
 
 import os
+import shlex
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -13,10 +14,11 @@ import click
 from dts_tools.cli.errors import NotFound, Refused
 from dts_tools.cli.options import json_option
 from dts_tools.output.console import print_json, print_note
-from stage5_ops.base.data_option import data_option, default_path
+from stage5_ops.base.data_option import data_option
 from stage5_ops.base.untrusted_option import untrusted_option
 
 if TYPE_CHECKING:
+    from stage5_ops.hosting.systemd.server_options import ServerOptions
     from stage5_ops.hosting.systemd.units import Unit
 
 FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
@@ -58,13 +60,15 @@ def install() -> None:
 
 
 @install.command("server", short_help="Install `dts server` as a service.")
+@click.argument("url", required=False)
+@click.argument("token", required=False)
 @data_option
 @click.option("--listen", metavar="HOST:PORT", help="The address of the API and the console.")
+@click.option("--private-address", metavar="IP[:PORT]", help="Be a member of a cluster, at this private address.")
+@click.option("--advertise", metavar="URL", help="The address at which agents and clients reach this very server.")
 @click.option("--certificate", type=FILE, help="The certificate for HTTPS.")
 @click.option("--key", type=FILE, help="The key of that certificate.")
 @click.option("--name", "names", metavar="HOST", multiple=True, help="A name by which clients reach it (repeatable).")
-@click.option("--private-address", metavar="IP[:PORT]", help="Replicate the store to other servers from this address.")
-@click.option("--advertise", metavar="URL", help="The address at which agents reach this one of several servers.")
 @click.option("--behind-proxy", is_flag=True, help="Allow plain HTTP, because a proxy adds TLS.")
 @click.option("--no-agent", is_flag=True, help="Run no tasks on this machine.")
 @click.option("--no-archive", is_flag=True, help="Keep ended tasks only in the store, for DTS_RETENTION.")
@@ -76,17 +80,7 @@ def install() -> None:
 )
 @_install_options
 def install_server(
-    data: Path | None,
-    listen: str | None,
-    certificate: Path | None,
-    key: Path | None,
-    names: Sequence[str],
-    behind_proxy: bool,
-    no_agent: bool,
-    separate_agent: bool | None,
-    env_file: Path | None,
-    oidc_config: Path | None = None,
-    **how: Any,
+    data: Path | None, env_file: Path | None, url: str | None = None, token: str | None = None, **given: Any
 ) -> None:
     """Install `dts server`, with the options that you give here, as the service dts-server.
 
@@ -94,54 +88,78 @@ def install_server(
     /etc/dts/server.env, or for a user in ~/.config/dts/server.env. To change options, run this command again with all
     of them; only --untrusted is kept.
 
+    With the URL and TOKEN from `dts server token`, it joins that server first, and takes its port and its --name. It
+    then has no agent, unless you give --separate-agent. One of several servers keeps the options that you leave out
+    later; if you give --listen, it keeps only --name, --private-address and whether it has an agent.
+
     \b
     Examples:
       dts service install server --now
       dts service install server --listen 0.0.0.0:8443 --now
+      dts service install server https://10.0.0.1:8443 TOKEN --private-address 10.0.0.2 --now
 
     \b
-    Exit codes: 0 installed · 2 wrong usage, or it didn't start · 4 another unit is in the way · 5 no systemd
+    Exit codes: 0 installed · 2 wrong usage, or it didn't start · 4 another unit is in the way, or the join is refused
+    · 5 no systemd, or no server
     """
+    from stage5_ops.base.data_directory import DataDirectory
+    from stage5_ops.hosting.server.joining.commands import run_join
+    from stage5_ops.hosting.systemd.installation import uninstall_local_agent
+    from stage5_ops.hosting.systemd.scope import current_scope
+    from stage5_ops.hosting.systemd.server_service import ServerService
+
+    how = {name: given.pop(name) for name in ("now", "only_print", "as_json", "untrusted")}
+    _check_join(url, token, only_print=how["only_print"])
+    scope, directory = current_scope(), DataDirectory(data)
+    server = ServerService(scope, directory, (env_file or scope.config / "server.env").absolute())
+    options = server.completed(_server_options(directory.path, given), joins=bool(token))
+    if options.no_agent and how["untrusted"]:
+        raise click.UsageError("With --no-agent, no tasks run here. Give --untrusted to each machine's agent instead.")
+    if options.separate_agent is None:
+        # What --print shows must work as one file.
+        options = replace(options, separate_agent=not (options.no_agent or how["only_print"]))
+
+    def before_writing() -> tuple[str, ...]:
+        final = options
+        if url and token:
+            record = run_join(server.applicant(options), url, token)
+            final = replace(options, listen=record.listen, names=record.names)
+        for note in server.agent_notes(final):
+            print_note(note)
+        if not final.separate_agent:
+            uninstall_local_agent(scope)
+        if token or final.private_address:
+            print_note(f"The service runs: dts server {shlex.join(final.words())}")
+        return server.units(final)[0].command
+
+    _install(server.units(options), options.files, before_writing, data_given=bool(data), **how)
+
+
+def _check_join(url: str | None, token: str | None, *, only_print: bool) -> None:
+    if url is not None and not (url and token):
+        raise click.UsageError("To join, give both the URL and the TOKEN that `dts server token` prints.")
+    if token and only_print:
+        raise click.UsageError("--print can't join. Run `dts server join` first, then this without URL and TOKEN.")
+
+
+def _server_options(data: Path, given: dict[str, Any]) -> "ServerOptions":
+    """Check the options now, while the old service still runs."""
     from stage5_ops.access.login.config import checked_config
     from stage5_ops.base.cluster import own_private_address
     from stage5_ops.hosting.server.addresses import Address, advertised_url
-    from stage5_ops.hosting.systemd.installation import dts_program, uninstall_local_agent
-    from stage5_ops.hosting.systemd.scope import current_scope
-    from stage5_ops.hosting.systemd.units import LOCAL_AGENT, Unit
+    from stage5_ops.hosting.systemd.server_options import ServerOptions
 
-    if bool(certificate) != bool(key):
+    if bool(given["certificate"]) != bool(given["key"]):
         raise click.UsageError("--certificate and --key belong together; give both.")
-    if no_agent and separate_agent:
+    if given["no_agent"] and given["separate_agent"]:
         raise click.UsageError("--no-agent and --separate-agent exclude each other.")
-    if no_agent and how.get("untrusted"):
-        raise click.UsageError("With --no-agent, no tasks run here. Give --untrusted to each machine's agent instead.")
-    # What --print shows must work as one file.
-    separate = not (no_agent or how["only_print"]) if separate_agent is None else separate_agent
-    scope, directory = current_scope(), (data or default_path()).absolute()
-    command = [dts_program(), "server", "--data", str(directory)]
-    if listen is not None:
-        command += ["--listen", str(Address.parse(listen))]
-    private, advertise = how.pop("private_address", None), how.pop("advertise", None)
-    command += [] if private is None else ["--private-address", own_private_address(private)]
-    command += [] if advertise is None else ["--advertise", advertised_url(advertise)]
+    if given["oidc_config"]:
+        checked_config(given["oidc_config"])
     # Links are not resolved: a renewed certificate often has a new target.
-    files = [path.absolute() for path in (certificate, key) if path]
-    if files:
-        command += ["--certificate", str(files[0]), "--key", str(files[1])]
-    if oidc_config:
-        checked_config(oidc_config)
-        files.append(oidc_config.absolute())
-        command += ["--oidc-config", str(files[-1])]
-    command += [word for name in names for word in ("--name", name)]
-    command += ["--behind-proxy"] * behind_proxy + ["--no-agent"] * no_agent + ["--separate-agent"] * separate
-    command += ["--no-archive"] * how.pop("no_archive")
-    settings = (env_file or scope.config / "server.env").absolute()
-    units = [Unit(scope, "server", tuple(command), directory, settings)]
-    if separate:
-        home = scope.state / f"dts-{LOCAL_AGENT}" if scope.account else directory / "agent"
-        runs = (dts_program(), "server", "agent", "--data", str(directory))
-        units.append(Unit(scope, LOCAL_AGENT, runs, home, settings, joined=True))
-    _install(units, files, lambda: None if separate else uninstall_local_agent(scope), data_given=bool(data), **how)
+    readers: dict[str, Callable[[Any], object]] = dict.fromkeys(("certificate", "key", "oidc_config"), Path.absolute)
+    readers |= {"listen": Address.parse, "private_address": own_private_address, "advertise": advertised_url}
+    checked = {name: str(read(given[name])) for name, read in readers.items() if given[name] is not None}
+    return ServerOptions(data, **(given | checked))
 
 
 @install.command("agent", short_help="Install an agent as a service.")
@@ -241,7 +259,7 @@ def _join(url: str, token: str, options: Sequence[str]) -> None:
 def _install(
     units: Sequence["Unit"],
     readable: Sequence[Path],
-    before_writing: Callable[[], None],
+    before_writing: Callable[[], tuple[str, ...] | None],
     *,
     data_given: bool,
     now: bool,

@@ -7,10 +7,12 @@ import shutil
 import sys
 import sysconfig
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from common.clock import SystemClock
 from common.domain.errors import BadSetting, Unready
+from stage5_ops.hosting.server.joining.shared_settings import names_in
 from stage5_ops.hosting.systemd.account import check_program, check_readable, ensure_account
 from stage5_ops.hosting.systemd.errors import NotInstalled, UnitConflict
 from stage5_ops.hosting.systemd.scope import TASK_ACCOUNT, Scope
@@ -66,14 +68,22 @@ def install(unit: Unit, readable: Sequence[Path] = ()) -> None:
 
 
 def install_all(
-    units: Sequence[Unit], readable: Sequence[Path], before_writing: Callable[[], None], *, data_given: bool
+    units: Sequence[Unit],
+    readable: Sequence[Path],
+    before_writing: Callable[[], tuple[str, ...] | None],
+    *,
+    data_given: bool,
 ) -> None:
-    """Check all units, call `before_writing`, and write them. So a unit that is refused uses up no join token."""
+    """Check all units, call `before_writing`, and write them. So a unit that is refused uses up no join token.
+
+    If `before_writing` returns a command, that replaces the one of the first unit.
+    """
     for unit in units:
         check_replaceable(unit, data_given=data_given or unit.role == LOCAL_AGENT)
     for unit in units:
         _prepare(unit, readable)
-    before_writing()
+    if command := before_writing():
+        units = [replace(units[0], command=command), *units[1:]]
     for unit in units:
         _write(unit)
 
@@ -133,7 +143,7 @@ def start(unit: Unit) -> str:
         )
     if reason := systemctl.why_unreachable():
         raise Unready(f"{unit.scope.unit_file(unit.role)} is written, but not started: {reason}")
-    return systemctl.start(unit.name, SystemClock())
+    return systemctl.start(unit.name, SystemClock(), despite_warnings=unit.is_member)
 
 
 def left_behind(unit: Unit, environ: Mapping[str, str]) -> list[str]:
@@ -154,7 +164,7 @@ def _own_lines(path: Path) -> list[str]:
 
 
 def _names_in(path: Path) -> set[str]:
-    return set(re.findall(r"""^[ \t]*(\w+)[ \t]*=[ \t'"]*[^\s'"]""", path.read_text(errors="replace"), re.MULTILINE))
+    return names_in(path.read_text(errors="replace"))
 
 
 def _prepare_environment_file(unit: Unit) -> None:
@@ -175,11 +185,12 @@ def _prepare_account(unit: Unit, readable: Sequence[Path]) -> None:
     check_program(account, unit.command)
     for path in readable:
         check_readable(account, path)
-    if unit.has_state_directory:
-        return
+    # A join needs the directory before systemd would create it.
     if not unit.data.exists():
         unit.data.mkdir(mode=0o700, parents=True)
         os.chown(unit.data, account.pw_uid, account.pw_gid)
+    if unit.has_state_directory:
+        return
     if unit.data.stat().st_uid != account.pw_uid:
         raise BadSetting(
             f"the service runs as {account.pw_name}, but {unit.data} belongs to another user. If it holds only data of "

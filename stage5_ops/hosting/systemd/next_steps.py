@@ -40,6 +40,9 @@ def _state(unit: Unit, log: str) -> Iterator[str]:
     if log and not is_ready(unit.name, log):
         yield f"{unit.name} is running, but is not ready yet. Its log ends with:"
         yield from (f"  {line}" for line in log.splitlines()[-3:])
+    elif unit.is_member or os.path.exists(unit.data / "join.json"):  # noqa: PTH110  never raises
+        yield f"{unit.name} is running. With three servers, any one may fail."
+        yield "Where you are logged in, `dts server token` adds a server, and `dts server list` shows them all."
     elif unit.role == "server":
         token = shlex.quote(str(unit.data / "admin-token"))
         yield f"{unit.name} is running. Its log shows the console's address; the first token is in {token}."

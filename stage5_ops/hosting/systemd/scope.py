@@ -4,6 +4,8 @@ import os
 from dataclasses import dataclass
 from pathlib import Path
 
+from stage5_ops.base.files import config_directory, state_directory
+
 ACCOUNT = "dts"
 """The account of the server and of direct agents, as system services."""
 TASK_ACCOUNT = "dts-task"
@@ -38,11 +40,6 @@ class Scope:
 def current_scope() -> Scope:
     """Return the scope of the user who runs this process."""
     if os.geteuid() == 0:
-        return Scope(Path("/etc/systemd/system"), Path("/etc/dts"), SYSTEM_STATE, ACCOUNT)
-    config = _xdg("XDG_CONFIG_HOME", ".config")
-    return Scope(config / "systemd" / "user", config / "dts", _xdg("XDG_STATE_HOME", ".local/state"))
-
-
-def _xdg(variable: str, default: str) -> Path:
-    given = Path(os.environ.get(variable, ""))
-    return given if given.is_absolute() else Path.home() / default
+        return Scope(Path("/etc/systemd/system"), config_directory(), SYSTEM_STATE, ACCOUNT)
+    config = config_directory()
+    return Scope(config.parent / "systemd" / "user", config, state_directory(""))

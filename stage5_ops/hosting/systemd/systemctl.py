@@ -39,11 +39,11 @@ class Systemctl:
             raise Unready(f"`{self._scope.command('systemctl', *arguments)}` failed:\n{output}")
         return output
 
-    def start(self, name: str, clock: Clock) -> str:
+    def start(self, name: str, clock: Clock, *, despite_warnings: bool = False) -> str:
         """Enable and restart a service, and return its log since then; '' if the user can't read the journal.
 
         Waits until that log says that it is ready, or has a warning. If it ends meanwhile, stop it and raise
-        `BadSetting` with that log.
+        `BadSetting` with that log. `despite_warnings` is for a service that usually warns while it waits for others.
         """
         self.run("enable", name)
         self.run("stop", name)
@@ -54,7 +54,8 @@ class Systemctl:
         while "SubState=running" in first and self._state(name) == first:
             if clock.monotonic() >= end:
                 log = self._log(name, since)
-                if not log or is_ready(name, log) or "WARNING" in log or clock.monotonic() >= end + READY_SECONDS:
+                warns = "WARNING" in log and not despite_warnings
+                if not log or is_ready(name, log) or warns or clock.monotonic() >= end + READY_SECONDS:
                     return log
             clock.wait(never, 0.2)
         self.run("stop", name)

@@ -39,6 +39,11 @@ class Unit:
         return bool(self.scope.account) and self.data == SYSTEM_STATE / self.name
 
     @property
+    def is_member(self) -> bool:
+        """Whether it is a server of a cluster."""
+        return "--private-address" in self.command
+
+    @property
     def data_line(self) -> str:
         """The line that names the data directory."""
         return f"RequiresMountsFor={_quoted(str(self.data))}"

@@ -2,6 +2,7 @@
 -- KEYS    8 join:tokens
 -- ARGV    3 its id  4 its hash  5 its labels as JSON  6 for how many seconds it is valid  7 how often it can be used
 --         8 the only name that may join with it, or ''  9 the most tokens  10 for how many seconds expired ones are kept
+--         11 the field for its hash: digest, or serverDigest, which no version accepts from an agent
 -- Returns {OK, the token}; {SAME, the token}; {FULL}: there are too many valid tokens
 local stored = redis.call('HGET', KEYS[8], ARGV[3])
 if stored then
@@ -21,7 +22,7 @@ if redis.call('HLEN', KEYS[8]) >= most then
   return { 'FULL' }
 end
 stored = cjson.encode({
-  digest = ARGV[4], labels = ARGV[5], expiresAt = iso(now + tonumber(ARGV[6]) * 1000), uses = tonumber(ARGV[7]),
+  [ARGV[11]] = ARGV[4], labels = ARGV[5], expiresAt = iso(now + tonumber(ARGV[6]) * 1000), uses = tonumber(ARGV[7]),
   used = 0, reuse = ARGV[8] ~= '' and ARGV[8] or nil, createdAt = stamp, createdBy = by,
 })
 redis.call('HSET', KEYS[8], ARGV[3], stored)

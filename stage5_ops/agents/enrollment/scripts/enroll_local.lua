@@ -5,7 +5,8 @@
 local agent, credential = ARGV[3], ARGV[4]
 local before = redis.call('HGET', KEYS[9], credential)
 local identity = cjson.decode(before or '{}')
-if identity.revokedAt then
+-- A retired agent returns, unless another credential has got its name since.
+if identity.revokedAt and not (identity.retired and redis.call('HGET', KEYS[8], identity.agent) == credential) then
   return { 'SAME', before }
 end
 local held_by = redis.call('HGET', KEYS[8], agent)
@@ -22,7 +23,8 @@ if identity.agent and identity.agent ~= agent then
   redis.call('HDEL', KEYS[8], identity.agent)
 end
 -- A restart changes nothing, so it also works while Redis is full.
-if held_by == credential and identity.labels == ARGV[5] and (identity.sharesUser or '') == ARGV[6] then
+if held_by == credential and not identity.retired and identity.labels == ARGV[5]
+  and (identity.sharesUser or '') == ARGV[6] then
   return { 'OK', before }
 end
 identity = cjson.encode({ agent = agent, labels = ARGV[5], joinedAt = identity.joinedAt or stamp, token = '',

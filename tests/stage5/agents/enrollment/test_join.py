@@ -1,5 +1,6 @@
 """Join tokens, joining and revoking, through the REST API."""
 
+import json
 import logging
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -18,6 +19,7 @@ from dts_client import Client
 from dts_tools.lab.until import until
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.agents.enrollment.join_token_store import JoinTokens
+from stage5_ops.agents.enrollment.keys import EnrollmentKeys
 from stage5_ops.agents.enrollment.models import NewJoinToken
 from stage5_ops.agents.enrollment.operations import issue
 from stage5_ops.agents.enrollment.token_format import JoinToken
@@ -260,3 +262,41 @@ def test_a_reused_name_keeps_its_labels_unless_others_are_given(
     ask(api, admin, "POST", "/api/v1/agents/db1/revoke")
     joined = join(api, new_token(api, admin, reuse="db1", **given), "db1", "new")
     assert joined.json["labels"] == given.get("labels", {"role": "db"})
+
+
+def test_tokens_of_agents_and_of_servers_never_replace_each_other(
+    api: ConsoleApp, admin: str, backend: ConsoleBackend
+) -> None:
+    for_agent, for_server = new_token(api, admin), new_token(api, admin, server=True)
+    assert "this token is for a server" in refusal(join(api, for_server))
+    assert identities(backend).join("db1", hash_secret(for_server), "0" * 64) == ("UNKNOWN", None)
+    assert JoinTokens(backend.redis, backend.keys).use_for_server(hash_secret(for_agent), "a", spend=True) == "UNKNOWN"
+    assert states(api, admin) == ["valid", "valid"]
+    for more in ({"uses": 2}, {"seconds": 86_401}, {"labels": {"a": "b"}}):
+        assert ask(api, admin, "POST", TOKENS, server=True, **more).status_code == 422
+
+
+def test_only_the_same_server_can_repeat_its_join_and_only_while_the_token_is_valid(
+    api: ConsoleApp, admin: str, backend: ConsoleBackend
+) -> None:
+    tokens, digest = JoinTokens(backend.redis, backend.keys), hash_secret(new_token(api, admin, server=True))
+    assert tokens.use_for_server(digest, "b", spend=False) == "OK"
+    assert [tokens.use_for_server(digest, claim, spend=True) for claim in "aab"] == ["OK", "OK", "USED"]
+    key = EnrollmentKeys(backend.keys).tokens
+    stored = str(backend.redis.hget(key, digest[:12]))
+    backend.redis.hset(key, digest[:12], json.dumps(json.loads(stored) | {"expiresAt": "2001-01-01T00:00:00.000Z"}))
+    assert tokens.use_for_server(digest, "a", spend=True) == "EXPIRED"
+    tokens.revoke(digest[:12], "test")
+    assert tokens.use_for_server(digest, "a", spend=True) == "REVOKED"
+
+
+@pytest.mark.parametrize("steps", [["retire"], ["retire", "revoke"], ["revoke", "retire"]])
+def test_a_retired_local_agent_returns_unless_an_admin_has_revoked_it(
+    steps: list[str], backend: ConsoleBackend
+) -> None:
+    known = identities(backend)
+    known.enroll_local("own", {}, "0" * 64)
+    for step in steps:
+        known.retire("own") if step == "retire" else known.revoke("own", "admin")
+    assert [agent.revoked for agent in known.all()] == [True]
+    assert known.enroll_local("own", {}, "0" * 64).revoked == ("revoke" in steps)

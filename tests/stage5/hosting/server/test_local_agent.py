@@ -11,9 +11,12 @@ from typing import Any
 import pytest
 
 from common.domain.errors import BadSetting
+from common.store.left_out import joined_agents
 from dts_client import Status
 from dts_tools.lab.until import until
+from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.hosting.server.local_agent.files import IDENTITY, read_identity
+from stage5_ops.system.problems.finding.fleet import FleetReader, State
 from tests.conftest import OwnRedis
 from tests.stage5.agents.joined.servers import JoinedAgent
 from tests.stage5.hosting.server.running import ServerProcess
@@ -107,3 +110,28 @@ def test_a_damaged_identity_is_refused_with_what_to_do(stored: Any, tmp_path: Pa
     (tmp_path / IDENTITY).write_text(stored if isinstance(stored, str) else json.dumps(stored))
     with pytest.raises(BadSetting, match=r"is damaged\. Delete it"):
         read_identity(tmp_path)
+
+
+@pytest.mark.long
+def test_a_removed_agent_is_not_missed_names_its_work_and_can_return(tmp_path: Path) -> None:
+    with ServerProcess(tmp_path, env={"DTS_AGENT": "own", "DTS_LABELS": "disk=big"}).start() as server:
+        server.succeeds("login", server.url, "--token-file", server.data / "admin-token")
+        server.succeeds("submit", "--wait", "true")
+        for name, *labels in (("pinned", "--label", "disk=big"), ("free",), ("foreign", "--label", "role=db")):
+            server.succeeds("schedule", "add", name, "--cron", "0 0 29 2 *", *labels, "true")
+        with server.client() as client:
+            client.put_job("roll", workflow={"tasks": {"a": {"content": "true", "onEach": ["own"]}}})
+        with server.store() as store:
+            Identities(store.redis, store.keys).enroll_local("other", {}, "0" * 64)
+        server.stop()
+        server.start("--no-agent")
+        until(lambda: "programs and files: schedule free." in server.log)
+        assert "No other machine can run: job roll (dts.agent=own), schedule pinned (disk=big)." in server.log
+        with server.store() as store:
+            assert [agent.agent_id for agent in joined_agents(store.redis, store.keys)] == ["other"]
+            assert FleetReader(store).read(store.now()).agents["own"].state is State.REVOKED
+        server.stop()
+        assert "on own" in server.start().succeeds("submit", "--wait", "--label", "disk=big", "true")
+        server.stop()
+        with server.store() as store:
+            assert FleetReader(store).read(store.now()).agents["own"].state is State.STOPPED

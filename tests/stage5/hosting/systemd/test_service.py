@@ -288,3 +288,18 @@ def test_services_that_run_tasks_allow_setgid_programs(system_unit: Callable[...
     for unit in (server, replace(server, role="local-agent"), replace(server, role="agent", joined=True)):
         assert "NoNewPrivileges" not in unit.text()
     assert "NoNewPrivileges=yes" in replace(server, command=("/bin/dts", "server", "--no-agent")).text()
+
+
+def test_a_member_keeps_its_options_and_gains_no_agent(home: Path, server_unit: Path) -> None:
+    certificate = home / 'a "$1" 100%.pem'
+    certificate.touch()
+    first = ("--listen", "0.0.0.0:8443", "--name", "dts.internal", "--certificate", certificate, "--key", certificate)
+    assert dts("install", "server", *first).exit_code == 0
+    assert "If its machine dies" in dts("install", "server", "--private-address", "127.0.0.1").stderr
+    assert "dts server token" in dts("install", "server", "--no-agent", "--now").stderr
+    text = server_unit.read_text()
+    assert all(words in text for words in ("0.0.0.0:8443", "127.0.0.1:7379", "dts.internal --no-agent", "$$1"))
+    assert "agentUnit" not in json.loads(dts("install", "server", "--json").stdout)
+    assert server_unit.read_text() == text
+    assert "agentUnit" in dts("install", "server", "--separate-agent", "--listen", "0.0.0.0:9443", "--json").stdout
+    assert ":9443 --private-address 127.0.0.1:7379 --name dts.internal --separate-agent\n" in server_unit.read_text()

@@ -1,0 +1,28 @@
+"""Which settings travel with a join, and how they are written."""
+
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from stage5_ops.hosting.server.joining.shared_settings import add_settings, left_out, shared_settings
+
+
+def test_only_shared_values_travel_also_from_files(tmp_path: Path) -> None:
+    (tmp_path / "key").write_text("secret\n")
+    own = dict.fromkeys(("DTS_MANAGER", "DTS_RPC_LISTEN", "DTS_LABELS", "DTS_API_TOKEN", "DTS_KAFKA_CA", "PATH"), "x")
+    environ = own | {"DTS_ARCHIVE_S3_SECRET_KEY_FILE": str(tmp_path / "key"), "DTS_RETENTION": "2d"}
+    assert shared_settings(environ) == {"DTS_ARCHIVE_S3_SECRET_KEY": "secret", "DTS_RETENTION": "2d"}
+    assert left_out(environ) == ["DTS_KAFKA_CA"]
+
+
+@pytest.mark.parametrize("value", ['a&b #$HOME `id` "\\', "it's $(id) `id` \\\" \\n", "A: 1\nB: 密"])
+def test_values_are_added_once_and_no_line_is_lost(value: str, tmp_path: Path) -> None:
+    path = tmp_path / "server.env"
+    path.write_text("# mine\nDTS_RETENTION=3d")
+    for _ in range(2):
+        notes = add_settings(path, {"DTS_NOTIFY_HEADER": value, "DTS_RETENTION": "2d", "LD_PRELOAD": "x"})
+        assert "Kept your own lines for DTS_RETENTION." in " ".join(notes)
+    script = '. "$0"; printf %s "$DTS_RETENTION $DTS_NOTIFY_HEADER"'
+    assert subprocess.check_output(["sh", "-c", script, path], text=True) == f"3d {value}"
+    assert [path.read_text().count(word) for word in ("# mine", "DTS_NOTIFY_HEADER", "LD_PRELOAD")] == [1, 1, 0]
