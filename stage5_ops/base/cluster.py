@@ -5,6 +5,7 @@ import re
 import socket
 from collections.abc import Iterable
 from ipaddress import ip_address, ip_network
+from pathlib import Path
 from typing import NamedTuple, Self
 from urllib.parse import quote
 
@@ -76,7 +77,11 @@ def own_private_address(text: str) -> str:
     return str(address)
 
 
-def store_url(members: Iterable[str], password: str) -> str:
-    """Return the URL that finds the primary through the Sentinels at these private addresses."""
+def store_url(members: Iterable[str], password: str, files: Path) -> str:
+    """Return the URL that finds the primary through the Sentinels at these private addresses.
+
+    Clients ignore its fragment. That is the folder with this machine's copy, for the checks of free space.
+    """
     hosts, secret = ",".join(str(PrivateAddress.parse(member).sentinel) for member in members), quote(password, safe="")
-    return f"redis+sentinel://:{secret}@{hosts}/{SERVICE}/0?sentinel_password={secret}&{REPLICAS_OPTION}={AUTO}"
+    options = f"sentinel_password={secret}&{REPLICAS_OPTION}={AUTO}"
+    return f"redis+sentinel://:{secret}@{hosts}/{SERVICE}/0?{options}#{quote(bytes(files))}"

@@ -208,7 +208,7 @@ class DataDirectory:
 
     def _replicated(self, stack: ExitStack) -> str:
         state, until = self.state(), time.monotonic() + ANSWER_WITHIN
-        url = store_url([state.private_address, *state.peers], self.store_password())
+        url = store_url([state.private_address, *state.peers], self.store_password(), self.valkey)
         while not has_master(url):
             if not self.has_server():
                 if state.peers and not has_files(self.valkey):

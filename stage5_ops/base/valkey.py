@@ -45,7 +45,11 @@ OPTIONS = (
     *("--repl-diskless-sync-delay", "0"),
 )
 _PREFIX = re.compile(r"^\d+:\w \d+ \w+ \d+ [\d:.]+ . ")
-_ROUTINE = re.compile(r"overcommit|TCP backlog|Transparent Huge|ready to exit|requested shutdown|scheduling shutdown")
+_ROUTINE = re.compile(
+    r"overcommit|TCP backlog|Transparent Huge|ready to exit|requested shutdown|scheduling shutdown"
+    # A replica repeats this each second while its primary is away, which the Sentinel logs once.
+    r"|socket for SYNC"
+)
 
 
 def has_files(directory: Path) -> bool:

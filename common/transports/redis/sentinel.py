@@ -133,6 +133,10 @@ class MasterLocator:
         finally:
             self._lock.release()
 
+    def is_at(self, address: Address) -> bool:
+        """Return whether this is the last known address. Sends nothing."""
+        return address == self._known
+
     def doubt(self) -> None:
         """Ask again before the next connection, because the server was not the master."""
         self._look_at = 0.0
@@ -217,7 +221,13 @@ class MasterPool(ConnectionPool):
     def get_connection(self, *args: Any, **options: Any) -> Any:
         if self.master.moved():
             self.disconnect(inuse_connections=False)
-        return super().get_connection(*args, **options)
+        connection: Any = super().get_connection(*args, **options)
+        if not self.master.is_at((connection.host, connection.port)):
+            # It was in use when the master moved. The pool connects it again.
+            connection.disconnect()
+            self.release(connection)
+            return super().get_connection(*args, **options)
+        return connection
 
     def doubt(self) -> None:
         """Close all idle connections, because the server may not be the master any more."""

@@ -165,14 +165,15 @@ def repair(data: Path | None, as_json: bool) -> None:
 def forget(name: str, data: Path | None, as_json: bool) -> None:
     """Stop reporting the server NAME as lost redundancy. It is expected again from its next start.
 
-    Run this on one of the remaining servers. `dts status` names those that are away.
+    Run this on one of the remaining servers. `dts status` names those that are away. A member of a cluster must be
+    stopped first; the other members then remove it from their Sentinels.
 
     \b
     Examples:
       dts server forget server-3
 
     \b
-    Exit codes: 0 forgotten · 2 this is not a data directory · 3 the name is unknown · 5 Redis can't be reached
+    Exit codes: 0 forgotten · 2 no data directory, or NAME runs · 3 the name is unknown · 5 Redis can't be reached
     """
     from common.clock import SystemClock
     from common.store.keys import Keys
@@ -180,11 +181,18 @@ def forget(name: str, data: Path | None, as_json: bool) -> None:
     from common.transports.redis.client import connect
     from dts_tools.cli.connection import Backend, record_audit
     from stage5_ops.base.data_directory import DataDirectory
+    from stage5_ops.hosting.server.member.membership import check_gone
+    from stage5_ops.hosting.server.store import ServerStore
     from stage5_ops.system.problems.servers_store import ExpectedServers
 
-    with DataDirectory(data).store() as settings, connect(settings.redis_url) as redis:
+    directory = DataDirectory(data)
+    with directory.store() as settings, connect(settings.redis_url) as redis:
         store = TaskStore(redis, Keys(settings.namespace))
         servers = ExpectedServers(store)
+        for member in servers.all():
+            if member.name == name and member.private_address:
+                check_gone(directory, name, member.private_address)
+                ServerStore(redis, store.keys).release_name(name)
         if not servers.forget(name):
             names = ", ".join(expected.name for expected in servers.all()) or "none"
             raise NotFound(f"there is no server {name!r}. Servers that share this store: {names}")

@@ -42,8 +42,8 @@ from stage5_ops.hosting.server.joining.record import refuse_unfinished_join
 from stage5_ops.hosting.server.local_agent.enrollment import enroll
 from stage5_ops.hosting.server.local_agent.files import LocalIdentity
 from stage5_ops.hosting.server.local_agent.retirement import KEPT_AGENT, retire
-from stage5_ops.hosting.server.member.founding import found_cluster, member_address
 from stage5_ops.hosting.server.member.member import Member
+from stage5_ops.hosting.server.member.membership import found_cluster, member_address
 from stage5_ops.hosting.server.member.rpc_certificate import RpcCertificate
 from stage5_ops.hosting.server.parts import Host, roles, run_agent, run_watchdog, with_console
 from stage5_ops.hosting.server.shared_keys import SharedKeys

@@ -83,6 +83,11 @@ class ServerStore:
             self._redis.hsetnx(self._own.names, name, directory_id)
             return self._redis.hget(self._own.names, name) == directory_id
 
+    def release_name(self, name: str) -> None:
+        """Let the next server on a machine with this name have it."""
+        with redis_errors():
+            self._redis.hdel(self._own.names, name)
+
     def end_term(self, scheduler: str) -> None:
         """End the term of the leading scheduler at once, if it has this name."""
         with redis_errors():

@@ -10,7 +10,7 @@ import time
 from collections.abc import Mapping
 from typing import Self
 
-from common.domain.errors import DtsError
+from common.domain.errors import DtsError, Unready
 from stage5_ops.base.cluster import PrivateAddress, store_url
 from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.base.valkey import Valkey, has_files
@@ -33,8 +33,8 @@ class Member:
         """Raises BadSetting and OSError."""
         self._directory, self._valkey, self._state = directory, valkey, directory.state()
         self._address, password = PrivateAddress.parse(self._state.private_address), directory.store_password()
-        self.url = store_url([str(self._address)], password)
-        """It names only this member's Sentinel, so it stays valid when members change, and waits for no dead one."""
+        # With only its own Sentinel, the URL stays valid when members change, and no client waits for a dead one.
+        self.url = store_url([str(self._address)], password, directory.valkey)
         self._nodes, self._sentinel = Nodes(password), Valkey(directory.sentinel, lock)
         self._files = Configuration(directory.valkey, directory.sentinel, self._address, password)
         self._primary_in: int | None = None
@@ -48,12 +48,16 @@ class Member:
     def __exit__(self, *_: object) -> None:
         with self._sentinel:
             self._hand_over()
+            self._sentinel.log_output(logging.INFO)
         self._nodes.close()
 
     def prepare_valkey(self) -> bool:
-        """Configure the next start of Valkey. Returns False if that has to wait. Raises OSError."""
+        """Configure the next start of Valkey. Returns False if that has to wait. Raises BadSetting and OSError."""
+        if not self._sentinel.process:
+            return False
+        self._address.listen().close()
         if self._state.sole_primary:
-            views = [self._files.saved_view() or View(0, self._address)]
+            views = [View(0, self._address)]
         else:
             views = self._views([self._address, *self._peers])
         if obstacle := self._obstacle(views):
@@ -72,7 +76,8 @@ class Member:
             return
         try:
             self._keep_sentinel()
-            if (own := self._nodes.valkey(self._address)) and (view := self._nodes.view(self._address)):
+            # In this order, a view never shows a promotion that the state lacks.
+            if (view := self._nodes.view(self._address)) and (own := self._nodes.valkey(self._address)):
                 if own.is_primary:
                     self._check_primary(own, view)
                 else:
@@ -80,13 +85,13 @@ class Member:
                 if own.is_primary or own.linked:
                     self._learn_peers()
         except (DtsError, OSError) as error:
-            self._warn(f"this server can't take part in a failover: {error}")
+            self._warn(f"this server can't take part in its cluster: {error}")
         self.due = time.monotonic() + INTERVAL
 
     def _obstacle(self, views: list[View]) -> str:
         """Return why Valkey must not start with the role in the newest of these views; '' if it may."""
         if not views:
-            return f"no other server answers ({', '.join(self._state.peers)}). Start them, and check the firewall"
+            return "no Sentinel answers"
         if max(views).primary != self._address or not self._peers:
             return ""
         if not has_files(self._directory.valkey):
@@ -98,8 +103,9 @@ class Member:
             return ""
         if 2 * len(views) <= len(self._peers) + 1:
             return "it was the primary, and too few servers answer to confirm that it still is. Start the others"
-        failing_over = any(view.failing_over for view in views)
-        if any(peer.is_primary or (failing_over and peer.promotable) for peer in self._peer_states().values()):
+        peers, failing_over = self._peer_states().values(), any(view.failing_over for view in views)
+        replaced = any(peer.is_primary or peer.progress[0] > max(views).epoch for peer in peers)
+        if replaced or (failing_over and any(peer.promotable for peer in peers)):
             return "another server is taking over as the primary"
         return ""
 
@@ -111,9 +117,12 @@ class Member:
         if view is None:
             alone = self._state.sole_primary
             view = View(0, self._address) if alone else max(self._views(self._peers), default=None)
-        if view:
-            self._sentinel.arguments = self._files.sentinel(view, self._peers)
-            self._sentinel.start()
+        if view is None:
+            sentinels = ", ".join(str(peer.sentinel) for peer in self._peers)
+            raise Unready(f"no other server answers at {sentinels}. Start them, and check the firewall")
+        self._address.sentinel.listen().close()
+        self._sentinel.arguments = self._files.sentinel(view, self._peers)
+        self._sentinel.start()
 
     def _check_primary(self, own: ValkeyState, view: View) -> None:
         if view.primary != self._address:
@@ -154,6 +163,11 @@ class Member:
 
     def _check_replica(self, own: ValkeyState, view: View) -> None:
         self._primary_in = None
+        named = own.protected and view.primary == self._address
+        if named and max([view, *self._views(self._peers)]).primary == self._address:
+            # It was promoted just before a power cut, and has started with its earlier role. This starts it again.
+            self._valkey.stop()
+            return
         promotable = own.protected and self._has_all_changes(own, view)
         if promotable != own.promotable:
             self._nodes.set_promotable(self._address, promotable)

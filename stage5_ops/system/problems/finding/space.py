@@ -78,9 +78,10 @@ def _is_low(survey: Survey, subject: str, free: int, size: int) -> bool:
 def server_disks(settings: Settings) -> list[tuple[str, Path]]:
     """Return a subject and a directory for each disk of this machine that has data. No agent has such a name."""
     store, files = urlsplit(settings.redis_url), settings.archive_files
+    # The socket of the embedded store is beside its data. The URL of a cluster names the folder in its fragment.
+    local = unquote(store.path if store.scheme == "unix" else store.fragment)
     paths = {
-        # The socket of the embedded store is beside its data.
-        "server:store": Path(unquote(store.path)) if store.scheme == "unix" else None,
+        "server:store": Path(local) if local else None,
         "server:archive": sqlite_file(settings.archive_url) if settings.archive_url else None,
         "server:files": Path(files) if files and "://" not in files else None,
     }

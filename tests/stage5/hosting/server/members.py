@@ -1,9 +1,13 @@
 """Servers on loopback that form a cluster."""
 
 import random
+import re
 import shutil
-from contextlib import ExitStack, closing
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
+
+import psutil
 
 from dts_tools.lab.until import until
 from stage5_ops.base.data_directory import DataDirectory
@@ -36,6 +40,24 @@ class MemberProcess(ServerProcess):
         self.directory.update(
             installation=state.installation, private_address=self.address, peers=peers, token_created=True
         )
+
+    @contextmanager
+    def frozen(self) -> Iterator[None]:
+        """Like a lost link, this answers nothing and closes no connection."""
+        assert self.process
+        processes = [psutil.Process(self.process.pid), *self.descendants()]
+        for process in processes:
+            process.suspend()
+        try:
+            yield
+        finally:
+            for process in processes:
+                process.resume()
+
+    def known_to_sentinel(self) -> list[str]:
+        """Return the hosts of the other Sentinels and of the replicas that its Sentinel has recorded."""
+        text = (self.directory.sentinel / "sentinel.conf").read_text()
+        return re.findall(r"known-(?:sentinel|replica) dts (\S+)", text)
 
     def valkey(self) -> ValkeyState | None:
         with closing(Nodes(self.directory.store_password())) as nodes:

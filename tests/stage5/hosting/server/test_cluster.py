@@ -1,16 +1,28 @@
 """Servers that replicate their own store."""
 
+import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from common.domain.errors import Unavailable
-from common.transports.redis.client import redis_errors
+from common.domain.errors import BadSetting, Unavailable
+from common.process.settings import Settings
+from common.transports.redis.client import connect, redis_errors
 from dts_tools.lab.until import until
+from stage5_ops.base.cluster import PrivateAddress
+from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.hosting.server.addresses import advertised_url
+from stage5_ops.hosting.server.certificates import CertificateAuthority
+from stage5_ops.hosting.server.member.membership import member_address
+from stage5_ops.hosting.server.member.rpc_certificate import RpcCertificate
+from stage5_ops.system.problems.finding.space import server_disks
 from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedServers
 from tests.stage5.hosting.server.members import MemberProcess, new_members, settled
+from tests.stage5.hosting.server.running import ServerProcess
 
 
 @pytest.fixture
@@ -68,7 +80,13 @@ def test_one_server_grows_to_three_and_then_any_one_may_fail(machines: list[Memb
     write(first.start(), "alone")
 
     third.join(first)
-    assert settled(first, second.start(), third.start()) is first
+    with first.store() as early:
+        early.redis.sadd("words", "alone")
+        assert settled(first, second.start(), third.start()) is first
+        # A client from before the switch waits for a replica, too.
+        with second.frozen(), third.frozen(), pytest.raises(Unavailable), redis_errors():
+            early.redis.set("unconfirmed", 1)
+    settled(first, second, third)
     write(third, "three")
     password = first.directory.store_password()
     assert password not in first.log + third.log + str([process.cmdline() for process in first.descendants()])
@@ -87,3 +105,145 @@ def test_one_server_grows_to_three_and_then_any_one_may_fail(machines: list[Memb
     write(primary, "handed over")
     assert words(first) == {"alone", "three", "two", "handed over"}
     assert first.client().get("early")
+
+
+@pytest.mark.long
+def test_after_a_power_cut_the_replica_with_all_changes_takes_over(three: list[MemberProcess]) -> None:
+    first, second, third = three
+    third.kill()
+    write(first, "third lacks this")
+    second.kill()
+    first.kill()
+
+    first.launch()
+    until(lambda: "too few servers answer" in first.log, within=60)
+    first.kill()
+    third.launch()
+    second.launch()
+    until(lambda: (state := second.valkey()) and (state.promotable or state.is_primary), within=60)
+    outdated = until(third.valkey, within=60)
+    assert outdated.linked or not outdated.promotable
+    assert settled(second, third) is second
+    write(third, "first lacks this")
+
+    third.kill()
+    second.kill()
+    first.launch()
+    third.launch()
+    assert settled(first, third) is third
+    assert words(first.wait_until_ready()) == {"third lacks this", "first lacks this"}
+
+
+@pytest.mark.long
+def test_a_primary_that_returns_at_once_with_an_empty_disk_takes_its_old_place(three: list[MemberProcess]) -> None:
+    first, second, _ = three
+    write(first, "kept")
+    before = servers(first)
+    first.kill()
+    shutil.rmtree(first.data)
+    first.join(second)
+    first.start()
+    assert settled(*three) is not first
+    assert (words(first), servers(first)) == ({"kept"}, before)
+    assert [len(member.known_to_sentinel()) for member in three] == [4, 4, 4]
+
+    first.kill()
+    shutil.rmtree(first.data)
+    assert "run `dts server token`" in first.refused("--private-address", first.address)
+    assert words(second) == {"kept"}
+
+
+@pytest.mark.long
+def test_clients_leave_a_primary_that_answers_nothing(three: list[MemberProcess]) -> None:
+    first, second, third = three
+    with second.directory.store() as settings, connect(settings.redis_url, repeats=0) as client:
+        assert server_disks(settings)[0] == ("server:store", second.directory.valkey)
+        pool: Any = client.connection_pool
+        busy = pool.get_connection()
+        with first.frozen():
+            primary = settled(second, third)
+            write(second, "meanwhile")
+            until(lambda: str(PrivateAddress(*pool.master.address())) == primary.address, within=60)
+            pool.release(busy)
+            assert client.smembers("words") == {"meanwhile"}
+    assert settled(*three) is primary
+
+
+@pytest.mark.long
+def test_members_are_replaced_and_removed(three: list[MemberProcess], machines: list[MemberProcess]) -> None:
+    first, second, third, fourth = machines
+    fourth.join(second)
+    settled(*three, fourth.start())
+    names = {server.private_address: server.name for server in servers(first)}
+    forget = ("server", "forget", "--data", first.data)
+    assert "Stop it first" in first.succeeds(*forget, names[third.address], code=2)
+    assert "on another server" in first.succeeds(*forget, names[first.address], code=2)
+    assert "know this one as" in fourth.succeeds(
+        "server", "--data", fourth.data, "--private-address", "127.0.0.1", code=2
+    )
+
+    third.kill()
+    first.succeeds(*forget, names[third.address])
+    until(lambda: all(len(member.known_to_sentinel()) == 4 for member in (first, second, fourth)), within=60)
+    assert set(second.directory.state().peers) == {first.address, fourth.address}
+
+    fourth.kill()
+    first.succeeds(*forget, names[fourth.address])
+    until(lambda: first.directory.state().sole_primary, within=60)
+    assert not until(second.valkey).promotable
+    second.kill()
+    write(first, "alone again")
+
+
+@pytest.mark.long
+def test_the_last_member_becomes_one_server_by_a_backup(three: list[MemberProcess]) -> None:
+    first, second, last = three
+    last.succeeds("token", "new", "rescue", "--role", "admin", "--data", last.data)
+    last.succeeds("backup", "running.backup", "--data", last.data)
+    second.kill()
+    last.client().submit("true", task_id="kept")
+    first.kill()
+    last.stop()
+    # Its next start as a replica would discard that change.
+    last.succeeds("token", "new", "lost", "--role", "admin", "--data", last.data, code=5)
+
+    with ServerProcess(last.home) as single:
+        assert "may be older" in single.succeeds("backup", "last.backup", "--data", last.data, "--with-keys")
+        last.data.rename(last.home / "data.old")
+        single.succeeds("restore", "last.backup", "--data", last.data)
+        single.start("--no-agent").succeeds("server", "resume", "--data", last.data)
+        assert single.client().get("kept")
+
+
+@pytest.mark.parametrize(
+    ("address", "error"),
+    [
+        *((address, "not a private address") for address in ("0.0.0.0", "::", "203.0.113.1", "[2001:db8::1]:7379")),
+        *((address, "not IP or IP:PORT") for address in ("", "localhost", "127.0.0.1:0", "127.0.0.1:65534")),
+        ("10.213.54.77", "does not have the address"),
+    ],
+)
+def test_an_unusable_private_address_is_refused(tmp_path: Path, address: str, error: str) -> None:
+    with pytest.raises(BadSetting, match=error):
+        member_address(DataDirectory(tmp_path / "data"), Settings(), address)
+    assert not any(tmp_path.iterdir())
+
+
+def test_a_private_address_and_an_external_redis_exclude_each_other(tmp_path: Path) -> None:
+    with pytest.raises(BadSetting, match="external Redis"):
+        member_address(DataDirectory(tmp_path), Settings(redis_url="redis://redis.internal"), "127.0.0.1")
+
+
+@pytest.mark.parametrize("url", ["", "a:8443", "http://a", "https://a/b", "https://u:p@a", "https://0.0.0.0:1"])
+def test_an_unusable_url_is_not_advertised(url: str) -> None:
+    with pytest.raises(BadSetting, match="--advertise"):
+        advertised_url(url)
+
+
+def test_the_certificate_for_rpc_is_renewed_before_its_end(tmp_path: Path) -> None:
+    directory, long_ago = DataDirectory(tmp_path), datetime.now(UTC) - timedelta(days=350)
+    authority = CertificateAuthority.open(directory.keys, long_ago)
+    certificate = RpcCertificate(directory, PrivateAddress.parse("10.0.0.1"), Settings())
+    file = certificate.settings()["rpc_certificate"]
+    authority.issue(file, ["10.0.0.1", "127.0.0.1"], long_ago, client=True)
+    assert (certificate.renew(), certificate.renew()) == (True, False)

@@ -1,14 +1,15 @@
-"""Checks --private-address against a data directory, and makes a single server the first member. Internal."""
+"""Checks who may become or stop being a member, and makes a single server the first one. Internal."""
 
 import secrets
 import shutil
-from contextlib import suppress
+from contextlib import closing, suppress
 
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
 from stage5_ops.base.cluster import PASSWORD, PrivateAddress, own_private_address
 from stage5_ops.base.data_directory import DataDirectory, State
 from stage5_ops.base.files import write_private
+from stage5_ops.hosting.server.member.node_store import Nodes
 from stage5_ops.hosting.server.shared_keys import SharedKeys
 
 LISTEN_FOR = 2.0
@@ -18,7 +19,15 @@ LISTEN_FOR = 2.0
 def member_address(directory: DataDirectory, settings: Settings, given: str | None) -> PrivateAddress | None:
     """Return the given or the remembered address; None outside of a cluster. Changes nothing. Raises BadSetting."""
     state = directory.state() if directory.exists() else State()
-    address = state.private_address if given is None else own_private_address(given)
+    address = state.private_address
+    # A member waits for its address, because a VPN may start later than the server.
+    if given is not None and str(PrivateAddress.parse(given)) != address:
+        address = own_private_address(given)
+    if not state.private_address and directory.sentinel.exists():
+        raise BadSetting(
+            f"{directory.path} was a member of a cluster, but its server.json has lost that. Join again with a new "
+            "data directory. If no other server is left, see `dts docs server#back-to-one-server`"
+        )
     if not address:
         return None
     if settings.redis_url or state.redis_url:
@@ -47,13 +56,20 @@ def found_cluster(directory: DataDirectory, address: PrivateAddress) -> None:
             "system there. To join them again, run `dts server token` on one of them. To begin a new system, stop "
             "them first"
         )
-    if not state.installation:
-        SharedKeys(directory.keys).create_missing()
-    directory.keys.mkdir(0o700, exist_ok=True)
+    SharedKeys(directory.keys).create_missing()
     # Never a copied password: with it, the replicas of another cluster would replace their data by this store's.
     write_private(directory.keys / PASSWORD, f"{secrets.token_hex(32)}\n".encode())
     shutil.rmtree(directory.sentinel, ignore_errors=True)
     directory.update(private_address=str(address), sole_primary=True)
+
+
+def check_gone(directory: DataDirectory, name: str, address: str) -> None:
+    """Raise BadSetting unless the member at this address may be forgotten."""
+    if address == directory.state().private_address:
+        raise BadSetting(f"{name} is the server of {directory.path}. Stop it, and run this command on another server")
+    with closing(Nodes(directory.store_password())) as nodes:
+        if nodes.valkey(address) or nodes.view(PrivateAddress.parse(address)):
+            raise BadSetting(f"the server {name} still runs at {address}. Stop it first")
 
 
 def _is_missed(address: PrivateAddress) -> bool:
