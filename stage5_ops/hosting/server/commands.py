@@ -16,6 +16,7 @@ from stage5_ops.base.data_option import data_option, default_path
 from stage5_ops.base.untrusted_option import untrusted_option
 from stage5_ops.hosting.backup.commands import resume
 from stage5_ops.hosting.server.joining.commands import join, token
+from stage5_ops.hosting.server.member.commands import list_servers
 
 FILE = click.Path(dir_okay=False, readable=False, path_type=Path)
 
@@ -303,6 +304,7 @@ def _report(text: str, document: dict[str, Any], as_json: bool) -> None:
         click.echo(text)
 
 
+server.add_command(list_servers)
 server.add_command(token)
 server.add_command(join)
 server.add_command(resume)

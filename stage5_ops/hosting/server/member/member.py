@@ -181,7 +181,8 @@ class Member:
         return states.count(None) <= 1 and all(peer.progress <= own.progress for peer in states if peer)
 
     def _learn_peers(self) -> None:
-        members = self._nodes.members(self._address, self._directory.state().namespace)
+        servers = self._nodes.servers(self._address, self._directory.state().namespace)
+        members = {server.private_address for server in servers}
         if str(self._address) in members and (peers := sorted(members - {str(self._address)})) != self._state.peers:
             self._update(peers=peers)
             # A running Sentinel never forgets a member, and needs up to ten seconds to find a new one.

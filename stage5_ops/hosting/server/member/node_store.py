@@ -12,7 +12,7 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from common.transports.redis.replication import PROGRESS, PROGRESS_DATABASE
 from stage5_ops.base.cluster import SERVICE, PrivateAddress
-from stage5_ops.system.problems.servers_store import ExpectedServers
+from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedServers
 
 ANSWER_WITHIN = 0.5
 PROTECTED = "protected"
@@ -78,12 +78,12 @@ class Nodes:
         state, (host, port) = answers
         return View(int(state["config-epoch"]), PrivateAddress(host, int(port)), "failover" in str(state["flags"]))
 
-    def members(self, member: PrivateAddress, namespace: str) -> set[str]:
-        """Return the private addresses in this Valkey's list of servers; none if it is away."""
+    def servers(self, member: PrivateAddress | str, namespace: str) -> list[ExpectedServer]:
+        """Return the members in this Valkey's list of servers; none if it is away."""
         with suppress(Unavailable):
             servers = ExpectedServers(TaskStore(self._client(member), Keys(namespace))).all()
-            return {server.private_address for server in servers if server.private_address}
-        return set()
+            return [server for server in servers if server.private_address]
+        return []
 
     def set_promotable(self, member: PrivateAddress, promotable: bool) -> None:
         self._send(self._client(member), [("CONFIG SET", "replica-priority", 100 if promotable else 0)])

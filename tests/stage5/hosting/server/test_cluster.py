@@ -1,5 +1,6 @@
 """Servers that replicate their own store."""
 
+import json
 import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
@@ -8,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from click.testing import CliRunner, Result
 
 from common.domain.errors import BadSetting, Unavailable
 from common.process.settings import Settings
@@ -17,6 +19,7 @@ from stage5_ops.base.cluster import PrivateAddress
 from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.hosting.server.addresses import advertised_url
 from stage5_ops.hosting.server.certificates import CertificateAuthority
+from stage5_ops.hosting.server.member.commands import list_servers
 from stage5_ops.hosting.server.member.membership import member_address
 from stage5_ops.hosting.server.member.rpc_certificate import RpcCertificate
 from stage5_ops.system.problems.finding.space import server_disks
@@ -60,6 +63,23 @@ def words(member: MemberProcess) -> set[str]:
 def servers(member: MemberProcess) -> list[ExpectedServer]:
     with member.store() as store:
         return ExpectedServers(store).all()
+
+
+@pytest.mark.long
+def test_the_list_names_the_servers_that_are_away_also_without_a_primary(three: list[MemberProcess]) -> None:
+    def listed(*options: str) -> Result:
+        return CliRunner().invoke(list_servers, ["--data", str(three[2].data), *options])
+
+    until(lambda: "Any one machine may fail" in listed().output, within=60)
+    for member in three[:2]:
+        member.kill()
+    until(lambda: not any(member.valkey() for member in three[:2]))
+    assert "can't reach" in listed().output
+    result = listed("--json")
+    found = json.loads(result.stdout)
+    assert (result.exit_code, found["redundant"]) == (1, False)
+    states = {server["privateAddress"]: server["state"] for server in found["servers"]}
+    assert [states[member.address] for member in three] == ["away", "away", "not in sync"]
 
 
 @pytest.mark.long
