@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from dts_tools.lab.stages import KAFKA, REDIS, MemberSpec, RoleCounts, StageSpec, role_members, zookeepers
+from dts_tools.lab.stages import KAFKA, REDIS, MemberSpec, RoleCounts, StageSpec, Storage, role_members, zookeepers
 from stage1_mvp.agent.safety.fence_link import FenceLink
 
 if TYPE_CHECKING:
@@ -34,6 +34,12 @@ def _scenario() -> "Scenario":
     return SCENARIO
 
 
+def _storage() -> Storage:
+    from stage5_ops.history import local_storage
+
+    return Storage(local_storage.variables, local_storage.prepare)
+
+
 def _boot(role: str, settings: "Settings", client: "Callable[..., Redis]") -> "Lifecycle":
     from common.process.running import Signals
     from stage5_ops.__main__ import compose_agent, compose_api, compose_manager, compose_scheduler
@@ -54,4 +60,5 @@ STAGE = StageSpec(
     _scenario,
     _boot,
     secrets=("DTS_RPC_SECRET", "DTS_API_TOKEN"),
+    storage=_storage,
 )

@@ -240,4 +240,5 @@ def settings_for(redis_url: str | None) -> "Settings":
     # Take all addresses from the stage, so that the command doesn't mix servers of two systems.
     places: dict[str, Any] = {name: found.get(f"DTS_{name.upper()}", "") for name in PLACES}
     places["namespace"] = settings.namespace or found.get("DTS_NAMESPACE", "")
+    places |= {name: found.get(f"DTS_{name.upper()}") for name in ("archive_url", "archive_files", "secret_keys")}
     return Settings.load(redis_url=found["DTS_REDIS_URL"], **places)

@@ -1,9 +1,11 @@
 """Describes the processes of each stage on one machine. Stages are found by entry points in `dts.stages`."""
 
+import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from importlib.metadata import entry_points
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from dts_tools.lab.errors import NoSuchStage
@@ -56,6 +58,16 @@ USUAL = RoleCounts()
 
 
 @dataclass(frozen=True, slots=True)
+class Storage:
+    """Internal. The archive and the key file of a stage. Both functions take the cluster's data folder first."""
+
+    variables: Callable[[Path, Mapping[str, str]], dict[str, str]]
+    """Returns the variables that name these files, unless the given environment names others."""
+    prepare: "Callable[[Path, Mapping[str, str], Settings], None]"
+    """Is called before the roles start, with those of the variables that the cluster uses."""
+
+
+@dataclass(frozen=True, slots=True)
 class StageSpec:
     """A stage.
 
@@ -74,6 +86,13 @@ class StageSpec:
     """The names of secret settings. If one is not set, the lab creates a random value."""
     borrowed: Mapping[str, str] = field(default_factory=dict, hash=False)
     """The settings by which members find servers that run already, like DTS_KAFKA."""
+    storage: Callable[[], Storage] | None = None
+    """Internal. Returns the files that it has in `dts up`. Demos and lessons run without them."""
+
+    def with_storage(self, data: Path) -> "StageSpec":
+        """Internal. Return this stage with its files in the folder `data`. Raises BadSetting."""
+        own = self.storage().variables(data, os.environ) if self.storage else {}
+        return replace(self, borrowed={**self.borrowed, **own})
 
     @property
     def package(self) -> str:

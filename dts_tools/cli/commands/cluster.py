@@ -68,7 +68,7 @@ def up(stage: str, detach: bool, profile: str, zookeepers: str | None, **sizes: 
     It stays in the foreground, reports when a process starts or ends, and stops everything at Ctrl-C. With -d it
     runs in the background until `dts down`. To run several clusters side by side, give each its own DTS_HOME.
     Every process gets your settings (DTS_SLOTS, DTS_LEASE, ...), except those that name other servers or a process.
-    The first API listens on DTS_API_LISTEN, if that is set.
+    The first API listens on DTS_API_LISTEN, if that is set. Stage 5 gets an archive and a key file for secrets.
 
     Redis and the API get generated secrets, which `dts env` prints. The ZooKeeper and Kafka of --profile real are open
     to all users of this machine: see `dts docs local-cluster`.
@@ -98,7 +98,8 @@ def up(stage: str, detach: bool, profile: str, zookeepers: str | None, **sizes: 
     warn_of_settings()
     home = _home()
     with translating_errors(), ExitStack() as until_the_end:
-        spec, wanted = stage_of(stage), RoleCounts(**sizes, zookeepers=int(zookeepers) if zookeepers else None)
+        spec = stage_of(stage).with_storage(Home(home).data)
+        wanted = RoleCounts(**sizes, zookeepers=int(zookeepers) if zookeepers else None)
         if detach:
             with starting(home) as progress:
                 cluster = Cluster.up(home, spec, profile, sizes=wanted, progress=progress)

@@ -4,6 +4,7 @@ from dts_tools.lab.cluster import launch
 from dts_tools.lab.cluster.teardown import TeardownResult, end_processes
 from dts_tools.lab.errors import AlreadyUp, NotUp, UnusableHome
 from dts_tools.lab.home import Home, LocalClusterState
+from dts_tools.lab.stages import load_stages
 
 
 def take_over(home: Home, new: LocalClusterState) -> TeardownResult:
@@ -37,6 +38,14 @@ def forget_epoch(state: LocalClusterState) -> None:
         settings = launch.settings(state)
         with connect(settings.redis_url) as redis, redis_errors():
             redis.delete(Keys(settings.namespace).epoch)
+
+
+def prepare_storage(home: Home, state: LocalClusterState) -> None:
+    """Prepare the archive and key file of this cluster, or of an earlier one here. Call it before the roles start."""
+    if "DTS_SECRET_KEYS" in state.borrowed or (home.data / "archive").exists():
+        for stage in load_stages().values():
+            if stage.storage:
+                stage.storage().prepare(home.data, state.borrowed, launch.settings(state))
 
 
 def _refuse_if_running(home: Home, old: LocalClusterState, new: LocalClusterState) -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from dts_tools.lab.cluster import launch, user_settings
 from dts_tools.lab.cluster.fork_server import FORK_SERVER, ForkServer, import_variables
-from dts_tools.lab.cluster.recovery import forget_epoch
+from dts_tools.lab.cluster.recovery import forget_epoch, prepare_storage
 from dts_tools.lab.errors import StartFailed, WrongState
 from dts_tools.lab.fair_clock import poll_until
 from dts_tools.lab.home import ClusterMember, Home, LocalClusterState
@@ -61,6 +61,7 @@ class ClusterStarter:
             self._await_loaded()
             if had_data:
                 forget_epoch(self._home.read())
+            prepare_storage(self._home, self._home.read())
             self._start_on_ports(roles)
             self._publish()
 
