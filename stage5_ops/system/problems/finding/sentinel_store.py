@@ -65,7 +65,8 @@ def _members(client: Any, kind: str, service: str) -> dict[str, bool]:
     except exceptions.ResponseError:
         # A hosted service may allow only the question for the master.
         return {}
-    return {f"{member['ip']}:{member['port']}": _works(member) for member in members}
+    # A Sentinel that has seen the connection of a backup remembers it as a replica with the port 0.
+    return {f"{member['ip']}:{member['port']}": _works(member) for member in members if int(member["port"])}
 
 
 def _works(member: Mapping[str, Any]) -> bool:
