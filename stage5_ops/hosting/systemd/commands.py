@@ -89,8 +89,8 @@ def install_server(
     of them; only --untrusted is kept.
 
     With the URL and TOKEN from `dts server token`, it joins that server first, and takes its port and its --name. It
-    then has no agent, unless you give --separate-agent. One of several servers keeps the options that you leave out
-    later; if you give --listen, it keeps only --name, --private-address and whether it has an agent.
+    then has no agent, unless you give --separate-agent. Such a server, and each member of a cluster, keeps the options
+    that you leave out later. With --listen, it keeps only --name, --private-address and whether it has an agent.
 
     \b
     Examples:

@@ -1,18 +1,19 @@
 """ServerService: the units of a server, and what the installation reads from its data directory. Internal."""
 
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, replace
-from functools import partial
 from pathlib import Path
 
 from common.domain.errors import DtsError
+from common.process.settings import Settings
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
-from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.base.data_directory import DataDirectory, State
 from stage5_ops.hosting.server.joining.applicant import Applicant
 from stage5_ops.hosting.server.joining.record import JoinRecord
 from stage5_ops.hosting.server.local_agent.retirement import KEPT_AGENT, consequences
+from stage5_ops.hosting.server.member.membership import member_address
 from stage5_ops.hosting.systemd.account import acting_as
 from stage5_ops.hosting.systemd.installation import dts_program
 from stage5_ops.hosting.systemd.scope import Scope
@@ -29,15 +30,20 @@ class ServerService:
     env_file: Path
 
     def completed(self, given: ServerOptions, *, joins: bool) -> ServerOptions:
-        """Add the options that one of several servers keeps, because the others and the agents rely on them."""
-        earlier = ServerOptions.installed(self.scope.unit_file("server"), given.data)
-        recorded = self._recorded()
-        if joins and not recorded:
-            # A unit that has outlived its data counts only if it was a member's.
-            return given.keeping(earlier if earlier and earlier.private_address else replace(given, no_agent=True))
-        if earlier and (recorded or earlier.private_address or given.private_address):
+        """Add the options that one of several servers keeps, because others rely on them. Raises BadSetting."""
+        earlier, (state, record) = ServerOptions.installed(self.scope.unit_file("server"), given.data), self._stored()
+        if state and given.private_address and not joins:
+            with self._as_owner():
+                member_address(self.directory, Settings(), given.private_address)
+        if state and (state.private_address or record.token_id):
+            recorded = ServerOptions(given.data, state.listen or record.listen, names=record.names, no_agent=True)
+            return given.keeping(replace(earlier or recorded, private_address=state.private_address))
+        # The unit of a member may have outlived its data. With data, only the directory says whether it is a member.
+        if earlier and earlier.private_address and (joins or not state):
             return given.keeping(earlier)
-        return given.keeping(recorded) if recorded else given
+        if joins:
+            return given.keeping(ServerOptions(given.data, no_agent=True))
+        return given.keeping(earlier) if earlier and given.private_address else given
 
     def units(self, options: ServerOptions) -> list[Unit]:
         """Return the unit of the server, and that of its agent if it has one."""
@@ -52,13 +58,13 @@ class ServerService:
     def applicant(self, options: ServerOptions) -> Applicant:
         """Return what joins other servers for this service."""
         given = options.private_address or "", options.listen or "", options.names
-        return Applicant(self.directory, self.env_file, *given, partial(acting_as, self.scope.account))
+        return Applicant(self.directory, self.env_file, *given, self._as_owner)
 
     def agent_notes(self, options: ServerOptions) -> list[str]:
         """Return what the choice of --no-agent means. A server that is not running logs that at its start instead."""
         if not options.no_agent:
             return [KEPT_AGENT] if options.private_address else []
-        with suppress(DtsError, OSError), acting_as(self.scope.account):
+        with suppress(DtsError, OSError), self._as_owner():
             if self.directory.has_server():
                 with self.directory.store() as settings, connect(settings.redis_url) as redis:
                     notes = consequences(self.directory.path, TaskStore(redis, Keys(settings.namespace)))
@@ -66,14 +72,13 @@ class ServerService:
                 return [*notes, back] if notes else []
         return []
 
-    def _recorded(self) -> ServerOptions | None:
-        """Return the options that the directory remembers, if its server has joined or is a cluster's member."""
-        # KeyError: the account does not exist yet.
-        with suppress(DtsError, OSError, KeyError), acting_as(self.scope.account):
-            state, record = self.directory.state(), JoinRecord.read(self.directory) or JoinRecord()
-            if state.private_address or record.token_id:
-                listen, private = state.listen or record.listen, state.private_address
-                return ServerOptions(
-                    self.directory.path, listen, private_address=private, names=record.names, no_agent=True
-                )
-        return None
+    def _stored(self) -> tuple[State | None, JoinRecord]:
+        # KeyError: with --print, the account may not exist yet.
+        with suppress(DtsError, OSError, KeyError), self._as_owner():
+            return self.directory.state(), JoinRecord.read(self.directory) or JoinRecord()
+        return None, JoinRecord()
+
+    def _as_owner(self) -> AbstractContextManager[None]:
+        """If root has used the directory before, systemd gives it to the account only at the start."""
+        path = self.directory.path
+        return acting_as("" if path.exists() and path.stat().st_uid == 0 else self.scope.account)

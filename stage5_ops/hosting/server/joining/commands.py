@@ -51,7 +51,7 @@ def token(expires: float, url: str | None, as_json: bool, **where: Any) -> None:
             raise Refused("this token must not travel over plain HTTP. Log in with https://, or use --data on a server")
         created = place.create_server_token(ceil(expires))
         try:
-            known = [*place.url.split(","), created["url"] or "", *_own_urls(where["data"])]
+            known = [*place.url.split(","), *_own_urls(where["data"]), created["url"] or ""]
             answered, offer = _first_offer([url] if url else known, created["token"])
         except (DtsError, Refused):
             place.revoke_join_token(created["tokenId"])

@@ -134,7 +134,6 @@ class Inviter:
             "--certificate and --key": settings.api_certificate not in (None, self.directory.path / "certificate.pem"),
             "--oidc-config": settings.oidc_config,
             "--behind-proxy": settings.api_behind_proxy,
-            "--no-archive": not settings.archive_url and self.directory.state().private_address,
         }
         return [option for option, value in used.items() if value]
 

@@ -19,6 +19,7 @@ from click.testing import CliRunner, Result
 
 from common.domain.errors import BadSetting
 from dts_tools.cli.root import root
+from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.hosting.server.commands import server
 from stage5_ops.hosting.systemd import account, installation, systemctl
 from stage5_ops.hosting.systemd.commands import install_server
@@ -303,3 +304,18 @@ def test_a_member_keeps_its_options_and_gains_no_agent(home: Path, server_unit: 
     assert server_unit.read_text() == text
     assert "agentUnit" in dts("install", "server", "--separate-agent", "--listen", "0.0.0.0:9443", "--json").stdout
     assert ":9443 --private-address 127.0.0.1:7379 --name dts.internal --separate-agent\n" in server_unit.read_text()
+
+
+def test_the_directory_decides_whether_a_server_is_a_member(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(os, "geteuid", os.getuid)
+    monkeypatch.setattr("stage5_ops.hosting.systemd.scope.current_scope", lambda: Scope(home, home, home))
+    directory, unit = DataDirectory(home / "data"), home / "dts-server.service"
+    install = ("install", "server", "--data", str(directory.path))
+    directory.create()
+    directory.update(private_address="127.0.0.1:7379", peers=["127.0.0.1:7479"], listen="0.0.0.0:8443")
+    assert dts(*install).exit_code == 0
+    assert "know this one as" in dts(*install, "--private-address", "127.0.0.1:7579").stderr
+    assert "--listen 0.0.0.0:8443 --private-address 127.0.0.1:7379 --no-agent\n" in unit.read_text()
+    directory.update(private_address="", peers=[])
+    assert dts(*install).exit_code == 0
+    assert "--private-address" not in unit.read_text()
