@@ -169,6 +169,10 @@ class Keys:
     def index(self, status: Status) -> str:
         return f"{self.namespace}tasks:{status}"
 
+    def joined(self, name: str) -> str:
+        """Return a key of the joined agents of stage 5: `leases`, `boots` or `gateway`. Internal."""
+        return f"{self.namespace}joined:{name}"
+
     def agent(self, agent_id: str) -> str:
         return f"{self.namespace}agent:{agent_id}"
 

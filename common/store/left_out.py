@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from redis import Redis
 
+from common.domain.formatting import json_object
 from common.domain.stage5.run_warnings import LEFT_OUT, encode_warnings
 from common.domain.stage5.trust import callers_trust, kinds_refused
 from common.domain.timestamps import to_seconds_or_none
@@ -18,6 +19,12 @@ EXPECTED_FOR = 7 * 86_400
 
 The time is limited, because containers leave for good without notice.
 """
+OUTAGE = 2.5
+"""If no task-api of stage 5 has reached the store for so many seconds, that counts as an outage."""
+BACK_WITHIN = 30.0
+"""How many seconds a direct agent has to take its lease again after an outage."""
+SEEN_WITHIN = 10.0
+"""A direct agent that was seen at most so many seconds before an outage counts as alive at its beginning."""
 
 
 def left_out_warnings(redis: Redis, keys: Keys, workflow: Workflow, each: Mapping[str, AgentSelection]) -> str:
@@ -31,6 +38,38 @@ def left_out_warnings(redis: Redis, keys: Keys, workflow: Workflow, each: Mappin
         if steps:
             records.append({"kind": LEFT_OUT, "agent": agent.agent_id, "why": away[agent.agent_id], "steps": steps})
     return encode_warnings(records)
+
+
+def returning_agents(redis: Redis, keys: Keys, names: Sequence[str]) -> dict[str, Agent]:
+    """Return those of these agents without a lease that have had no time to come back since an outage.
+
+    A joined agent has one lease for that, as with the schedulers. Raises Unavailable.
+    """
+    if not names:
+        return {}
+    with redis_errors(), redis.pipeline(transaction=True) as pipe:
+        pipe.time()
+        pipe.hmget(keys.joined("gateway"), "before", "since", "until")
+        pipe.hmget(keys.seen_agents, names)
+        pipe.hmget(keys.joined("boots"), names)
+        pipe.zrange(keys.joined("leases"), 0, -1, withscores=True)
+        (seconds, micros), times, seen, boots, scores = pipe.execute()
+    before, since, until = (int(time or 0) / 1000 for time in times)
+    # The outage that has just ended, and one whose end no task-api has noted yet.
+    outages = [(before, since)] if before and until - since < BACK_WITHIN else []
+    if seconds + micros / 1e6 - until > OUTAGE:
+        outages.append((until, until))
+    expiries, returning = dict(scores), []
+    for name, *texts in zip(names, seen, boots, strict=True):
+        last, boot = (json_object(text or "") for text in texts)
+        if boot:
+            if until and until <= max(expiries.get(name, 0) / 1000, since + boot["lease"] / 1000):
+                returning.append(name)
+        elif not (last.get("joined") or last.get("stopped")):
+            seen_at = to_seconds_or_none(last.get("at"))
+            if seen_at and any(began - SEEN_WITHIN <= seen_at <= ended + OUTAGE for began, ended in outages):
+                returning.append(name)
+    return {agent.agent_id: agent for agent in _expected(redis, keys, returning)} if returning else {}
 
 
 def joined_agents(redis: Redis, keys: Keys) -> list[Agent]:

@@ -31,7 +31,7 @@ from common.domain.workflows.plans import step_fields
 from common.domain.workflows.workflow import Workflow
 from common.store.codec import StoredRun, decode_error, decode_job, encode_job, encode_submission
 from common.store.fields import Field, mark_field, optional_field, text_field
-from common.store.left_out import agent_of, joined_agents, left_out_warnings
+from common.store.left_out import agent_of, joined_agents, left_out_warnings, returning_agents
 from common.store.writing import NOTIFIES, TaskWriter, decode_answers
 from common.transports.redis.client import redis_errors
 from dts_client.status import Submitted
@@ -186,7 +186,13 @@ class WorkflowOperations(TaskWriter):
     def _known_agents(self) -> list[Agent]:
         names = self.agents()
         leases, shut = self.leases(names), self.shut()
-        return [agent_of(name, leases[name], shut.get(name, "") if leases[name] else "gone") for name in names]
+        returning = returning_agents(
+            self._redis, self.keys, [name for name in names if not (leases[name] or name in shut)]
+        )
+        return [
+            returning.get(name) or agent_of(name, leases[name], shut.get(name, "") if leases[name] else "gone")
+            for name in names
+        ]
 
     def workflows(self, workflow_ids: Sequence[str]) -> list[StoredWorkflow | None]:
         """Return workflows in the given order; None for those that don't exist."""

@@ -75,6 +75,40 @@ def test_a_schedule_goes_on_after_a_wrong_clock_is_corrected(stage: int) -> None
 
 
 @pytest.mark.long
+def test_rollouts_right_after_an_outage_reach_every_machine_that_is_on() -> None:
+    program = """
+from simulation.clients import ApiClient
+from simulation.cluster import Cluster
+from simulation.plan import ClusterSize, Fault, Plan
+from simulation.run import run_cluster, simulation
+from common.domain.errors import Unavailable
+from common.domain.workflows.workflow import Workflow
+
+def submit():
+    cluster.loop.sleep(20)
+    while True:
+        try:
+            rollout = Workflow.of({"tasks": {"up": {"content": "run 0.1 0", "onEach": True}}})
+            return ApiClient(cluster.exchange, cluster.apis).submit_workflow("rollout", rollout, "client")
+        except Unavailable:
+            cluster.loop.sleep(0.01)
+
+with simulation():
+    for outage in (Fault(9, "outage", "", 12), Fault(9, "down", "redis", 12)):
+        cluster = Cluster(Plan(1, 5, ClusterSize(agents=3, tasks=0), [Fault(3, "power", "agent-3", 28), outage]))
+        cluster.loop.start(cluster.clients, submit)
+        assert not run_cluster(cluster).violations
+        for number in range(3):
+            task = cluster.keys.task(f"rollout.up.{number}")
+            print(*filter(None, cluster.servers["redis"].call("HMGET", task, "agent", "status")))
+"""
+    ended = subprocess.run(
+        [sys.executable, "-c", program], env=environment(), capture_output=True, text=True, check=False
+    )
+    assert ended.stdout.split() == ["agent-1", "SUCCESS", "agent-2", "SUCCESS"] * 2, ended.stderr
+
+
+@pytest.mark.long
 def test_no_role_logs_an_error_in_a_run_without_faults() -> None:
     """Roles log an exception and continue, so an outdated replacement would silently switch a service off."""
     program = """

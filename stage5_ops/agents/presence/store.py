@@ -9,6 +9,7 @@ from common.domain.messages import Heartbeat
 from common.domain.phrases import encode_phrases, phrase
 from common.domain.status import Answer
 from common.store.keys import Keys
+from common.store.left_out import BACK_WITHIN, OUTAGE
 from common.store.scripts import Scripts
 from common.store.writing import milliseconds
 from stage5_ops.agents.presence.keys import GatewayKeys
@@ -17,8 +18,6 @@ from stage5_ops.base.store.leases import StoredLease
 SCRIPTS = f"{__package__}.scripts"
 REACHABLE_EVERY = 1.0
 """The most seconds between two calls of `reachable` by a task-api that works."""
-OUTAGE = 2.5
-"""A gap of so many seconds between two such calls counts as an outage of the server."""
 REVOKED = phrase("revoked", "is revoked")
 SILENT = phrase("silent", "does not renew its lease; check the machine and its connection to the server")
 STALLED = phrase("not-fetching", "does not fetch its tasks; check its connection, and each server behind its proxy")
@@ -69,8 +68,10 @@ class Presence:
 
         Without these calls no joined agent ever counts as lost.
         """
-        keys = [self._own.gateway, self._own.leases]
-        self._scripts.call("reachable", "", keys, [milliseconds(OUTAGE), milliseconds(REACHABLE_EVERY / 2)])
+        keys = [self._own.gateway, self._own.leases, self._keys.seen_agents]
+        self._scripts.call(
+            "reachable", "", keys, [milliseconds(OUTAGE), milliseconds(REACHABLE_EVERY / 2), milliseconds(BACK_WITHIN)]
+        )
 
     def lost(self, agent: str, boot: str, expiry: int) -> None:
         """Forget a boot whose lease ended at `expiry` (ms), unless it has come back."""
