@@ -182,6 +182,8 @@ class Tasks(Api[T]):
             try:
                 with self._http.stream(f"{path_of(task_id)}/log/stream", _after(place)) as lines:
                     for event, event_id, data in _events(lines):
+                        if event == "unavailable" and self._http.has_choice:
+                            break
                         place, gone_since = event_id or place, None
                         if event == "end":
                             return
@@ -307,6 +309,9 @@ def _events(lines: Iterable[bytes]) -> Iterator[tuple[str, str, str]]:
             if event:
                 yield event, event_id, data
             event = data = ""
+        elif raw == b": unavailable":
+            # This API can't reach the store. It is a comment, so that other readers ignore it.
+            event = value
         elif name == "event":
             event = value
         elif name == "id":

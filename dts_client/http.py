@@ -78,8 +78,15 @@ class Http:
         self.clock = clock
         context = trusting(os.fspath(ca)) if ca else None
         self._pools = {base: Pool(base, context, CONNECT_WITHIN, ANSWER_WITHIN) for base in self._bases}
+        for pool in self._pools.values():
+            pool.is_one_of_several = len(self._pools) > 1
         self._first = 0
         self.urls = urls
+
+    @property
+    def has_choice(self) -> bool:
+        """Whether there is more than one API to ask."""
+        return any(pool.has_choice for pool in self._pools.values())
 
     def ask(
         self,
@@ -128,24 +135,28 @@ class Http:
 
     def _with_retries(self, send: Callable[[str], Any], *, again: bool, reads: bool) -> Any:
         unanswered: Unanswered | None = None
-        for number in range(TRIES):
-            base = self._bases[(self._first + number) % len(self._bases)]
+        first, count = self._first, len(self._bases)
+        for number in range(max(TRIES, count)):
+            base = self._bases[(first + number) % count]
             try:
                 value = send(base)
             except Unavailable as error:
+                # Also if this request is not repeated, the next one goes elsewhere.
+                self._first = (first + number + 1) % count
+                self._pools[base].failed()
                 error.of_read = reads
-                rest = rest_of(error, REST * 2**number)
+                rest = rest_of(error, REST * 2 ** min(number, TRIES))
                 may_repeat = again or not error.may_have_happened
                 # An earlier try may have had an effect, even if this one had none.
                 unanswered = error if isinstance(error, Unanswered) else unanswered
                 # Another API may have a valid certificate, but the same one won't.
-                tries = min(TRIES, len(self._bases)) if isinstance(error, Untrusted) else TRIES
+                tries = count if isinstance(error, Untrusted) else max(TRIES, count)
                 if number >= tries - 1 or not may_repeat or rest > LONGEST_REST:
                     raise unanswered or error from None
             else:
-                self._first = (self._first + number) % len(self._bases)
+                self._first = (first + number) % count
                 return value
-            if number >= len(self._bases) - 1:
+            if number >= count - 1:
                 self.clock.wait(threading.Event(), rest)
         raise AssertionError("the last try returns or raises")
 

@@ -15,6 +15,7 @@ from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import NamedTuple
 from urllib.parse import quote, urlsplit
 
+from dts_client.dialer import Dialer, detect_lost_link, peer_of
 from dts_client.errors import BadSetting, NotConnected, Unanswered
 from dts_client.interception import NO_SERVER, hooks
 from dts_client.proxy import ascii_host, proxy_advice, proxy_to_server
@@ -63,8 +64,15 @@ class Pool:
         self._headers = {"Host": host_header, "User-Agent": "dts-client"}
         self._connect_within, self._answer_within = connect_within, answer_within
         self._idle: list[HTTPConnection] = []
+        self._dialer, self._peer = Dialer(), ""
+        self.is_one_of_several = False
         self._pid = os.getpid()
         weakref.finalize(self, _close_all, self._idle)
+
+    @property
+    def has_choice(self) -> bool:
+        """Whether there are other APIs. If not, it is better to wait for a link that is down."""
+        return self.is_one_of_several or self._dialer.has_choice
 
     @contextmanager
     def request(self, request: Request) -> Iterator[Response]:
@@ -107,6 +115,12 @@ class Pool:
         """Close the connections that are not in use."""
         _close_all(self._idle)
 
+    def failed(self) -> None:
+        """If the host name has several IP addresses, use another one for the next request."""
+        if self._dialer.has_choice:
+            self._dialer.failed(self._peer)
+            self.close()
+
     def _reuse(self) -> HTTPConnection | None:
         if self._pid != os.getpid():
             # The forks of a web server would read each other's answers.
@@ -130,7 +144,10 @@ class Pool:
         # It would connect again without TLS.
         connection.auto_open = 0
         try:
-            connection.connect()
+            self._dialer.connect(connection)
+            self._peer = peer_of(connection.sock)
+            if self.has_choice:
+                detect_lost_link(connection.sock)
             if self._context:
                 connection.sock = self._context.wrap_socket(connection.sock, server_hostname=self._name.strip("[]"))
         except (OSError, HTTPException, UnicodeError) as error:

@@ -197,8 +197,9 @@ class _Stream:
                     news = True
                     yield event
             except Unavailable as error:
-                # Keep the stream open: the client could do nothing but wait either.
+                # Keep the stream open: only a client that knows another API can do better than wait.
                 log.debug("a stream waits: %s", error)
+                yield b": unavailable\n\n"
                 yield from self._wait(watch, None, news=False)
                 continue
             except (Problem, DtsError) as error:

@@ -8,17 +8,26 @@ from dts_client.tls import is_loopback
 
 
 def choose_url(used: str, announced: str) -> str:
-    """Return the server's address for another machine; '' if none is known.
+    """Return the server's address for another machine, or several with commas between them; '' if none is known.
 
     `used` is the address by which the admin has reached the API. It comes first, because it may be that of a proxy,
     which the server doesn't know. `announced` is the one that `dts server` prints.
     """
     known = [url.strip().rstrip("/") for url in (*used.split(","), announced) if url.strip()]
+    if usable := [
+        url for url in dict.fromkeys(url.strip().rstrip("/") for url in used.split(",")) if not url_problem(url)
+    ]:
+        return ",".join(usable)
     return next((url for url in known if not url_problem(url)), known[0] if known else "")
 
 
-def url_problem(url: str) -> str:
-    """Return why other machines can't join at this address: 'invalid', 'loopback' or 'plain' (HTTP); else ''."""
+def url_problem(urls: str) -> str:
+    """Return why other machines can't join at these addresses: 'invalid', 'loopback' or 'plain' (HTTP); else ''."""
+    problems = {_problem(url) for url in urls.split(",")}
+    return next((problem for problem in ("invalid", "loopback", "plain") if problem in problems), "")
+
+
+def _problem(url: str) -> str:
     try:
         parts = urlsplit(url)
         host, port = parts.hostname, parts.port

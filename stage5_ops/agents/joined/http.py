@@ -99,10 +99,12 @@ class Routes:
 
     def connect(self, user: "HttpConnection", timeout: float) -> tuple[Peer, HTTPConnection]:
         """Connect to the first server that can be reached; see the function `connect`."""
-        chosen, http = connect(self._routes, timeout)
+        routes = self._routes
+        chosen, http = connect(routes, timeout)
+        slower = routes[: routes.index(chosen)]
         with self._lock:
             self._connections.add(user)
-            self._routes = sorted(self._routes, key=lambda route: route is not chosen)
+            self._routes = sorted(self._routes, key=lambda route: route in slower)
         if self._has_choice(chosen):
             detect_lost_link(http.sock)
         return Peer(chosen, peer_of(http.sock)), http

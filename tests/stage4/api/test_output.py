@@ -14,6 +14,7 @@ from common.domain.responses import LogPage
 from common.domain.result import Reason, Result, failure
 from common.domain.status import Status
 from common.service.store_service import StoreService
+from dts_client import Client
 from dts_tools.lab.until import until
 from stage4_api.api import app
 from tests.stage4.api.conftest import ApiBackend, ApiClient, MakeApi
@@ -160,6 +161,22 @@ class FlakyLogService(StoreService):
             self.refused += 1
             raise Unavailable("no manager can be reached")
         return super().read_log(task_id, attempt, offset, limit)
+
+
+def test_a_client_follows_the_output_at_another_api_if_its_own_loses_the_store(
+    make_api: MakeApi, backend: ApiBackend
+) -> None:
+    service = FlakyLogService(backend.store, backend.service._ids)
+    first, second = make_api(service), make_api()
+    task_id = first.submit()
+    held = backend.run(task_id)
+    backend.prints(held, "one\n")
+    with Client(f"http://127.0.0.1:{first.server.port},http://127.0.0.1:{second.server.port}", "") as client:
+        output = client.follow(task_id)
+        assert next(output) == "one\n"
+        service.away = True
+        backend.ends(held, None, "two\n", 4)
+        assert list(output) == ["two\n"]
 
 
 def test_a_stream_survives_an_outage(make_api: MakeApi, backend: ApiBackend) -> None:

@@ -27,6 +27,7 @@ def join(site: Site, token: str, name: str) -> int:
         (PUBLIC, "https://inner:8443", PUBLIC),
         ("https://127.0.0.1:8443", PUBLIC, PUBLIC),
         (f"http://[::1]:80,{PUBLIC}/", "", PUBLIC),
+        (f"{PUBLIC}, https://b:8443/", "https://inner:8443", f"{PUBLIC},https://b:8443"),
         ("", "http://127.0.0.1:8080", "http://127.0.0.1:8080"),
     ],
 )

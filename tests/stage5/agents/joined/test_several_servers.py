@@ -10,14 +10,19 @@ from pathlib import Path
 
 import pytest
 
+from common.clock import SystemClock
 from common.domain.errors import BadSetting, Unanswered
 from dts_tools.lab.ports import LOOPBACK
 from dts_tools.lab.until import until
+from stage1_mvp.agent.safety.lease import LeaseHolder, LeaseKeeper
 from stage5_ops.agents.joined.address import ServerAddress
+from stage5_ops.agents.joined.client import GatewayClient
 from stage5_ops.agents.joined.directory import AgentDirectory, Membership
-from stage5_ops.agents.joined.http import HttpConnection, Routes
+from stage5_ops.agents.joined.http import HttpConnection, Response, Routes
 from stage5_ops.agents.joined.known_servers import KnownServers
-from stage5_ops.base.agent_api.protocol import WrongServer
+from stage5_ops.agents.joined.lease import GatewayLeases
+from stage5_ops.agents.presence.store import renew_every
+from stage5_ops.base.agent_api.protocol import LeaseAnswer, WrongServer
 from tests.stage5.agents.joined.proxies import ReverseProxy
 from tests.stage5.agents.joined.test_connections import https, join
 from tests.support.patience import PATIENCE
@@ -99,6 +104,46 @@ def test_a_poll_leaves_a_server_at_which_another_request_has_failed(pair: Pair) 
         assert isinstance(poll.exception(PATIENCE), Unanswered)
         over.set()
         until(lambda: polls.send("/next", b"", PATIENCE).status == 200 and "/next" in second.seen, what="the next poll")
+
+
+class Failover(SystemClock):
+    """A clock, and a connection whose requests fail for 15 s, each after `hangs` seconds."""
+
+    name = "the servers"
+
+    def __init__(self, begins: float, hangs: float) -> None:
+        self.seconds, self._begins, self._hangs = 0.0, begins, hangs
+
+    def monotonic(self) -> float:
+        return self.seconds
+
+    def send(self, path: str, body: bytes, timeout: float) -> Response:
+        if self._begins <= self.seconds < self._begins + 15:
+            self.seconds += min(timeout, self._hangs)
+            return Response(503, b"")
+        urls = ["https://a", "https://b"]
+        return Response(
+            200, LeaseAnswer(agent="db1", labels={}, seconds=30, renew_every=renew_every(30, 2), servers=urls).encode()
+        )
+
+    def close(self) -> None:
+        pass
+
+
+@pytest.mark.parametrize("hangs", [0, 2, 60])
+@pytest.mark.parametrize("begins", [0.1, 4.9, 9.9])
+def test_the_lease_outlasts_a_failover_of_15_seconds(begins: float, hangs: float) -> None:
+    servers = Failover(begins, hangs)
+    leases = GatewayLeases(GatewayClient(lambda: servers, servers), servers)
+    holder = LeaseHolder("db1", "first-boot", {"slots": 1, "types": "SHELL"}, 30)
+    keeper = LeaseKeeper(
+        leases, holder, servers, answer_within=3, lost=pytest.fail, on_deadline=lambda _: None, timing=leases.timing
+    )
+    assert keeper.acquire(lambda _: True)
+    while servers.seconds < 60:
+        pause = keeper.step()
+        servers.seconds += pause + 0.001
+        assert servers.seconds < keeper.deadline()
 
 
 def test_joining_skips_a_server_that_is_off(pair: Pair, tmp_path: Path) -> None:
