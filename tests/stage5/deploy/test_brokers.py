@@ -74,7 +74,7 @@ def documented_settings() -> dict[str, str]:
 
 
 def switch(servers: Sequence[ServerProcess], settings: Mapping[str, str]) -> None:
-    """Restart one server after the other. Each waits for the last one."""
+    """Restart one server after the other. Each waits for the last one; the long leases of tests outlast that."""
     for server in servers:
         server.stop()
         server.env |= settings
