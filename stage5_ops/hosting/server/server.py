@@ -132,7 +132,8 @@ class Server:
                 stack.callback(supervisor.stop, "watchdog")
             if valkey:
                 self._start_valkey(supervisor, valkey)
-            while supervisor.valkey and not (supervisor.valkey.process or supervisor.stopping()):
+            # A request to a dead primary would block this thread, and the failover needs the member's checks.
+            while supervisor.member and not (supervisor.member.finds_primary() or supervisor.stopping()):
                 supervisor.step(DISK_CHECK_INTERVAL)
             admit = partial(self._admit, supervisor)
             if all(self._with_store(supervisor, step) for step in (admit, self._register, self._agree)):

@@ -88,6 +88,15 @@ class Member:
             self._warn(f"this server can't take part in its cluster: {error}")
         self.due = time.monotonic() + INTERVAL
 
+    def finds_primary(self) -> bool:
+        """Return whether its own Valkey runs, and the primary answers."""
+        if not (self._valkey.process and (view := self._nodes.view(self._address))):
+            return False
+        state = self._nodes.valkey(view.primary)
+        if not state and view.primary != self._address:
+            self._warn(f"waiting for the primary at {view.primary}, or for a failover, which needs all other servers")
+        return bool(state and state.is_primary)
+
     def _obstacle(self, views: list[View]) -> str:
         """Return why Valkey must not start with the role in the newest of these views; '' if it may."""
         if not views:

@@ -17,7 +17,7 @@ from common.transports.redis.client import connect, redis_errors
 from dts_tools.lab.until import until
 from stage5_ops.base.cluster import PrivateAddress
 from stage5_ops.base.data_directory import DataDirectory
-from stage5_ops.hosting.server.addresses import advertised_url
+from stage5_ops.hosting.server.addresses import Address, advertised_url
 from stage5_ops.hosting.server.certificates import CertificateAuthority
 from stage5_ops.hosting.server.member.commands import list_servers
 from stage5_ops.hosting.server.member.membership import member_address
@@ -66,6 +66,7 @@ def servers(member: MemberProcess) -> list[ExpectedServer]:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_the_list_names_the_servers_that_are_away_also_without_a_primary(three: list[MemberProcess]) -> None:
     def listed(*options: str) -> Result:
         return CliRunner().invoke(list_servers, ["--data", str(three[2].data), *options])
@@ -83,6 +84,7 @@ def test_the_list_names_the_servers_that_are_away_also_without_a_primary(three: 
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_one_server_grows_to_three_and_then_any_one_may_fail(machines: list[MemberProcess]) -> None:
     first, second, third, _ = machines
     first.start().client().submit("true", task_id="early")
@@ -128,6 +130,7 @@ def test_one_server_grows_to_three_and_then_any_one_may_fail(machines: list[Memb
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_after_a_power_cut_the_replica_with_all_changes_takes_over(three: list[MemberProcess]) -> None:
     first, second, third = three
     third.kill()
@@ -155,6 +158,7 @@ def test_after_a_power_cut_the_replica_with_all_changes_takes_over(three: list[M
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_a_primary_that_returns_at_once_with_an_empty_disk_takes_its_old_place(three: list[MemberProcess]) -> None:
     first, second, _ = three
     write(first, "kept")
@@ -169,11 +173,14 @@ def test_a_primary_that_returns_at_once_with_an_empty_disk_takes_its_old_place(t
 
     first.kill()
     shutil.rmtree(first.data)
+    # The threads of a killed process can keep its port for a moment.
+    until(lambda: not Address(*PrivateAddress.parse(first.address).rpc).is_taken())
     assert "run `dts server token`" in first.refused("--private-address", first.address)
     assert words(second) == {"kept"}
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_clients_leave_a_primary_that_answers_nothing(three: list[MemberProcess]) -> None:
     first, second, third = three
     with second.directory.store() as settings, connect(settings.redis_url, repeats=0) as client:
@@ -190,6 +197,7 @@ def test_clients_leave_a_primary_that_answers_nothing(three: list[MemberProcess]
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_members_are_replaced_and_removed(three: list[MemberProcess], machines: list[MemberProcess]) -> None:
     first, second, third, fourth = machines
     fourth.join(second)
@@ -216,6 +224,7 @@ def test_members_are_replaced_and_removed(three: list[MemberProcess], machines: 
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_the_last_member_becomes_one_server_by_a_backup(three: list[MemberProcess]) -> None:
     first, second, last = three
     last.succeeds("token", "new", "rescue", "--role", "admin", "--data", last.data)
