@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Self
 
 LOOKS = re.compile(
-    r"redis-cli .*\b(H|L|Z|S)?(GET|MGET|GETALL|RANGE|CARD)\b|dts (get|list|logs|trace|ps|dlq)\b"
+    r"redis-cli .*\b(H|L|Z|S)?(GET|MGET|GETALL|RANGE|CARD)\b|dts (get|list|logs|trace|ps|dlq|server list)\b"
     r"|^api [^ ]+( \||$)|^figures |stage4_api ask .* counts"
 )
 """Commands that change nothing. They are repeated until their output matches, like a reader would do."""
@@ -97,11 +97,17 @@ def commands_in(markdown: str) -> Iterator[DocumentedCommand]:
 class Shell:
     """A bash whose output is a terminal. Not for commands that read from standard input."""
 
-    def __init__(self, directory: Path, environment: Mapping[str, str], inherited: Sequence[int] = ()) -> None:
+    def __init__(
+        self,
+        directory: Path,
+        environment: Mapping[str, str],
+        inherited: Sequence[int] = (),
+        wrapper: Sequence[str] = (),
+    ) -> None:
         self._terminal, inside = pty.openpty()
         termios.tcsetwinsize(inside, (40, 100))
         self._bash = subprocess.Popen(
-            ["bash", "--norc"],
+            [*wrapper, "bash", "--norc"],
             stdin=subprocess.PIPE,
             stdout=inside,
             stderr=inside,

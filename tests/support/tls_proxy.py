@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+import socket
+import ssl
 import threading
 from collections.abc import Iterator
 
@@ -15,14 +17,27 @@ CHUNK = 65_536
 @contextlib.contextmanager
 def tls_proxy(port: int, ours: CertificateFiles) -> Iterator[int]:
     """Run it during the block. Yields the TLS port that leads to `port`."""
-    loop = asyncio.new_event_loop()
     context = Tls("terminator", ours.ca, ours.certificate, ours.key).server()
+    with forwarding(socket.create_server((LOOPBACK, 0)), port, context) as tls_port:
+        yield tls_port
+
+
+@contextlib.contextmanager
+def forwarding(listener: socket.socket, port: int, context: ssl.SSLContext | None) -> Iterator[int]:
+    """Forward the connections of a socket to `port` during the block, and close it afterwards. Yields its own port."""
+    loop = asyncio.new_event_loop()
+    listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
     async def led(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        there, on = await asyncio.open_connection(LOOPBACK, port)
-        await asyncio.gather(_lead(reader, on), _lead(there, writer))
+        transport = writer.transport
+        try:
+            there, on = await asyncio.open_connection(LOOPBACK, port)
+            await asyncio.gather(_lead(reader, on), _lead(there, writer))
+        except asyncio.CancelledError:
+            # Closing TLS would wait for the client.
+            transport.abort()
 
-    server = loop.run_until_complete(asyncio.start_server(led, LOOPBACK, 0, ssl=context))
+    server = loop.run_until_complete(asyncio.start_server(led, sock=listener, ssl=context))
     thread = threading.Thread(target=loop.run_forever)
     thread.start()
     try:
@@ -43,8 +58,7 @@ async def _end_all() -> None:
 
 
 async def _lead(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    with contextlib.suppress(OSError):
+    with contextlib.suppress(OSError), contextlib.closing(writer):
         while data := await reader.read(CHUNK):
             writer.write(data)
             await writer.drain()
-    writer.close()

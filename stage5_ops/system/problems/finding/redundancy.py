@@ -15,6 +15,7 @@ from common.process.settings import Settings
 from common.transports.redis.sentinel import parse_sentinel_url
 from common.transports.redis.url import uses_sentinels
 from stage4_api.manager.poller import Poller
+from stage5_ops.base.cluster import PrivateAddress
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.finding.sentinel_store import RedisLosses, read_losses
@@ -86,8 +87,8 @@ def _missing_servers(survey: Survey, expected: Sequence[ExpectedServer]) -> list
 def _losses_of(member: ExpectedServer, redis: RedisLosses | None) -> RedisLosses | None:
     if not (redis and member.private_address):
         return None
-    host, _, port = member.private_address.rpartition(":")
-    valkey, sentinel = (f"{host.strip('[]')}:{int(port) + offset}" for offset in (0, 1))
+    address = PrivateAddress.parse(member.private_address)
+    valkey, sentinel = (f"{host}:{port}" for host, port in (address, address.sentinel))
     return redis._replace(
         replicas=[valkey] if valkey in redis.replicas else [],
         sentinels=[sentinel] if sentinel in redis.sentinels else [],
