@@ -84,6 +84,11 @@ class Http:
         self.urls = urls
 
     @property
+    def answering(self) -> str:
+        """The URL that has answered last, or else the first one. Internal."""
+        return self._bases[self._first]
+
+    @property
     def has_choice(self) -> bool:
         """Whether there is more than one API to ask."""
         return any(pool.has_choice for pool in self._pools.values())

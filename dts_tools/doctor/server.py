@@ -13,6 +13,7 @@ from common.domain.errors import CorruptTask, Unavailable
 from common.process.settings import Settings
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
+from common.transports.redis.replication import AS_PRIMARY_SAYS
 from common.transports.redis.safety import TURN_ON_AOF, Info, Risk, config_of, risks
 from dts_tools.doctor.verdicts import CheckResult, bad, ok, unknown, warn
 
@@ -88,6 +89,9 @@ def _replicas(info: Info, needed: int) -> CheckResult:
     if info.get("role") not in ("master", "primary"):
         return ok("replicas", "only checked on the master")
     connected = int(info.get("connected_slaves", 0))
+    if needed == AS_PRIMARY_SAYS:
+        # INFO has this field only while the primary of a cluster needs a replica.
+        needed = int("min_slaves_good_slaves" in info)
     seen = f"{connected} connected, {needed} must confirm each change"
     if connected < needed:
         return bad("replicas", seen, "start the replicas: dts confirms no change without them")

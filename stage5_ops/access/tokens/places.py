@@ -128,7 +128,7 @@ class ApiTokens:
                 raise Rejected(f"this API may be too old for login links; upgrade it. It says: {error}") from error
             raise
         # The address of the API may contain the password for a proxy.
-        address = console or re.sub("//[^/]*@", "//", self._api.urls.split(",")[0].strip().rstrip("/"))
+        address = console or re.sub("//[^/]*@", "//", self._api.answering)
         return {**link, "url": address + link["path"]}
 
     def _ask(self, method: str, body: dict[str, Any] | None = None) -> Row:

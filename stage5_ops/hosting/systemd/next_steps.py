@@ -41,8 +41,10 @@ def _state(unit: Unit, log: str) -> Iterator[str]:
         yield f"{unit.name} is running, but is not ready yet. Its log ends with:"
         yield from (f"  {line}" for line in log.splitlines()[-3:])
     elif unit.is_member or os.path.exists(unit.data / "join.json"):  # noqa: PTH110  never raises
-        yield f"{unit.name} is running. With three servers, any one may fail."
-        yield "Where you are logged in, `dts server token` adds a server, and `dts server list` shows them all."
+        yield f"{unit.name} is running. Where you are logged in, `dts server token` adds a server."
+        if unit.is_member:
+            owner = f"runuser -u {unit.scope.account} -- " if unit.scope.account else ""
+            yield f"To check the cluster: {owner}dts server list --data {shlex.quote(str(unit.data))}"
     elif unit.role == "server":
         token = shlex.quote(str(unit.data / "admin-token"))
         yield f"{unit.name} is running. Its log shows the console's address; the first token is in {token}."

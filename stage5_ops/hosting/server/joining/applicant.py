@@ -11,6 +11,7 @@ from pathlib import Path
 from common.clock import SystemClock
 from common.domain.errors import BadSetting, Unavailable
 from dts_client.errors import Untrusted
+from dts_client.tls import is_loopback
 from stage5_ops.agents.enrollment.token_format import ID_LENGTH, JoinToken
 from stage5_ops.agents.joined.address import ServerAddress
 from stage5_ops.agents.joined.client import GatewayClient
@@ -134,6 +135,11 @@ def _check_machine(offer: Offer, private: str) -> None:
         raise BadSetting(f"add --private-address, with this machine's IP address in the network of {offer.members[0]}")
     if private and not offer.members:
         raise BadSetting("the other servers use an external Redis, so leave out --private-address")
+    if private and len({is_loopback(PrivateAddress.parse(member).host) for member in (private, *offer.members)}) > 1:
+        raise BadSetting(
+            f"{private} and {offer.members[0]} can't reach each other, because one is a loopback address. "
+            "Give each server its address in the private network as --private-address"
+        )
     if private in offer.open_ports:
         raise BadSetting(f"{private} belongs to a member that is running. Stop it, or give another --private-address")
     if missing := [extra for extra, module in _LIBRARIES.items() if extra in offer.extras and not find_spec(module)]:

@@ -2,14 +2,19 @@
 
 import shlex
 import sys
+from contextlib import suppress
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
-from common.domain.errors import BadSetting
+from common.domain.errors import BadSetting, Unavailable
 from dts_tools.cli.options import json_option
 from dts_tools.output.console import print_json, print_note, print_table
 from stage5_ops.base.data_option import data_option
+
+if TYPE_CHECKING:
+    from stage5_ops.base.data_directory import DataDirectory
 
 
 @click.command("list", short_help="List the servers of a cluster.")
@@ -44,12 +49,31 @@ def list_servers(data: Path | None, as_json: bool) -> None:
     else:
         print_table(("server", "url", "private address", "store"), rows)
         print_note(roster.verdict(directory.option))
+        if roster.is_complete:
+            _warn_of_old_agents(directory)
         if roster.is_redundant and all(urls := [server.url for server in roster.states]):
-            login = ["dts", "login", ",".join(urls)]
-            if (directory.path / "certificate.pem").exists():
-                login += ["--ca", str(directory.keys / "ca.pem")]
-            if directory.admin_token.exists():
-                login += ["--token-file", str(directory.admin_token)]
-            print_note(f"To let commands use all servers: {shlex.join(login)}")
+            _print_login(directory, urls)
     if not roster.is_complete:
         sys.exit(1)
+
+
+def _warn_of_old_agents(directory: "DataDirectory") -> None:
+    from common.store.keys import Keys
+    from common.store.tasks import TaskStore
+    from common.transports.redis.client import connect
+    from stage5_ops.system.problems.doctor import agents_with_one_address
+
+    with suppress(Unavailable), directory.store() as settings, connect(settings.redis_url) as redis:
+        for found in agents_with_one_address(TaskStore(redis, Keys(settings.namespace))):
+            print_note(f"But some agents are {found.seen}; {found.advice}.")
+
+
+def _print_login(directory: "DataDirectory", urls: list[str]) -> None:
+    login = ["dts", "login", ",".join(urls)]
+    if (directory.path / "certificate.pem").exists():
+        login += ["--ca", str(directory.keys / "ca.pem")]
+    if directory.admin_token.exists():
+        login += ["--token-file", str(directory.admin_token)]
+    else:
+        print_note(f"If you have no token: dts token new NAME --role admin --data {shlex.quote(str(directory.path))}")
+    print_note(f"To let commands use all servers: {shlex.join(login)}")

@@ -126,6 +126,7 @@ def test_a_member_joins_after_mistakes_that_left_its_token_unused(
     lacking: dict[str, dict[str, Any]] = {
         r"dts-scheduler\[s3\]": {"extras": ["s3"]},
         "does not have": {"paths": [str(tmp_path / "missing")]},
+        "loopback address": {"members": ["10.0.0.1:7379"]},
         "firewalls": {"open_ports": [private_address(stack)]},
     }
     for message, fields in lacking.items():
