@@ -302,9 +302,9 @@ class Server:
         directory, endpoint = self._directory, self._endpoint
         if endpoint.fingerprint:
             log.info("the fingerprint of its CA is %s", endpoint.fingerprint)
-        log.info("ready: the console is at %s, the data directory is %s", endpoint.url, directory.path)
         for note in self._agent_notes:
             log.warning("%s", note)
+        log.info("ready: the console is at %s, the data directory is %s", endpoint.url, directory.path)
         if self._agent and self._private:
             log.info("%s", KEPT_AGENT)
         if directory.state().welcomed:

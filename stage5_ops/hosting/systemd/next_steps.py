@@ -2,9 +2,11 @@
 
 import os
 import pwd
+import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
+from stage5_ops.hosting.server.local_agent.retirement import STRANDED
 from stage5_ops.hosting.systemd.scope import TASK_ACCOUNT
 from stage5_ops.hosting.systemd.systemctl import is_ready, lingers
 from stage5_ops.hosting.systemd.units import Unit
@@ -37,6 +39,8 @@ def _who(unit: Unit, user: str) -> str:
 
 
 def _state(unit: Unit, log: str) -> Iterator[str]:
+    # If the server was not running before, only its log says which work needed its removed agent.
+    yield from re.findall(f"{STRANDED} .*", log)
     if log and not is_ready(unit.name, log):
         yield f"{unit.name} is running, but is not ready yet. Its log ends with:"
         yield from (f"  {line}" for line in log.splitlines()[-3:])

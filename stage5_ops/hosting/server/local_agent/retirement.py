@@ -15,6 +15,7 @@ from stage5_ops.base.store.schedules import read_schedules, schedule_ids
 from stage5_ops.hosting.server.local_agent.files import read_identity
 
 Labels = Mapping[str, str]
+STRANDED = "No other machine can run:"
 KEPT_AGENT = (
     "This server also runs tasks. If its machine dies, a job that was running there waits for it, and so does its "
     "schedule, until the job's timeout or `dts agent lost NAME`. Give jobs that may start again elsewhere "
@@ -45,7 +46,7 @@ def consequences(data: Path, store: TaskStore) -> list[str]:
     notes = [f"The server's own agent {agent.agent} is removed."]
     if stranded:
         notes.append(
-            f"No other machine can run: {', '.join(stranded)}. Change the labels in them, give those labels to another "
+            f"{STRANDED} {', '.join(stranded)}. Change the labels in them, give those labels to another "
             "agent with `dts agent label`, or add one with `dts agent token`."
         )
     if moved:

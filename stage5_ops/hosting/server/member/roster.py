@@ -50,8 +50,10 @@ class Roster:
         if self.is_complete:
             return f"A failover needs {NEEDED} servers. To add the next one, run: dts server token{data_option}"
         if away := [server.name for server, state in self.states.items() if state is MemberState.AWAY]:
+            effect = ", so it starts no work" if len(away) + 1 >= len(self.states) >= NEEDED else ""
             return (
-                f"This machine can't reach {', '.join(away)}. Check the service dts-server there, and the network. "
+                f"This machine can't reach {', '.join(away)}{effect}. "
+                "Check the service dts-server there, and the network. "
                 "`dts docs deployment#when-a-server-fails` says how to replace a server."
             )
         return "The servers are copying the data, or choosing a primary. If that lasts, read their logs."

@@ -43,10 +43,14 @@ class Outage:
             advice = phrase("outage.disk-do", english, str(directory))
         else:
             summary = phrase("outage.store", "{} can't use the store, so it starts nothing: {}", server, self.error)
+            english = (
+                "Start or repair Redis; in a cluster, start the servers that `dts server list` shows as away. "
+                "dts continues by itself."
+            )
             advice = (
                 phrase("outage.embedded-do", "Read the log of `dts server`, remove the cause, and restart the server.")
                 if directory
-                else phrase("outage.external-do", "Start or repair Redis. dts continues by itself.")
+                else phrase("outage.external-do", english)
             )
         return Problem(self.kind, "", summary, advice, since=self.since)
 

@@ -75,7 +75,7 @@ def test_the_list_names_the_servers_that_are_away_also_without_a_primary(three: 
     for member in three[:2]:
         member.kill()
     until(lambda: not any(member.valkey() for member in three[:2]))
-    assert "can't reach" in listed().output
+    assert "so it starts no work" in listed().output
     result = listed("--json")
     found = json.loads(result.stdout)
     assert (result.exit_code, found["redundant"]) == (1, False)
