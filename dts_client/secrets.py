@@ -10,8 +10,8 @@ from dts_client.resources import if_found, item_path
 from dts_client.tls import is_loopback
 
 PATH, KEY_PATH = "/api/v1/secrets", "/api/v1/secret-key"
-ASK_EVERY, MOST_WAITS = 0.5, 8
-"""Task-managers that share a key file report a new key within a second or two."""
+ASK_EVERY, MOST_WAITS = 0.5, 20
+"""Task-managers that share a key file, or are in a cluster, report a new key within a few seconds."""
 
 
 class Secrets:

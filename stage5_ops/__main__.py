@@ -41,7 +41,7 @@ from stage4_api.manager.cluster_state import ClusterState, Sources
 from stage4_api.manager.service import ManagerClient, RemoteService, methods
 from stage4_api.manager.services import MetricsRecorder, plugin_services, rpc_services
 from stage5_ops.access.secrets.gate import SecretGate
-from stage5_ops.access.secrets.keyring import Keyring
+from stage5_ops.access.secrets.keyring import Keyring, Members
 from stage5_ops.access.secrets.placement import SecretLabels
 from stage5_ops.agents.artifacts.server import ManagerServer
 from stage5_ops.agents.artifacts.wiring import support_artifacts
@@ -135,10 +135,16 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     return scheduler_process(resources, duties, *first).announcing(STAGE_5_FEATURES)
 
 
-def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdog: bool = True) -> RegisteredProcess:
+def compose_manager(
+    settings: Settings,
+    client: Callable[..., Redis],
+    *,
+    watchdog: bool = True,
+    members: Callable[[Resources], Members] | None = None,
+) -> RegisteredProcess:
     """Create one boot of a task-manager. `client` is the same as in `compose_agent`.
 
-    `dts server` turns `watchdog` off, because it has one of its own.
+    `dts server` turns `watchdog` off, because it has one of its own. In a cluster it passes `members`.
     """
     # Imported here, because the other processes need no calendars, late runs or webhooks.
     from stage5_ops.automation.late_runs.overview import with_late_runs
@@ -159,7 +165,8 @@ def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdo
     letters = partial(open_dead_letters, resources.redis(), resources.keys, settings.kafka, kafka_access(settings))
     joined = Roster(store.redis, resources.keys).heartbeats
     cluster = ClusterState(Sources(resources.registry, resources.bus, letters, settings, joined), resources.clock)
-    keyring = Keyring(store, settings.secret_keys, name)
+    exchange = members(resources) if members else None
+    keyring = Keyring(store, settings.secret_keys, name, exchange)
     store.secret_gate = SecretGate(store, keyring)
     state = with_late_runs(cluster.latest, store, resources.used_features)
     vitals = full_cluster(cluster.vitals)
@@ -186,7 +193,9 @@ def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdo
         *([sentinels] if sentinels else []),
         problems,
         *plugin_services(resources, store),
-        *rpc_services(resources, RpcMetrics(metrics).measured(methods(service))),
+        *rpc_services(
+            resources, {**RpcMetrics(metrics).measured(methods(service)), **(exchange.methods() if exchange else {})}
+        ),
     ]
     services.insert(0, WorkWatch(store.redis, services))
     manager = RegisteredProcess(resources, "manager", services, "answers calls, and stores what agents report")

@@ -198,12 +198,15 @@ def rotate_key(redis_url: str | None, as_json: bool) -> None:
     elif state["state"] == "done":
         print_line(f"Secrets are encrypted with the key {state['key']} now.")
         print_note("Save a new copy of the key file. The old keys stay in it, because old backups need them.")
+        if state["lack"]:
+            print_note(f"These servers lack the key, and will fetch it when they return: {', '.join(state['lack'])}")
         if state["unreadable"]:
             print_note(f"These can't be decrypted; set them again: {', '.join(state['unreadable'])}")
     else:
         have, lack = ", ".join(state["have"]), ", ".join(state["lack"])
         print_line(f"Not finished: the new key {state['key']} is on {have}, but not on {lack}. All secrets still work.")
-        print_note("Copy the key file there, then run this again. No restart is needed. With `dts server`, on each:")
+        print_note("The servers of a cluster fetch it themselves: start them or read their logs, then run this again.")
+        print_note("Without a cluster, copy the key file there, then run this again. With `dts server`, on each:")
         print_note("  ssh SERVER_WITH_THE_KEY dts server keys export | dts server keys import")
     click.get_current_context().exit(0 if state["state"] == "done" else 1)
 

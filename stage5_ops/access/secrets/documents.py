@@ -67,6 +67,7 @@ class RotationState(TypedDict):
     """The id of the new key."""
     have: list[str]
     lack: list[str]
+    """After `waiting`: the servers of a cluster that are away, and fetch the key when they return."""
     unreadable: list[str]
     """Secrets that can't be decrypted, and have to be set again."""
 

@@ -35,6 +35,10 @@ class Key:
         """Its public name."""
         return hashlib.sha256(b"dts secret key id\0" + self.material).hexdigest()[:12]
 
+    def line(self) -> str:
+        """Return its line in a key file, which is secret."""
+        return f"{self.made:%Y-%m-%dT%H:%M:%SZ} {b64encode(self.material).decode()}\n"
+
     def seal(self, name: str, version: int, value: str) -> str:
         """Encrypt a value. The result can only be opened with the same name and version."""
         # Imported here, so that a server without secrets does not keep the library in its memory.
@@ -107,7 +111,7 @@ def add_keys(path: Path, choose: Callable[[Sequence[Key]], Iterable[Key]]) -> li
 
 
 def _write(path: Path, keys: Sequence[Key]) -> None:
-    lines = [f"{one.made:%Y-%m-%dT%H:%M:%SZ} {b64encode(one.material).decode()}\n" for one in keys]
+    lines = [key.line() for key in keys]
     partial, like = path.with_name(path.name + PARTIAL), (path if path.exists() else path.parent).stat()
     partial.unlink(missing_ok=True)
     try:

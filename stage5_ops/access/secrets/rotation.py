@@ -1,7 +1,7 @@
 """Rotates the key of the secrets while the system runs. Internal.
 
 1. A new key is added to the key file, and noted in the store as `next`.
-2. When every running task-manager has it, it becomes `current`: new values use it.
+2. When every running task-manager has it, and in a cluster two members, it becomes `current`: new values use it.
 3. Each secret is encrypted again, and `next` is cleared.
 
 No key is ever removed, so every secret can be read after each step. The next call goes on where one was interrupted.
@@ -45,7 +45,7 @@ class Rotation:
                 self._secrets.swap_key_ids(ids, KeyIds(ids.current, chosen.id))
             elif ids.next == ids.current:
                 return self._encrypt_again(current, ids, holders)
-            elif lacking := sorted(managers.keys() - holders):
+            elif lacking := self._keyring.awaited(ids.next):
                 return _state("waiting", ids.next, holders, lacking=lacking)
             else:
                 self._secrets.swap_key_ids(ids, KeyIds(ids.next, ids.next))
@@ -80,7 +80,8 @@ class Rotation:
                 left += 1
         if not left and ids.next:
             self._secrets.swap_key_ids(ids, KeyIds(key.id))
-        return _state("encrypting" if left else "done", key.id, holders, unreadable=unreadable)
+        away = self._keyring.members_without(key.id)
+        return _state("encrypting" if left else "done", key.id, holders, lacking=away, unreadable=unreadable)
 
 
 def _state(

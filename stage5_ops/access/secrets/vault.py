@@ -74,6 +74,7 @@ class Vault:
         record, again = secret.record, f"dts secret set {secret.name}"
         try:
             keyring = keyring_of(self._store)
+            keyring.obtain(record.key)
             key = keyring.keys().get(record.key)
         except SecretError as error:
             raise SecretError(f"the secret {secret.name} can't be decrypted: {error}") from None

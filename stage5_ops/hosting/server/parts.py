@@ -31,6 +31,7 @@ from stage5_ops.hosting.server.cgroups import enter_agent_group
 from stage5_ops.hosting.server.direct_waiting import DirectWaiting
 from stage5_ops.hosting.server.local_agent.files import LocalIdentity
 from stage5_ops.hosting.server.local_agent.run import run_local_agent
+from stage5_ops.hosting.server.member.key_exchange import KeyExchange
 from stage5_ops.hosting.server.store_client import embedded_client
 from stage5_ops.system.problems.outside.outage import OutageFile
 from stage5_ops.system.problems.outside.watchdog import StoreWatchdog
@@ -56,7 +57,7 @@ def roles(
         plugin_modules(part)
     client = _client(settings, valkey)
     return {
-        "manager": partial(_run_manager_and_scheduler, with_console(settings, url), client),
+        "manager": partial(_run_manager_and_scheduler, with_console(settings, url), client, host.directory),
         "api": partial(_run_api, settings, client, data, host),
     }
 
@@ -66,13 +67,15 @@ def with_console(settings: Settings, url: str) -> Settings:
     return settings.model_copy(update={"console_url": settings.console_url or url})
 
 
-def _run_manager_and_scheduler(settings: Settings, client: Client) -> None:
+def _run_manager_and_scheduler(settings: Settings, client: Client, directory: DataDirectory) -> None:
     """They share a process, because each fork takes about 20 MiB (benchmarks/server.py). If one fails, both end."""
     signals = running.start(settings, logging.getLogger("dts.manager"), "manager")
+    members = partial(KeyExchange, directory.keys) if directory.state().private_address else None
+    manager = partial(compose_manager, _later_metrics_port(settings, 1), client, watchdog=False, members=members)
     compose = partial(compose_scheduler, _later_metrics_port(settings, 2), client)
     scheduler = ThreadPoolExecutor(1).submit(running.run, compose, signals)
     scheduler.add_done_callback(lambda _: signals.stop.set())
-    running.run(partial(compose_manager, _later_metrics_port(settings, 1), client, watchdog=False), signals)
+    running.run(manager, signals)
     scheduler.result()
 
 
