@@ -38,6 +38,8 @@ REST = 0.2
 """Seconds before the second try. They are doubled before each further one."""
 LONGEST_REST = 5.0
 """A request is not repeated if the API asks to wait longer than this, in seconds."""
+FAILOVER_WITHIN, FAILOVER_TRIES = 20.0, 25
+"""With several APIs, a request is repeated for so many seconds, and at most so often, if they have lost their store."""
 
 Document = dict[str, Any]
 
@@ -141,7 +143,9 @@ class Http:
     def _with_retries(self, send: Callable[[str], Any], *, again: bool, reads: bool) -> Any:
         unanswered: Unanswered | None = None
         first, count = self._first, len(self._bases)
-        for number in range(max(TRIES, count)):
+        no_store: Unavailable | None = None
+        began = self.clock.monotonic()
+        for number in range(max(FAILOVER_TRIES, count)):
             base = self._bases[(first + number) % count]
             try:
                 value = send(base)
@@ -156,8 +160,11 @@ class Http:
                 unanswered = error if isinstance(error, Unanswered) else unanswered
                 # Another API may have a valid certificate, but the same one won't.
                 tries = count if isinstance(error, Untrusted) else max(TRIES, count)
+                no_store = error if self.has_choice and error.api_code in ("UNAVAILABLE", "UNANSWERED") else no_store
+                if no_store and self.clock.monotonic() < began + FAILOVER_WITHIN:
+                    tries, rest = max(FAILOVER_TRIES, count), rest_of(error, 1.0)
                 if number >= tries - 1 or not may_repeat or rest > LONGEST_REST:
-                    raise unanswered or error from None
+                    raise unanswered or no_store or error from None
             else:
                 self._first = (first + number) % count
                 return value

@@ -99,12 +99,10 @@ def restored_report(
     else:
         lines.append("No task was unfinished.")
     rows = [(one.task_id, one.status, one.agent, one.spec.name) for one in restored.unfinished[:SHOWN]]
-    start = "start dts on this Redis"
-    if target.directory:
-        start = f"dts server{target.option}  # with its earlier options, like --listen, --name and --no-agent"
+    start = f"dts server{target.option}  # with its earlier options, like --listen, --name and --no-agent"
     notes = [
         "No task, schedule or notification starts until you resume this system. Next:",
-        f"  1. {start}",
+        f"  1. {start}" if target.directory else "  1. start dts on this Redis",
         "  2. make sure that the old system and its agents are stopped",
         f"  3. dts server resume{target.option}",
     ]
