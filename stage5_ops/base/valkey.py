@@ -49,6 +49,8 @@ _ROUTINE = re.compile(
     r"overcommit|TCP backlog|Transparent Huge|ready to exit|requested shutdown|scheduling shutdown"
     # A replica repeats this each second while its primary is away, which the Sentinel logs once.
     r"|socket for SYNC"
+    # A replica repeats this until its member lets it copy the primary.
+    r"|Unable to AUTH to \w+: -WRONGPASS"
 )
 
 

@@ -195,7 +195,9 @@ class _Sentinel:
         if "down" in flags or "master" not in flags:
             self.trouble = "the master is down, and no new one is elected yet"
             return None
-        return _MasterInfo((str(reported["ip"]), int(reported["port"])), int(reported["config-epoch"]))
+        # At the end of a failover, its leader reports the new epoch with the old address.
+        early = reported.get("failover-state") in ("reconf_slaves", "update_config")
+        return _MasterInfo((str(reported["ip"]), int(reported["port"])), int(reported["config-epoch"]) - early)
 
     def close(self) -> None:
         self._client.close()

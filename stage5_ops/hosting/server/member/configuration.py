@@ -8,7 +8,7 @@ from pathlib import Path
 from stage5_ops.base.cluster import SERVICE, PrivateAddress
 from stage5_ops.base.files import write_private
 from stage5_ops.base.valkey import OPTIONS, PROCESS_OPTIONS
-from stage5_ops.hosting.server.member.node_store import View
+from stage5_ops.hosting.server.member.node_store import NOBODY, View
 
 DOWN_AFTER_MS = 5000
 FAILOVER_TIMEOUT_MS = 5000
@@ -25,6 +25,9 @@ class Configuration:
     def valkey(self, primary: PrivateAddress, *, sole: bool) -> list[str]:
         """Write Valkey's file, and return its arguments. A `sole` primary works without replicas."""
         lines = [
+            # A replica logs in with its primary's address, so it can't copy another one until its member allows that.
+            f"user {self._address} on >{self._password} +psync +replconf +ping",
+            f"masteruser {NOBODY}",
             f"masterauth {self._password}",
             f"replica-announce-ip {self._address.host}",
             "replica-priority 0",
@@ -50,6 +53,8 @@ class Configuration:
             f"sentinel auth-pass {SERVICE} {self._password}",
             f"sentinel down-after-milliseconds {SERVICE} {DOWN_AFTER_MS}",
             f"sentinel failover-timeout {SERVICE} {FAILOVER_TIMEOUT_MS}",
+            # The replicas wait for each other before they copy a new primary.
+            f"sentinel parallel-syncs {SERVICE} {len(peers) + 1}",
             # Without these it could vote twice in one election.
             *re.findall(r"^sentinel (?:current|leader)-epoch .*", self._saved(), re.MULTILINE),
             f"sentinel config-epoch {SERVICE} {view.epoch}",

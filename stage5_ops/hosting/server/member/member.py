@@ -1,7 +1,8 @@
 """Member: runs a server's Sentinel, and gives its Valkey the right role and settings. Internal.
 
 The Sentinels elect the primary. A member only keeps its own Valkey from being chosen, or from starting as the primary,
-while it may lack a confirmed change. docs/adr/0030-servers-replicate-their-own-store.md has the reasons.
+while it may lack a confirmed change, and from copying a primary that may lack one.
+docs/adr/0030-servers-replicate-their-own-store.md has the reasons.
 """
 
 import logging
@@ -14,14 +15,16 @@ from common.domain.errors import DtsError, Unready
 from stage5_ops.base.cluster import PrivateAddress, store_url
 from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.base.valkey import Valkey, has_files
-from stage5_ops.hosting.server.member.configuration import Configuration
+from stage5_ops.hosting.server.member.configuration import DOWN_AFTER_MS, Configuration
 from stage5_ops.hosting.server.member.node_store import Nodes, ValkeyState, View
 
 log = logging.getLogger("dts.store")
 
 INTERVAL = 0.5
 """Seconds between two checks. Several must fit into the time after which the Sentinels replace a primary."""
-HAND_OVER_WITHIN = 5.0
+HAND_OVER_WITHIN = 7.0
+ELIGIBLE_FOR = 10 * DOWN_AFTER_MS / 1000
+"""While the primary answers, the Sentinels promote no replica that lost its link more seconds ago."""
 REPLICAS_FOR_FAILOVER = 2
 """After a failover, the new primary needs a replica, too."""
 
@@ -134,6 +137,8 @@ class Member:
         self._sentinel.start()
 
     def _check_primary(self, own: ValkeyState, view: View) -> None:
+        if self._primary_in is None:
+            self._nodes.allow_copying(self._address, None)
         if view.primary != self._address:
             # Without a newer epoch, it has just been promoted, and its own Sentinel does not know that yet.
             if self._primary_in is not None and view.epoch > self._primary_in:
@@ -145,8 +150,19 @@ class Member:
         self._primary_in = view.epoch
         if len(self._peers) >= REPLICAS_FOR_FAILOVER:
             self._allow_failover(own)
+            if own.needs_replica and not own.replicas:
+                self._give_way(own)
         elif own.needs_replica:
             self._work_alone(own)
+
+    def _give_way(self, own: ValkeyState) -> None:
+        """Ask for another failover if too few members can copy this primary, because they are ahead of it."""
+        states = self._peer_states().values()
+        ahead = [peer for peer in states if peer.progress > own.progress and not peer.linked]
+        stuck = len(states) - len(ahead) < len(self._peers) - 1 and any(peer.promotable for peer in ahead)
+        if stuck and not any(view.failing_over for view in self._views(self._peers)):
+            self._warn("another server has changes that this primary lacks, so it is asked to take over")
+            self._nodes.fail_over(self._address)
 
     def _allow_failover(self, own: ValkeyState) -> None:
         """First all changes wait for a replica. Then the key is written that lets a replica be promoted."""
@@ -177,14 +193,32 @@ class Member:
             # It was promoted just before a power cut, and has started with its earlier role. This starts it again.
             self._valkey.stop()
             return
-        promotable = own.protected and self._has_all_changes(own, view)
+        primary = self._nodes.valkey(view.primary)
+        if not own.linked:
+            self._nodes.allow_copying(self._address, view.primary if self._may_copy(own, view, primary) else None)
+        promotable = own.protected and self._has_all_changes(own, view, primary)
         if promotable != own.promotable:
             self._nodes.set_promotable(self._address, promotable)
+        if promotable and primary and primary.is_primary and own.unlinked_for > ELIGIBLE_FOR:
+            # It must replace that primary, and is eligible again after a new start.
+            self._valkey.stop()
 
-    def _has_all_changes(self, own: ValkeyState, view: View) -> bool:
+    def _may_copy(self, own: ValkeyState, view: View, primary: ValkeyState | None) -> bool:
+        """A new primary changes nothing without a replica, and gets none until it is known to have all changes."""
+        if not (primary and primary.is_primary and own.follows == view.primary):
+            return False
+        if own.protected and primary.needs_replica and own.progress > primary.progress:
+            return False
+        if not primary.needs_replica or primary.progress[0] >= view.epoch:
+            return True
+        # A member that follows the new primary confirms nothing more for the old one.
+        others = [self._nodes.valkey(peer) for peer in self._peers if peer != view.primary]
+        agree = [bool(peer and peer.follows == view.primary and peer.progress <= primary.progress) for peer in others]
+        return agree.count(False) <= 1
+
+    def _has_all_changes(self, own: ValkeyState, view: View, primary: ValkeyState | None) -> bool:
         """Two members have each confirmed change. So if at most one is away, the most advanced one has them all."""
-        primary = self._nodes.valkey(view.primary)
-        if primary and primary.is_primary:
+        if primary and primary.is_primary and own.progress <= primary.progress:
             return own.linked
         states = [primary if peer == view.primary else self._nodes.valkey(peer) for peer in self._peers]
         return states.count(None) <= 1 and all(peer.progress <= own.progress for peer in states if peer)

@@ -17,6 +17,8 @@ from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedSer
 ANSWER_WITHIN = 0.5
 PROTECTED = "protected"
 """A key beside PROGRESS. All changes after it were confirmed only when a replica had them."""
+NOBODY = "nobody"
+"""A user that no Valkey has."""
 
 
 class ValkeyState(NamedTuple):
@@ -33,6 +35,11 @@ class ValkeyState(NamedTuple):
     """Whether, as a primary, it confirms changes only when a replica has them."""
     progress: tuple[int, int]
     """The newest epoch in its data, and the number of changes. Unlike Valkey's offset, it survives a restart."""
+    follows: PrivateAddress | None = None
+    """The primary that this replica copies, or tries to copy."""
+    replicas: int = 0
+    unlinked_for: int = 0
+    """Seconds since it lost its link. It is not positive if there was none since its start."""
 
 
 class View(NamedTuple):
@@ -67,6 +74,9 @@ class Nodes:
             protected=bool(protected),
             needs_replica="min_slaves_good_slaves" in info,
             progress=(max(map(int, changes), default=0), sum(map(int, changes.values()))),
+            follows=PrivateAddress(info["master_host"], info["master_port"]) if "master_host" in info else None,
+            replicas=info["connected_slaves"],
+            unlinked_for=info.get("master_link_down_since_seconds", 0),
         )
 
     def view(self, member: PrivateAddress) -> View | None:
@@ -87,6 +97,10 @@ class Nodes:
 
     def set_promotable(self, member: PrivateAddress, promotable: bool) -> None:
         self._send(self._client(member), [("CONFIG SET", "replica-priority", 100 if promotable else 0)])
+
+    def allow_copying(self, member: PrivateAddress, primary: PrivateAddress | None) -> None:
+        """Name the only primary to which its Valkey can make a new link."""
+        self._send(self._client(member), [("CONFIG SET", "masteruser", str(primary or NOBODY))])
 
     def set_needs_replica(self, member: PrivateAddress, needed: bool) -> None:
         self._send(self._client(member), [("CONFIG SET", "min-replicas-to-write", int(needed))])

@@ -42,10 +42,10 @@ class MemberProcess(ServerProcess):
         )
 
     @contextmanager
-    def frozen(self) -> Iterator[None]:
+    def frozen(self, *, only_supervisor: bool = False) -> Iterator[None]:
         """Like a lost link, this answers nothing and closes no connection."""
         assert self.process
-        processes = [psutil.Process(self.process.pid), *self.descendants()]
+        processes = [psutil.Process(self.process.pid), *([] if only_supervisor else self.descendants())]
         for process in processes:
             process.suspend()
         try:

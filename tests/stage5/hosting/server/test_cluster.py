@@ -198,6 +198,31 @@ def test_clients_leave_a_primary_that_answers_nothing(three: list[MemberProcess]
 
 @pytest.mark.long
 @pytest.mark.timed
+@pytest.mark.parametrize("returns", [False, True])
+def test_a_change_survives_the_promotion_of_a_replica_that_lacks_it(three: list[MemberProcess], returns: bool) -> None:
+    first, second, third = three
+    password = first.directory.store_password()
+    with ExitStack() as stack:
+        behind, ahead = (stack.enter_context(connect(f"redis://:{password}@{one.address}")) for one in (second, third))
+        # This widens the moment between the Sentinels' choice and the promotion.
+        with second.frozen(only_supervisor=True), third.frozen(only_supervisor=True):
+            ahead.config_set("replica-priority", 0)
+            behind.config_set("replica-priority", 100)
+            behind.config_set("masterauth", "cut off")
+            behind.client_kill_filter(_type="master")
+            write(first, "second lacks this")
+            with first.frozen():
+                until(lambda: (state := second.valkey()) and state.is_primary, within=60)
+            if not returns:
+                first.kill()
+            behind.config_set("masterauth", password)
+    settled(*(three if returns else (second, third)))
+    write(second, "later")
+    assert words(second) == {"second lacks this", "later"}
+
+
+@pytest.mark.long
+@pytest.mark.timed
 def test_members_are_replaced_and_removed(three: list[MemberProcess], machines: list[MemberProcess]) -> None:
     first, second, third, fourth = machines
     fourth.join(second)
