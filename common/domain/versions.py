@@ -52,6 +52,8 @@ SERVER_FIELDS = {
 """The fields of tasks, workflows, schedules and jobs that only stage 5 has, but that agents need not know."""
 STEPS = "steps"
 """Values between the steps of a workflow, conditions, forEach and rollouts. Agents need not know them."""
+RELEASES = "releases"
+"""The fields of steps, and their forms, that version 0.10.0 lacks. Agents need not know them."""
 DEFAULT = "default"
 """The `default` of a reference."""
 FROM_PARAMETER = "from"
@@ -73,7 +75,7 @@ STAGE_5_FEATURES = frozenset(
         ALLOW_EMPTY,
         PARAMS_0_7,
     }
-) | {STEPS, DEFAULT, SHARED, FROM_PARAMETER}
+) | {STEPS, RELEASES, DEFAULT, SHARED, FROM_PARAMETER}
 """The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""
 FIELDS = (
     *(name for name in map(to_camel, TaskSpec.model_fields) if name not in {*STAGE_5_FIELDS, *SERVER_FIELDS}),
