@@ -118,6 +118,7 @@ def features_used(
     for task in tasks:
         if isinstance(task, WorkflowTaskSpec) and _uses_steps(task):
             used.add(STEPS)
+            used.update([RELEASES] if _runs_job_on_each(task) else [])
             used.update(DEFAULT for reference in task.references.values() if reference.has_default)
         # `getattr` is slow for the fields that a model lacks.
         used.update(name for name, attribute in _OF_ANY_PART.items() if task.__dict__.get(attribute))
@@ -131,10 +132,14 @@ def features_used(
     return features
 
 
+def _runs_job_on_each(step: WorkflowTaskSpec) -> bool:
+    return bool(step.on_each and (step.job or step.job_on_each))
+
+
 def _uses_steps(step: WorkflowTaskSpec) -> bool:
     values = step.params and (not step.job or any(to.task for to in step.param_references.values()))
     rollout = step.at_once or step.stop_after or step.require_all or not isinstance(step.on_each, bool)
-    return bool(values or rollout) or step.only_if is not None or step.for_each is not None
+    return bool(values or _runs_job_on_each(step) or rollout) or step.only_if is not None or step.for_each is not None
 
 
 def stage_5_fields_used(spec: TaskSpec) -> list[str]:

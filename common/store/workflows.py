@@ -19,6 +19,7 @@ from common.domain.status import Answer, Status
 from common.domain.tracing import caller
 from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.domain.workflows.expansion import (
+    AGENT_LABEL,
     Agent,
     expand_tasks,
     expanded_names,
@@ -74,6 +75,8 @@ class StoredWorkflow(StoredRun):
     parent = optional_field("parent")
     """The step that started it, if it is a child run. Internal."""
     parent_round = text_field("parentRound")
+    machine = text_field("machine")
+    """For a child run below a step with `onEach`: the machine that it is for. Internal."""
     had_warnings = mark_field("hadWarnings")
     """Whether one of its tasks has ended with warnings. Internal."""
     lineage_json = text_field("lineage")
@@ -149,9 +152,10 @@ class WorkflowOperations(TaskWriter):
         """Return the arguments that create a workflow (scripts/create_workflow.lua). Raises InvalidWorkflow."""
         trust = workflow.trust or callers_trust()
         workflow = workflow.with_trust(trust)
+        agents = self._known_agents() if any(task.on_each for task in workflow.tasks.values()) else []
         each = select_agents(
             workflow,
-            self._known_agents() if any(task.on_each for task in workflow.tasks.values()) else (),
+            agents,
             joined_agents(self._redis, self.keys) if any(task.require_all for task in workflow.tasks.values()) else (),
         )
         members = list(expand_tasks(workflow, workflow_id, each))
@@ -169,11 +173,15 @@ class WorkflowOperations(TaskWriter):
         noted = [*NOTIFIES, "workflow"] if workflow.notify or self._limits.notified else []
         of_members = fields_of_members(workflow, workflow_id, each)
         of_steps = step_fields(workflow, each)
+        labels = {agent.agent_id: agent.labels for agent in agents}
         size = 0
         for member in members:
             fields = [*encode_submission(member), "workflow", workflow_id, *noted]
             fields += of_members.get(member.task_id or "", ())
-            fields += of_steps.get(name_of(member.task_id or "", workflow_id).partition(".")[0], ())
+            step = name_of(member.task_id or "", workflow_id).partition(".")[0]
+            fields += of_steps.get(step, ())
+            if step in each and workflow.tasks[step].job:
+                fields += ["machineLabels", json.dumps({**labels.get(member.labels[AGENT_LABEL], {}), **member.labels})]
             if (size := size + sum(map(len, fields))) > ALL_FIELDS:
                 english = (
                     "its tasks need more than 256 MiB, because each shard or machine has a copy of its step. "

@@ -17,6 +17,7 @@ from stage5_ops.automation.jobs.agent_values import check_agents
 from stage5_ops.automation.jobs.changes import JobChange
 from stage5_ops.automation.jobs.child_retry import why_not_alone
 from stage5_ops.automation.jobs.inputs import decide_inputs
+from stage5_ops.automation.jobs.machines import why_not_on_each
 from stage5_ops.automation.jobs.protection import Protection
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.run_size import RunSize
@@ -38,6 +39,7 @@ class Admission(stage5.Admission):
         if not caller.get().trusted and (why := self._why_only_admins(work)):
             raise NeedsAdmin(why)
         check_agents(self._store, work)
+        self._check_machines(work)
         named = {task.job for task in work.tasks if isinstance(task, WorkflowTaskSpec) and task.job}
         if named and any(job.summary.get("kind") == "workflow" for job in JobStore(self._store).summaries([*named])):
             # Also for a run, because a job can become a workflow after another one has named it.
@@ -59,6 +61,19 @@ class Admission(stage5.Admission):
             return workflow
         protection = Protection(self._store)
         return decide_inputs(workflow, cache(lambda job_id: bool(protection.why(job_id, None))))
+
+    def _check_machines(self, work: Work) -> None:
+        """A definition is checked for its writer, and again for each run, because its jobs can change."""
+        steps = [task for task in work.tasks if isinstance(task, WorkflowTaskSpec) and task.on_each]
+        named = {step.job_on_each.job_id if step.job_on_each else step.job for step in steps}
+        run = work.around[0] if work.around else None
+        trusted = run.trust.trusted if isinstance(run, Workflow) and run.trust else caller.get().trusted
+        for job_id in sorted(filter(None, named)):
+            # An admin's `dts apply` may be about to store the jobs in between.
+            if not (trusted and isinstance(work, JobChange)) and (
+                why := why_not_on_each(self._store, job_id, trusted=trusted)
+            ):
+                raise work.refusal(why)
 
     def _check_budget(self, work: Work) -> None:
         """Only a run is counted. The size of a definition depends on values and jobs that can change until it runs."""

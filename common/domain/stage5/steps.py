@@ -3,7 +3,7 @@
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Self
+from typing import Any, Self, TypedDict
 
 from common.domain.formatting import compact_json
 from common.domain.phrases import phrase
@@ -16,6 +16,26 @@ UNRESOLVED = "unresolved"
 VALUES, READY, OPEN = "values", "ready", "open"
 """The values of a task's field `unresolved`; see common/store/scripts/stage5/steps.lua."""
 CONDITION_FAILED = "skipped: the onlyIf of {} does not hold"
+
+
+class KeptRevision(TypedDict):
+    """The revision that a job had when a rollout was created."""
+
+    number: int
+    digest: str
+    """After a restore, a number can be used again."""
+    trusted: bool
+
+
+@dataclass(frozen=True, slots=True)
+class JobOnEach:
+    """What the server has found out about the job that a step with `onEach` names."""
+
+    job_id: str
+    types: Sequence[str]
+    """The types of tasks that each machine must run."""
+    revisions: Mapping[str, KeptRevision] = field(default_factory=dict)
+    """For a job with a workflow: its revision, and those of the jobs that it names at any depth."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,11 +56,13 @@ class StepPlan:
     """How many tasks each step with `onEach` or `shards` has that it refers to."""
     rollout: Mapping[str, int] = field(default_factory=dict)
     """`atOnce` and `stopAfter` for the items of `forEach`."""
+    revisions: Mapping[str, KeptRevision] = field(default_factory=dict)
+    """If it starts the child run of one machine: the revisions that all machines get, by their jobs."""
 
     def fields(self) -> list[str]:
         """Return the names and values for the hash of a new task."""
         plain = {"kind": self.kind, "job": self.job, "named": self.named, "params": self.params, "groups": self.groups}
-        plain["rollout"] = self.rollout
+        plain |= {"rollout": self.rollout, "revisions": self.revisions}
         document: dict[str, object] = {name: value for name, value in plain.items() if value}
         for name, value in (("onlyIf", self.only_if), ("forEach", self.for_each)):
             if value is not None:

@@ -19,6 +19,8 @@ AGENT_LABEL = "dts.agent"
 """A label that each agent has, with its id as the value."""
 SHARD, SHARDS = "TASK_SHARD", "TASK_SHARDS"
 """The variables in which a shard finds its number, and how many there are."""
+MACHINE = "TASK_MACHINE"
+"""The variable with the machine for which `onEach` has started a job."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,8 +42,9 @@ class Agent:
             return self.shut
         if NOT_TRUSTED in self.refused & trust.kinds:
             return "refuses untrusted tasks"
-        if self.types and task.type not in self.types:
-            return f"runs no {task.type}"
+        for needed in task.job_on_each.types if task.job_on_each else [task.type]:
+            if self.types and needed not in self.types:
+                return f"runs no {needed}"
         lacking = [f"{name}={value}" for name, value in task.labels.items() if self.labels.get(name) != value]
         return f"has no label {lacking[0]}" if lacking else ""
 
@@ -169,6 +172,12 @@ def member_fields(workflow_id: str, name: str, step: WorkflowTaskSpec, title: st
     return [text for key, value in own.items() if value for text in (key, str(value))]
 
 
+def pinned_to(agent_id: str, task: WorkflowTaskSpec) -> dict[str, Any]:
+    """Return the fields with which a task runs only on this agent. Internal."""
+    on_lost = "wait" if task.on_agent_lost == "wait" else "fail"
+    return {"labels": {AGENT_LABEL: agent_id, **task.labels}, "on_agent_lost": on_lost}
+
+
 def _has_own_params(task: WorkflowTaskSpec, workflow: Workflow) -> bool:
     """Return False for the run of a named job, which has its values already."""
     return not task.job and (task.job_run and task.job_run.job_id) == (workflow.job_run and workflow.job_run.job_id)
@@ -185,8 +194,8 @@ def _names(name: str, task: WorkflowTaskSpec, each: AgentSelection | None) -> It
 def _own(task: WorkflowTaskSpec, number: int, each: AgentSelection | None) -> dict[str, Any]:
     """Return the fields in which a shard, or the task of an agent, differs from the others."""
     if each:
-        on_lost = "wait" if task.on_agent_lost == "wait" else "fail"
-        return {"labels": {AGENT_LABEL: each.agents[number], **task.labels}, "on_agent_lost": on_lost}
+        env = {"env": task.env | {MACHINE: each.agents[number]}} if task.job_on_each and not task.job else {}
+        return pinned_to(each.agents[number], task) | env
     if task.shards:
         return {"env": {**task.env, SHARD: str(number), SHARDS: str(task.shards)}}
     return {}

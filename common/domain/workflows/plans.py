@@ -23,8 +23,17 @@ def step_fields(workflow: Workflow, each: Mapping[str, AgentSelection]) -> dict[
             named = step.job_run.definition if step.job_run else ""
             limits = {"atOnce": step.at_once, "stopAfter": step.stop_after} if kind == FOR_EACH else {}
             rollout = {field: limit for field, limit in limits.items() if limit}
+            revisions = step.job_on_each.revisions if step.job_on_each else {}
             found[name] = StepPlan(
-                kind, step.job or "", named, step.params, step.only_if, step.for_each, groups, rollout
+                kind,
+                step.job or "",
+                named,
+                step.params,
+                step.only_if,
+                step.for_each,
+                groups,
+                rollout,
+                revisions=revisions,
             ).fields()
     return found
 

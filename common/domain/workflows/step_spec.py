@@ -13,6 +13,7 @@ from common.domain.stage5.job_run import MayBeRun
 from common.domain.stage5.parameter_names import check_names, variable_of
 from common.domain.stage5.parameter_values import as_text
 from common.domain.stage5.references import ITEM, Condition, Reference, check_json, reference_in
+from common.domain.stage5.steps import JobOnEach
 from common.domain.task import CALL, TaskSpec
 from common.domain.task_spec import MAX_ARGUMENTS
 
@@ -28,6 +29,7 @@ _FORMS = {
 }
 """The types of constants that these fields take beside references, and how to write them."""
 BESIDE_JOB = frozenset({"job", "params", "needs", "when", "only_if", "for_each", "at_once", "stop_after"})
+BESIDE_JOB |= {"on_each", "labels", "require_all"}
 """The only fields of a task that names a job. Any other would change what the job runs. Jobs add `approval`."""
 
 
@@ -62,6 +64,15 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
     def is_group(self) -> bool:
         """Whether it stands for several tasks."""
         return bool(self.shards or self.on_each) or self.for_each is not None
+
+    @property
+    def job_on_each(self) -> JobOnEach | None:
+        """The mark of a resolved step with `job` and `onEach`. Internal."""
+        return vars(self).get("_job_on_each")
+
+    def with_job_on_each(self, job: JobOnEach) -> Self:
+        """Return a copy with this mark. Internal."""
+        return self._marked("_job_on_each", job)
 
     @property
     def param_references(self) -> dict[str, Reference]:
@@ -177,11 +188,14 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
     def _content_or_job(self) -> Self:
         if not self.job and not self.content:
             raise ValueError(phrase("workflow.content", "content: is missing; give a command, or the name of a `job`"))
+        if self.job and self.labels and not self.on_each:
+            english = "beside `job`, they choose the machines of onEach; add `onEach: true`, or change the job itself"
+            raise BadField(("labels",), phrase("workflow.job-labels", english))
         if self.job and (others := sorted(self.model_fields_set - BESIDE_JOB - {"approval"})):
             raise ValueError(
                 Phrase(
                     f"{', '.join(map(to_camel, others))}: a task that names a job has only params, needs, when, "
-                    "onlyIf, forEach, atOnce and stopAfter; change the job itself",
+                    "onlyIf, forEach, onEach, atOnce and stopAfter; change the job itself",
                     "workflow.job",
                 )
             )

@@ -13,7 +13,7 @@ from redis import Redis
 from common.domain.schedules.runs import SCHEDULED_AT
 from common.domain.stage5.steps import UNRESOLVED
 from common.domain.stage5.trust import SHARED
-from common.domain.workflows.expansion import SHARD, SHARDS
+from common.domain.workflows.expansion import MACHINE, SHARD, SHARDS
 from common.store.keys import Keys
 from common.store.shared_values import PARTS, PLACEHOLDER
 from common.transports.redis.client import redis_errors
@@ -89,7 +89,9 @@ def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Ite
         yield f"the job has only {revision['newest']} revisions"
     if not (job := revision["spec"]):
         return
-    if not revision["since"] <= task["createdAt"] <= (revision["until"] or task["createdAt"]):
+    # The run of a machine has the revision with which its rollout began.
+    until = "" if MACHINE in json.loads(task.get("env") or "{}") else revision["until"]
+    if not revision["since"] <= task["createdAt"] <= (until or task["createdAt"]):
         yield f"that was not the newest revision at {task['createdAt']}, when the run was created"
     params, plan = json.loads(task["jobParams"]), json.loads(task.get("step") or "{}")
     filled = not (plan.get("kind") or UNRESOLVED in task or task.get("attempt") == "0")
@@ -210,4 +212,4 @@ def _expected(spec: Mapping[str, Any], params: Mapping[str, Any]) -> dict[str, A
 
 def _without_added(env: Mapping[str, str]) -> dict[str, str]:
     """Leave out the variables that schedules and workflows set."""
-    return {name: value for name, value in env.items() if name not in (SCHEDULED_AT, SHARD, SHARDS)}
+    return {name: value for name, value in env.items() if name not in (SCHEDULED_AT, MACHINE, SHARD, SHARDS)}

@@ -6,6 +6,7 @@ from dataclasses import replace
 from functools import partial
 
 from common.domain.errors import InvalidSchedule, InvalidWorkflow, Unavailable
+from common.domain.phrases import phrase
 from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
 from common.domain.stage5.trust import Trust
@@ -71,6 +72,9 @@ class Resolver(stage5.Jobs):
 
     def _copy(self, stored: StoredWorkflow, request: RunRequest) -> Workflow:
         """Return a run of today's job with the same values, or else the workflow as it was written."""
+        if stored.machine:
+            english = "{} is the part of a rollout for {}, and a copy could run on any machine; retry the outer run"
+            raise InvalidWorkflow(phrase("nested.copy", english, stored.workflow_id, stored.machine))
         run = stored.job
         request = replace(request, stored=run.params if run else ())
         revision = stored_jobs(self._store)(run.job_id) if run else None

@@ -32,12 +32,13 @@ class RunSize:
         for name in workflow.in_order():
             step = workflow.tasks[name]
             agents = _value(step.on_each, values)
-            size += len(set(map(str, agents))) if isinstance(agents, list) else step.shards or 1
+            copies = len(set(map(str, agents))) if isinstance(agents, list) else step.shards or 1
+            size += copies
             sources = {reference.task for reference in step.references.values()}
             if step.when == "failure" or sources & unsure or _value(step.only_if, values) not in (None, True):
                 unsure.add(name)
             elif step.for_each is None:
-                size += self._of_job(step.job or "", step.params, values, depth)
+                size += copies * self._of_job(step.job or "", step.params, values, depth)
             elif isinstance(items := _value(step.for_each, values), list):
                 params = {param: step.params.get(param, {"from": ITEM}) for param in step.param_names}
                 size += self.of_items(items, step.job or "", params, values, depth)

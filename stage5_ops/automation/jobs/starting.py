@@ -24,9 +24,10 @@ from stage5_ops.automation.jobs.agent_values import agent_problems
 from stage5_ops.automation.jobs.documents import Started, started_document
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.graph import circle_text
+from stage5_ops.automation.jobs.machines import Machine
 from stage5_ops.automation.jobs.protection import Protection, current_job
 from stage5_ops.automation.jobs.references.checks import stored_jobs
-from stage5_ops.automation.jobs.references.runs import find, resolve_workflow, with_time, with_untrusted_params
+from stage5_ops.automation.jobs.references.runs import Lookup, find, resolve_workflow, with_time, with_untrusted_params
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run, with_receivers
 from stage5_ops.automation.jobs.values import message_of, read_params
 from stage5_ops.base.runs import KINDS, RunRef
@@ -70,6 +71,7 @@ class Cause:
     """The parameters whose values come from untrusted tasks."""
     depth: int = 0
     """For a child run: how many runs are around it."""
+    machine: Machine | None = None
 
 
 def run_id_of(job_id: str, request_id: str) -> str:
@@ -118,7 +120,7 @@ class JobStarter:
 
         OK; FULL; STALE_STATE if a job was changed meanwhile; CONFLICT if the cause is used up or withdrawn.
         """
-        revision = find(stored_jobs(self._store), start.job_id)
+        revision = find(self._jobs(cause), start.job_id)
         if start.revision not in (0, revision.number):
             return Answer.STALE_STATE
         if cause.depth and revision.job.task:
@@ -143,6 +145,9 @@ class JobStarter:
             raise InvalidJob(phrase("trouble.job", "job {}: {}", repr(start.job_id), message_of(started["problems"])))
         return Answer(started["answer"])
 
+    def _jobs(self, cause: Cause | None) -> Lookup:
+        return cause.machine.jobs(self._store) if cause and cause.machine else stored_jobs(self._store)
+
     def _create(self, revision: Revision, request: RunRequest, cause: Cause | None = None) -> Started:
         request = replace(request, params=read_params(revision.job.params, request.params))
         try:
@@ -156,7 +161,10 @@ class JobStarter:
             fields = (*cause.fields, StoredRun.untrusted_params.name, " ".join(cause.untrusted))
             run = run.as_run(replace(run.job_run, cause=fields))
         if isinstance(run, Workflow):
-            run = resolve_workflow(stored_jobs(self._store), run, request)
+            lookup = self._jobs(cause)
+            run = resolve_workflow(lookup, run, request)
+            if cause and cause.machine and revision.job.workflow:
+                run = cause.machine.place(run, revision.job.workflow, lookup)
             if cause and cause.untrusted and revision.job.workflow and not revision.job.any_input:
                 run = with_untrusted_params(run, revision.job.workflow, cause.untrusted)
             run = admit(self._store, with_time(run, *cause.scheduled) if cause and cause.scheduled else run, Way.RUN)

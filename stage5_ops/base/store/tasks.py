@@ -90,6 +90,8 @@ class StoredTask(StoredRun):
 
     # Only in steps that start a child run.
     child_id = text_field("child")
+    machine_labels_json = text_field("machineLabels")
+    """If it starts the child run of one machine: the labels that the machine had when it was chosen."""
     child_round = optional_field("childRound")
     """The round of the step in which it last started or retried its child run."""
     child_succeeded = text_field("childSucceeded")

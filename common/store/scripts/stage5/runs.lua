@@ -21,6 +21,9 @@ local function refuse_workflow(id, from, at, count)
   local is_run = from < at and ARGV[from] == 'job'
   if is_run and (redis.call('EXISTS', space .. 'task:' .. id) == 1 or cause_is_gone(from)) then
     return { 'CONFLICT', id }
+  elseif is_run and ARGV[from + 4] == 'parent' and ARGV[from + 8] == 'machine' then
+    -- All machines of a rollout get the revisions with which it began.
+    return
   end
   local outdated = is_run and is_outdated(from)
   for _ = 1, count do

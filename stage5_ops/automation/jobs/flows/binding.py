@@ -69,11 +69,11 @@ class Binder:
             raise InvalidWorkflow(phrase("trouble.job", "job {}: {}", repr(run.job_id), str(error))) from None
         assert isinstance(built, Submission)  # noqa: S101
         assert built.job_run  # noqa: S101
-        # The stored environment also has the variables of a schedule.
+        # The stored environment also has the variables of a schedule, and the labels may name a machine.
         changes = {
             "content": built.content,
             "env": task.env | built.env,
             "kwargs": built.kwargs,
-            "labels": built.labels,
+            "labels": task.labels | built.labels,
         }
         return task.model_copy(update=changes).as_run(replace(built.job_run, approval=run.approval))

@@ -13,12 +13,14 @@ from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import format_time
 from common.domain.stage5.fields import shortest
 from common.domain.stage5.job_run import JobRun
+from common.domain.stage5.steps import JobOnEach, KeptRevision
 from common.domain.stage5.trust import UNTRUSTED, Trust, callers_trust
 from common.domain.task import Submission, TaskSpec
 from common.domain.workflows.workflow import BESIDE_JOB, Workflow, WorkflowTaskSpec
 from stage5_ops.automation.jobs.approval import combined
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.graph import paths_from
+from stage5_ops.automation.jobs.parameter_uses import placeholders_of
 from stage5_ops.automation.jobs.references.step_types import why_values_misfit
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from stage5_ops.automation.jobs.values import check_values, without_late
@@ -79,6 +81,7 @@ def resolve_workflow(lookup: Lookup, workflow: Workflow, request: RunRequest) ->
                     tasks[name] = _child_step(revision, task, own).with_trust(_child_trust(lookup, task, workflow))
                 else:
                     tasks[name] = _task_of(revision, task, own)
+                tasks[name] = _on_each(lookup, revision, task, tasks[name])
             except InvalidParams as error:
                 raise InvalidWorkflow(
                     phrase("trouble.task-job", "tasks.{}: job {}: {}", name, repr(task.job), str(error))
@@ -166,7 +169,7 @@ def _task_of(revision: Revision, named: WorkflowTaskSpec, request: RunRequest) -
     if run and outer and outer.approval:
         run = replace(run, approval=combined(run.approval, outer.approval))
     fields = {name: value for name, value in task if name not in ("task_id", "request_id")}
-    fields |= {name: getattr(named, name) for name in BESIDE_JOB - {"job", "params"}}
+    fields |= {name: getattr(named, name) for name in BESIDE_JOB - {"job", "params", "labels"}}
     if run and named.late_names:
         # The server builds the run again from these.
         fields["params"] = dict(request.params)
@@ -182,10 +185,50 @@ def _child_step(revision: Revision, named: WorkflowTaskSpec, request: RunRequest
     return named.model_copy(update={"content": f"{CHILD_STEP}{named.job}", "params": dict(request.params), "env": {}})
 
 
+def _on_each(lookup: Lookup, revision: Revision, named: WorkflowTaskSpec, step: WorkflowTaskSpec) -> WorkflowTaskSpec:
+    """Return the resolved `step` with what is needed to choose its machines, if it has `onEach`."""
+    if not named.on_each:
+        return step
+    if revision.job.task:
+        check_labels_known(revision, named)
+        for label, value in named.labels.items():
+            if step.labels.get(label, value) != value:
+                english = "labels: the job {0} runs only on machines with {1}={2}, not {1}={3}; change one of the two"
+                raise InvalidWorkflow(
+                    phrase("nested.other-label", english, repr(named.job), label, step.labels[label], value)
+                )
+        step = step.model_copy(update={"labels": named.labels | step.labels})
+        return step.with_job_on_each(JobOnEach(revision.job_id, [step.type]))
+    kept = {
+        part.job_id: KeptRevision(number=part.number, digest=part.job.digest(), trusted=part.trusted)
+        for part in (revision, *_inner_jobs(lookup, revision))
+    }
+
+    def staying(job_id: str) -> list[TaskSpec]:
+        tasks = find(lookup, job_id).job.tasks.values()
+        return [task for task in tasks if task.labels.items() <= named.labels.items() and not vars(task).get("on_each")]
+
+    deeper = paths_from(revision.job_id, lambda at: [job for task in staying(at) if (job := vars(task).get("job"))])
+    types = {task.type for job_id in (revision.job_id, *deeper) for task in staying(job_id) if task.content}
+    return step.with_job_on_each(JobOnEach(revision.job_id, sorted(types), kept))
+
+
+def check_labels_known(revision: Revision, named: WorkflowTaskSpec) -> None:
+    """Raise InvalidWorkflow if the task of a named job gets a label only after its machine must be chosen."""
+    for (field, label), placeholder in placeholders_of(revision.job.task).items() if revision.job.task else ():
+        if field == "labels" and placeholder.name in named.late_names:
+            english = "with onEach, the label {} of the job {} can't come from a step or an item; pass a constant"
+            raise InvalidWorkflow(phrase("nested.late-label", english, label, repr(named.job)))
+
+
+def _inner_jobs(lookup: Lookup, revision: Revision) -> list[Revision]:
+    return [find(lookup, job_id) for job_id in paths_from(revision.job_id, lambda at: find(lookup, at).job.step_jobs)]
+
+
 def _child_trust(lookup: Lookup, named: WorkflowTaskSpec, workflow: Workflow) -> Trust:
     """Return the trust that a child run would have now. Its start and its end check that again."""
     revision = find(lookup, named.job or "")
-    inner = [find(lookup, job_id) for job_id in paths_from(revision.job_id, lambda at: find(lookup, at).job.step_jobs)]
+    inner = _inner_jobs(lookup, revision)
     takes_results = any(reference.task for place, reference in named.references.items() if place[0] != "onlyIf")
     tainted = takes_results and not (revision.job.any_input or (workflow.trust or callers_trust()).trusted)
     trust = replace(revision.trust, trusted=not tainted and all(part.trusted for part in (revision, *inner)))

@@ -37,7 +37,7 @@ def test_the_task_is_a_run_of_the_job(system: System) -> None:
     [
         (STEP | {"env": {"PATH": "/tmp"}, "cwd": "/"}, "cwd, env: a task that names a job has only"),
         (STEP | {"content": "id"}, "content: a task that names a job"),
-        (STEP | {"onEach": True}, "onEach: a task that names a job"),
+        (STEP | {"shards": 2}, "shards: a task that names a job"),
         ({"job": "report"}, "tasks.a: job 'report': the parameter 'day' is required"),
         ({"job": "report", "params": {"day": {"from": "x"}}}, "only a job has parameters"),
         ({"job": "nope"}, "tasks.a: there is no job 'nope'"),
