@@ -58,6 +58,16 @@ class ProblemKind(StrEnum):
         return kind
 
 
+AGENT_KINDS = (
+    ProblemKind.AGENT_LOST,
+    ProblemKind.AGENT_UNREADY,
+    ProblemKind.AGENT_FULL,
+    ProblemKind.NO_AGENT_FITS,
+    ProblemKind.DISK_FULL,
+)
+"""The kinds whose subject can be an agent."""
+
+
 class ProblemDocument(TypedDict):
     """A Problem in REST, RPC and notifications."""
 

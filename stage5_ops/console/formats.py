@@ -53,16 +53,23 @@ def format_duration(seconds: float | None, words: Catalogue) -> str:
 
 
 def format_relative_time(stamp: str | None, now: float, words: Catalogue) -> Markup | str:
-    """Format an ISO 8601 time relative to now, with the exact time as a tooltip."""
+    """Format an ISO 8601 time relative to now, with the exact time as a tooltip.
+
+    A past time has its clock time, and after a day its date. The script shows both in the user's time zone.
+    """
     then = to_seconds_or_none(stamp)
     if not isinstance(stamp, str) or then is None:
         return str(stamp or "–")
-    away = format_duration(int(abs(now - then)) if abs(now - then) >= 1 else 0, words)
-    relative = words("time.in", span=away) if then > now + 1 else words("time.ago", span=away)
-    relative = words("time.now") if abs(now - then) < 1 else relative
-    utc = datetime.fromtimestamp(then, UTC)
+    utc, passed = datetime.fromtimestamp(then, UTC), int(now - then)
+    if passed >= 86_400:
+        text = f"{utc:%Y-%m-%d %H:%M} UTC"
+    elif passed > 0:
+        unit = next(unit for unit in (3600, 60, 1) if passed >= unit)
+        text = words("time.ago", clock=f"{utc:%H:%M} UTC", span=format_duration(passed - passed % unit, words))
+    else:
+        text = words("time.in", span=format_duration(-passed, words)) if passed else words("time.now")
     exactly = f"{utc:%Y-%m-%d %H:%M:%S}.{utc.microsecond // 1000:03d} UTC"
-    return Markup('<time class="moment" datetime="{}" title="{}">{}</time>').format(stamp, exactly, relative)
+    return Markup('<time class="moment" datetime="{}" title="{}">{}</time>').format(stamp, exactly, text)
 
 
 def format_elapsed(since: float | None, now: float, words: Catalogue) -> Markup:

@@ -61,7 +61,12 @@ const formats = {
   lasts: (time) => span(Math.max(0, passed(time))),
   moment: (time) => {
     const seconds = passed(time);
-    return Math.abs(seconds) < 1 ? units.now : put(seconds < 0 ? units.in : units.ago, span(Math.abs(seconds)));
+    if (seconds < 1) return seconds > -1 ? units.now : put(units.in, span(-seconds));
+    const then = new Date(time.dateTime);
+    const date = new Date(then - 60000 * then.getTimezoneOffset()).toISOString().slice(0, 10);
+    if (seconds >= 86400) return `${date} ${formats.hour(time)}`;
+    const unit = [3600, 60, 1].find((size) => seconds >= size);
+    return put(units.ago.replace("{clock}", formats.hour(time)), span(seconds - (seconds % unit)));
   },
 };
 const localize = (page) => {

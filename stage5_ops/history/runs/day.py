@@ -21,7 +21,15 @@ from stage5_ops.base.store.schedules import read_schedules
 from stage5_ops.history.archive.handle import source_of
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.reader import decode_found
-from stage5_ops.history.runs.recent import Failure, Owner, RecentTask, by_owner, failures, recent_tasks
+from stage5_ops.history.runs.recent import (
+    Failure,
+    Owner,
+    RecentTask,
+    by_owner,
+    failures,
+    recent_tasks,
+    recovered_owners,
+)
 from stage5_ops.history.runs.store import read_json
 
 DAY, PERIOD = 86_400, 1800
@@ -38,6 +46,7 @@ class Bar(TypedDict):
     start: int
     end: int
     agents: list[str]
+    """For a failed run, only those on which it failed."""
 
 
 class Row(TypedDict):
@@ -48,6 +57,8 @@ class Row(TypedDict):
     bars: list[Bar]
     next: list[int]
     agents: list[str]
+    failedOn: list[str]
+    """The agents on which a run failed, newest failure first. `agents` begins with them."""
 
 
 class Day(TypedDict):
@@ -83,8 +94,10 @@ class DayReader:
         schedules = self._schedules()
         owners = {owner for owner in (*schedules, *failed, *running) if owner.kind != "name"}
         ordered = sorted(owners, key=lambda owner: (owner not in failed, owner not in running, owner))
+        recovered = recovered_owners(store, failed)
+        groups = sorted(failed.values(), key=lambda group: group[0].owner in recovered)
         return Day(
-            failures=list(failures(store, list(failed.values())[:FAILURES_SHOWN])),
+            failures=list(failures(store, groups[:FAILURES_SHOWN], recovered)),
             failedRuns=len({task.run for task in tasks}) if complete else None,
             rows=[
                 self._row(owner, schedules.get(owner, ()), failed.get(owner, ()), running.get(owner, ()))
@@ -103,18 +116,24 @@ class DayReader:
                 ids += [schedule] if schedule else []
         return found
 
-    def _row(self, owner: Owner, schedule_ids: Sequence[str], *notable: Sequence[RecentTask]) -> Row:
+    def _row(
+        self, owner: Owner, schedule_ids: Sequence[str], failed: Sequence[RecentTask], running: Sequence[RecentTask]
+    ) -> Row:
+        notable = failed, running
         runs = [run for tasks in notable for run in {t.at_ms // 1000 // PERIOD: t.run for t in tasks[::-1]}.values()]
         bars = sorted(self._bars(owner, [run.member for run in runs]), key=lambda bar: (bar["start"], bar["page"]))
         agents, times = {agent for bar in bars for agent in bar["agents"]}, set[int]()
+        for bar in bars:
+            if bar["state"] == Status.FAILED:
+                bar["agents"] = sorted({task.agent for task in failed if task.agent and task.run.page == bar["page"]})
+        failed_on = list(dict.fromkeys(task.agent for task in failed if task.agent))
+        named = [*failed_on, *sorted(agents.difference(failed_on))] or self._places(owner)
         for stored in filter(None, self._store.schedules(schedule_ids[:SCHEDULES_OF_A_JOB])):
             # A schedule that can't be read is listed as failing.
             with suppress(InvalidSchedule):
                 # A runner may see the next time of its job, but not its schedule.
                 times.update(islice(self._times(stored), None if self._patterns is None else 1))
-        return Row(
-            kind=owner.kind, id=owner.id, bars=bars, next=sorted(times), agents=sorted(agents) or self._places(owner)
-        )
+        return Row(kind=owner.kind, id=owner.id, bars=bars, next=sorted(times), agents=named, failedOn=failed_on)
 
     def _places(self, owner: Owner) -> list[str]:
         if self._patterns is not None:

@@ -8,12 +8,15 @@ from common.domain.query import Query
 from common.domain.responses import Page
 from common.domain.stage5.job_patterns import matches
 from common.domain.status import Status
+from common.domain.workflows.dependencies import WorkflowTaskState
 from common.domain.workflows.expansion import task_id_of
+from common.domain.workflows.steps import step_name
 from common.process.tokens import Role
 from common.service import codecs
 from common.service.operations import Document, Operations, reads
 from common.service.workflow_samples import Sampler, many_items
 from common.service.workflows import workflow_document
+from common.store.workflows import StoredWorkflow
 from stage5_ops.base.runs import Kind, RunRef
 from stage5_ops.history.runs.day import Day, DayReader
 from stage5_ops.history.runs.finder import RunFinder
@@ -53,12 +56,25 @@ class StoreRuns(Operations):
             summary = workflow_document(stored, tasks, whole=False) | ({"counts": sample.counts} if sample else {})
             failed = (task_id_of(stored.workflow_id, task.name) for task in tasks if task.status is Status.FAILED)
             summary["failedTask"] = next(failed, None)
-            summaries.append(summary | {"agents": sorted({task.agent for task in tasks if task.agent})})
+            summaries.append(summary | {"agents": _machines(stored, tasks)})
         return summaries
 
     @cached_property
     def _sampler(self) -> Sampler:
         return Sampler(self._store)
+
+
+def _machines(stored: StoredWorkflow, tasks: Sequence[WorkflowTaskState]) -> list[str]:
+    """Return the machines that a workflow has used. Those with a failure come first, because lists show only a few."""
+    rollouts = stored.each
+    places = sorted(
+        (
+            task.status is not Status.FAILED,
+            task.title if task.child and step_name(task.name) in rollouts else task.agent,
+        )
+        for task in tasks
+    )
+    return list(dict.fromkeys(machine for _, machine in places if machine))
 
 
 OPERATIONS = [StoreRuns]

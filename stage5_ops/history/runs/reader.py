@@ -62,6 +62,10 @@ class RunReader:
         pages = self._of_jobs(job_ids, RunQuery("whole" if whole else "brief", RUNS_SHOWN))
         return [pages[job_id].runs for job_id in job_ids]
 
+    def last_ended(self, job_ids: Sequence[str]) -> list[Run]:
+        """Return the newest ended run of each job that has one."""
+        return [run for page in self._of_jobs(job_ids, RunQuery("ended", RUNS_SHOWN)).values() for run in page.runs]
+
     def failing(self, job_ids: Sequence[str], stuck: Collection[str]) -> list[str]:
         """Return those jobs whose newest ended run failed, whose newest is stuck, or whose schedule started none.
 

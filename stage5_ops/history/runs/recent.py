@@ -1,6 +1,6 @@
 """The tasks that run or have failed lately, by their job or schedule. Internal."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple, TypedDict
 
@@ -11,12 +11,15 @@ from common.domain.status import Status
 from common.domain.task import Task
 from common.domain.timestamps import to_ms_or_zero
 from common.domain.workflows.expansion import name_of
-from common.store.results import FAILURES
+from common.domain.workflows.steps import step_name
+from common.store.results import FAILURES, RunState
 from common.store.tasks import TaskStore
-from stage5_ops.base.runs import RunRef
+from common.store.workflows import StoredWorkflow
+from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.base.store.runs import read_runs
 from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
+from stage5_ops.history.runs.reader import RunReader
 from stage5_ops.history.runs.store import read_json
 
 
@@ -35,6 +38,10 @@ class RecentTask(NamedTuple):
     agent: str
     run: RunRef
     owner: Owner
+    parent: str = ""
+    """The step that started its run, if that is a child run."""
+    cause: str = ""
+    """The id of the task that failed first in its child run, at any depth."""
 
 
 class Failure(TypedDict):
@@ -53,6 +60,7 @@ class Failure(TypedDict):
     result: str
     at: str
     owner: str
+    recovered: bool
 
 
 def recent_tasks(
@@ -63,10 +71,10 @@ def recent_tasks(
     if archived:
         tasks = store.find(Query((status,), since=since), FAILURES).tasks
         left = {task.workflow for task in tasks if task.workflow and task.task_id not in rows}
-        jobs = {stored.workflow_id: stored.job_id for stored in store.workflows(list(left)) if stored}
-        rows = {task.task_id: _row(task, jobs.get(task.workflow, "")) for task in tasks} | rows
+        runs = {stored.workflow_id: stored for stored in store.workflows(list(left)) if stored}
+        rows = {task.task_id: _row(task, runs.get(task.workflow)) for task in tasks} | rows
     found = []
-    for task_id, at_ms, name, agent, workflow, schedule, job, outer in rows.values():
+    for task_id, at_ms, name, agent, workflow, schedule, job, outer, parent in rows.values():
         run = RunRef("workflow", workflow) if workflow else RunRef("task", task_id)
         if outer and (patterns is None or matches(patterns, outer)):
             owner = Owner(outer, "job")
@@ -76,15 +84,36 @@ def recent_tasks(
             owner = Owner(schedule, "schedule") if schedule else Owner(name, "name")
         else:
             continue
-        found.append(RecentTask(task_id, int(at_ms), agent, run, owner))
-    return found
+        found.append(RecentTask(task_id, int(at_ms), agent, run, owner, parent))
+    return _with_causes(found) if status is Status.FAILED else found
 
 
-def _row(task: Task, outer: str) -> tuple[object, ...]:
-    """Return a task as recent_tasks.lua would. `outer` is the job of its workflow."""
+def _with_causes(tasks: Sequence[RecentTask]) -> list[RecentTask]:
+    """Give each step whose child run has failed the task that caused it, and a machine."""
+    children: dict[str, list[RecentTask]] = {}
+    for task in tasks:
+        children.setdefault(task.parent, []).append(task)
+
+    def traced(task: RecentTask) -> RecentTask:
+        if task.task_id not in children:
+            return task
+        first = _of_newest_run([traced(child) for child in children[task.task_id]])[-1]
+        return task._replace(agent=task.agent or first.agent, cause=first.cause or first.task_id)
+
+    return [traced(task) for task in tasks]
+
+
+def _of_newest_run(group: Sequence[RecentTask]) -> Sequence[RecentTask]:
+    # A step with items fails after them, and has neither an agent nor output.
+    return [task for task in group if task.run == group[0].run and task.agent] or group[:1]
+
+
+def _row(task: Task, workflow: StoredWorkflow | None) -> tuple[object, ...]:
+    """Return a task as recent_tasks.lua would."""
     job, schedule = task.job.job_id if task.job else "", task.spec.tags.get(TAG, "")
     name = task.spec.name or task.task_id
-    return task.task_id, to_ms_or_zero(task.updated_at), name, task.agent, task.workflow, schedule, job, outer
+    outer = (workflow.job_id, workflow.parent or "") if workflow else ("", "")
+    return task.task_id, to_ms_or_zero(task.updated_at), name, task.agent, task.workflow, schedule, job, *outer
 
 
 def by_owner(tasks: Sequence[RecentTask]) -> dict[Owner, list[RecentTask]]:
@@ -95,11 +124,32 @@ def by_owner(tasks: Sequence[RecentTask]) -> dict[Owner, list[RecentTask]]:
     return groups
 
 
-def failures(store: TaskStore, groups: Sequence[Sequence[RecentTask]]) -> Iterator[Failure]:
+def recovered_owners(store: TaskStore, failed: Mapping[Owner, Sequence[RecentTask]]) -> set[Owner]:
+    """Return the jobs and schedules whose newest result is a success that came after their failures."""
+    runs = RunReader(store).last_ended([owner.id for owner in failed if owner.kind == "job"])
+    results: dict[Owner, Run | RunState] = {Owner(run.job_id, "job"): run for run in runs}
+    owners = [owner for owner in failed if owner.kind == "schedule"]
+    hashes = [stored.fields if stored else {} for stored in store.schedules([owner.id for owner in owners])]
+    with suppress(ArchiveUnavailable):
+        results |= {owner: last.state for owner, last in zip(owners, store.last_results(hashes), strict=True) if last}
+    tasks = {task.task_id: task for group in failed.values() for task in group}
+
+    def has_recovered(task: RecentTask) -> bool:
+        # The next child run may be that of another machine, so the outer run decides.
+        if task.parent:
+            return task.parent in tasks and has_recovered(tasks[task.parent])
+        last = results.get(task.owner)
+        return bool(last and last.status is Status.SUCCESS and to_ms_or_zero(last.finished_at) >= task.at_ms)
+
+    return {owner for owner, group in failed.items() if has_recovered(group[0])}
+
+
+def failures(
+    store: TaskStore, groups: Sequence[Sequence[RecentTask]], recovered: Collection[Owner] = ()
+) -> Iterator[Failure]:
     """Describe each group of failed tasks, which has the newest first."""
-    # A step with items fails after them, and has neither an agent nor output.
-    newest = [[task for task in group if task.run == group[0].run and task.agent] or group[:1] for group in groups]
-    tasks = store.each([failed[-1].task_id for failed in newest])
+    newest = [_of_newest_run(group) for group in groups]
+    tasks = store.each([failed[-1].cause or failed[-1].task_id for failed in newest])
     runs = read_runs(store, [group[0].run for group in groups], StoredTask.job_number_text, strict=False)
     for group, failed, task, stored in zip(groups, newest, tasks, runs, strict=True):
         if not isinstance(task, Task):
@@ -108,11 +158,13 @@ def failures(store: TaskStore, groups: Sequence[Sequence[RecentTask]]) -> Iterat
         number = stored.job_number_text or (owner.kind == "job" and _archived_number(store, run, task))
         in_workflow = run.kind == "workflow"
         name = run.id if in_workflow and owner.kind == "name" else owner.id
+        first = failed[-1]
+        steps = [name_of(first.task_id, run.id), *([name_of(task.task_id, task.workflow)] if first.cause else [])]
         yield Failure(
-            taskId=task.task_id,
+            taskId=first.task_id,
             title=f"{name} #{number}" if number else name,
-            step=name_of(task.task_id, run.id).partition(".")[0] if in_workflow else "",
-            agent=task.agent,
+            step=" / ".join(map(step_name, steps)) if in_workflow else "",
+            agent=first.agent,
             others=len(failed) - 1,
             runs=len({member.run for member in group}),
             reason=result.reason if result else None,
@@ -120,6 +172,7 @@ def failures(store: TaskStore, groups: Sequence[Sequence[RecentTask]]) -> Iterat
             result=result.output[-2000:] if result else "",
             at=task.updated_at,
             owner=owner.id,
+            recovered=owner in recovered,
         )
 
 

@@ -1,5 +1,6 @@
 """The pages of agents: their load, state and tasks, with buttons to drain, resume and revoke them."""
 
+from collections import defaultdict
 from contextlib import suppress
 
 from flask import Response, request
@@ -17,6 +18,7 @@ from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
 from stage5_ops.agents.enrollment.documents import EnrolledAgent
 from stage5_ops.agents.enrollment.operations import Enrollment
+from stage5_ops.base.problems import AGENT_KINDS
 from stage5_ops.console.alarms import is_stopping
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import safe_return_path
@@ -31,6 +33,8 @@ class AgentRow(Agent):
 
     identity: EnrolledAgent | None
     stopping: bool
+    problems: list[str]
+    """The summaries of its problems, also of silenced ones."""
 
 
 def list_agents(visit: PageRequest) -> Response:
@@ -86,7 +90,11 @@ def _action_response(visit: PageRequest, verb: str, agent: str, answer: Answer) 
 
 def _agents(visit: PageRequest) -> list[AgentRow]:
     """Return all agents, each with its `identity` if it has joined; also those that have joined but never run."""
-    seen = {one["agent"]: one for one in visit.overview()["agents"]}
+    overview, problems = visit.overview(), defaultdict(list)
+    for problem in overview["problems"]["problems"] if "problems" in overview else ():
+        if problem["kind"] in AGENT_KINDS:
+            problems[problem["subject"]].append(problem["summary"])
+    seen = {one["agent"]: one for one in overview["agents"]}
     try:
         joined = {one["agent"]: one for one in Enrollment.on(visit.context.service).list_joined_agents()}
     except DtsError:
@@ -95,7 +103,10 @@ def _agents(visit: PageRequest) -> list[AgentRow]:
     for name, identity in joined.items():
         one = seen.get(name) or _never_ran(name)
         seen[name] = one | {"labels": one["labels"] or identity["labels"]}
-    return [{**one, "identity": joined.get(name), "stopping": is_stopping(one)} for name, one in seen.items()]
+    return [
+        {**one, "identity": joined.get(name), "stopping": is_stopping(one), "problems": problems[name]}
+        for name, one in seen.items()
+    ]
 
 
 def _never_ran(name: str) -> Agent:

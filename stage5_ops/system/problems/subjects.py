@@ -3,6 +3,7 @@
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.base.problems import AGENT_KINDS
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.servers_store import ExpectedServers
 
@@ -18,7 +19,7 @@ def can_begin(store: TaskStore, problem_id: str) -> bool:
     kind, _, subject = problem_id.partition(":")
     if problem_id in _OF_THE_SYSTEM:
         return True
-    if kind in (Kind.AGENT_LOST, Kind.AGENT_UNREADY, Kind.AGENT_FULL, Kind.NO_AGENT_FITS, Kind.DISK_FULL):
+    if kind in AGENT_KINDS:
         return subject in store.agents()
     if kind == Kind.REDUNDANCY_LOST:
         return any(server.name == subject and server.private_address for server in ExpectedServers(store).all())

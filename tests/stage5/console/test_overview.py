@@ -8,10 +8,13 @@ from selenium.webdriver import Chrome, Keys
 from common.domain.errors import UnknownMethod
 from common.domain.status import Status
 from common.domain.timestamps import from_ms
+from stage5_ops.console.catalogue import load_catalogue
+from stage5_ops.console.formats import format_relative_time
 from stage5_ops.history.runs import day
 from stage5_ops.history.runs.operations import StoreRuns
 from stage5_ops.system.runners.service import RunnerService
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, play, put, start
+from tests.stage5.automation.jobs.flows.stepped import Flows
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, MakeApi, Tokens
 from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import add_sample_schedules, failed
@@ -39,6 +42,40 @@ def test_a_failure_names_its_step_machine_and_last_line(browser: Browser, backen
     for job_id, step in steps.items():
         assert f"{job_id} #1 build on web2 exit code 2 &lt;b&gt;disk full" in card(page, "failures")
         assert f'href="/tasks/{step}">{job_id} #1<' in page
+
+
+def test_a_failure_in_a_child_run_is_shown_with_its_own_machine(browser: Browser, backend: ConsoleBackend) -> None:
+    flows = Flows(backend.redis)
+    flows.put_flow("one", {"install": {}}, item={})
+    flows.put_flow(
+        "release", {"build": {}, "deploy": {"job": "one", "forEach": ["a", "b"], "atOnce": 1, "needs": "build"}}
+    )
+    flows.run("release")
+    for machine, result in ("web3", None), ("web2", failed(2, "disk full")), ("web1", None):
+        backend.ends(backend.run(flows.ready()[0], machine), result)
+    flows.settle()
+    page = browser.get("/").text
+    assert "release #1 · Failed · web2 " in card(page, "timeline") + " "
+    assert "release ✕ web2" in card(page, "timeline")
+    assert "release #1 deploy / install on web2 exit code 2 disk full" in card(page, "failures")
+    # The success on the next machine has repaired nothing.
+    assert "Recovered" not in page
+
+
+def test_a_job_that_has_recovered_is_marked_and_listed_last(browser: Browser, backend: ConsoleBackend) -> None:
+    for job_id, results in ("backup", "+->"), ("sync", "-+>"):
+        put(backend, job_id, PLAIN)
+        play(backend, job_id, results)
+    page = browser.get("/").text
+    assert re.search("backup #2 on agent-1 exit code 3.* sync #1 Recovered", card(page, "failures"))
+    assert page.count('"wrong-text">exit code 3') == 1
+
+
+@pytest.mark.parametrize(
+    ("passed", "text"), [(750, "03:00 UTC (12 min ago)"), (90_000, "1970-01-01 03:00 UTC"), (-90, "in 1 min 30 s")]
+)
+def test_a_past_time_has_its_clock_time(passed: int, text: str) -> None:
+    assert f">{text}<" in format_relative_time("1970-01-01T03:00:00.000Z", 3 * 3600 + passed, load_catalogue("en"))
 
 
 def test_a_failed_backup_is_shown_beside_a_job_that_fails_all_the_time(
@@ -78,7 +115,7 @@ def test_the_timeline_has_pages_and_later_runs_hide_no_failure(
     put(backend, "sync", PLAIN)
     play(backend, "sync", "->++")
     first, second = browser.get("/").text, browser.get("/?page=2").text
-    for shown in ("sync agent-1", "#1 · Failed", "#2 · Running", "#4 · Success"):
+    for shown in ("sync ✕ agent-1", "#1 · Failed", "#2 · Running", "#4 · Success"):
         assert shown in card(first, "timeline")
     assert "backup db1" in card(second, "timeline")
     assert second.count('cy="50%"') >= 23

@@ -169,3 +169,13 @@ def test_old_programs_get_the_alarms_that_they_know(backend: ConsoleBackend) -> 
     old, seen = import_module("stage5_ops.console.alarms"), backend.service.overview()
     for overview in (seen, {name: part for name, part in seen.items() if name != "problems"}):
         assert old.alarms(overview, None, 0) == [old.Alarm("no-leader", "noleader", path="/system")]
+
+
+def test_a_machine_with_a_problem_is_not_green(backend: ConsoleBackend, browser: Browser) -> None:
+    backend.agent("web1")
+    backend.agent("web2")
+    of_a_job = Problem(ProblemKind.RUN_LATE, "web1", "The job web1 is late.", "")
+    finds(backend, Problem(ProblemKind.DISK_FULL, "web2", "Its disk is full.", ""), of_a_job)
+    well, full = browser.get("/agents").text.split("<tr data-key")[1:]
+    assert ("badge a-live" in well, "badge a-live" in full, "Its disk is full." in full) == (True, False, True)
+    assert "badge a-live" not in browser.get("/agents/web2").text

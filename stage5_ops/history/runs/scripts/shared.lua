@@ -8,7 +8,9 @@ local function add_task(run, key, seen, member)
     return
   end
   if run.agents then
-    run.agents[fields(key, 'agent')[1] or ''] = true
+    -- A step of `onEach` with a child run has no agent. Its title is its machine.
+    local agent, child, title, item = unpack(fields(key, 'agent', 'child', 'title', 'itemOf'), 1, 4)
+    run.agents[child and not item and title or agent or ''] = true
   end
   if member and warnings and status == 'SUCCESS' then
     run.warnedTasks = run.warnedTasks or {}
