@@ -20,6 +20,7 @@ _EMPTY = dict.fromkeys(("askedAt", "until", "decidedBy", "decidedAt", "comment",
 def decode_approval(text: str, status: str) -> dict[str, Any]:
     """Read the field `approval` of a task with this status (approvals.lua). Raises ValueError and TypeError."""
     found: dict[str, Any] = {"state": LATER, **_EMPTY, "scheduledBy": [], "writtenBy": [], **json.loads(text)}
+    found.pop("work", None)
     if status != "PENDING" and found["state"] in (LATER, WAITING):
         found["state"] = WITHDRAWN
     return found

@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Iterator, Sequence, Set
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from common.domain.status import Verb
 from common.domain.timestamps import to_seconds_or_zero
@@ -39,7 +39,10 @@ def check_approvals(life: TaskRecords) -> Iterator[Violation]:
         elif entry.verb is Verb.APPROVE:
             approved = True
             people = life.stored.approval if at >= people_since else StoredApproval(0)
-            wrong = [*_wrong_person(entry, people, life.stored.started_by, retried)]
+            starter = life.stored.started_by
+            alone = retried and _asks_alone(retried, starter, life.entries[: at + 1])
+            people, starter = (replace(people, scheduled_by=()), "") if alone else (people, starter)
+            wrong = [*_wrong_person(entry, people, starter, retried)]
             wrong += _wrong_time(entry, life.stored.approval, asked, life.stored, since_retry)
             wrong += _wrong_role(entry, asked)
             evidence = tuple(one.raw for one in (retried, asked, entry) if one)
@@ -103,6 +106,21 @@ def _approval_at(entries: Sequence[Entry], at: float) -> Entry | None:
 def open_until(entries: Sequence[Entry]) -> float:
     """Return when the request for an approval expires that a task waits for; 0 if it waits for none."""
     return to_seconds_or_zero(entries[-1].more.get("until")) if entries and entries[-1].verb is Verb.ASK else 0.0
+
+
+def _asks_alone(retried: Entry, starter: str, entries: Sequence[Entry]) -> bool:
+    """Return whether only the caller of a retry has asked for the approval that is the last of these entries.
+
+    That caller must be the starter, or somebody else must have approved the same work since the last rejection.
+    """
+    retrier, work = _identity(str(retried.more.get("by", ""))), set(entries[-1].more.get("work", ()))
+    approved = False
+    for entry in entries[:-1]:
+        # The first retry in a child run records the work that was approved for the step around it.
+        by_another = entry.verb is Verb.RETRY or _identity(str(entry.more.get("by", ""))) != _identity(starter)
+        same = bool(work) and work <= set(entry.more.get("work", ()))
+        approved = entry.verb is not Verb.REJECT and (approved or (by_another and same))
+    return bool(retrier) and (approved or retrier == _identity(starter))
 
 
 def _wrong_person(approve: Entry, rule: StoredApproval, started_by: str, retried: Entry | None) -> Iterator[str]:

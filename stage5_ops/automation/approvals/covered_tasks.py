@@ -1,6 +1,7 @@
 """Describes the tasks that a request for approval covers, also those in the child runs of its steps. Internal."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
 
 from pydantic.alias_generators import to_camel
 
@@ -125,6 +126,11 @@ class CoveredTasks:
 def run_of(task: Task) -> JobRun:
     """Return the run of a job that a task belongs to, or an empty one."""
     return task.job or JobRun("", 0, {}, "")
+
+
+def approval_of(task: Task) -> Any:
+    """Return the approval of a task; it is empty if the task needs none."""
+    return run_of(task).approval or {}
 
 
 def step_name(task: Task) -> str:

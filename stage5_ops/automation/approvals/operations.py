@@ -15,9 +15,10 @@ from common.service.audit import Audited, AuditRecorder, audit_entry
 from common.service.operations import Document, Operations, changes, reads
 from common.store.tasks import TaskStore
 from stage5_ops.automation.approvals import refusals
+from stage5_ops.automation.approvals.covered_tasks import approval_of
 from stage5_ops.automation.approvals.refusals import Refusal
 from stage5_ops.automation.approvals.requests import RequestReader
-from stage5_ops.automation.approvals.store import ApprovalStore
+from stage5_ops.automation.approvals.store import ApprovalStore, Decision
 
 PATH = "/api/v1/tasks/{taskId}"
 LONGEST_COMMENT = 500
@@ -92,9 +93,8 @@ class StoreApprovals(Operations):
         if tasks is None or len(tasks) != 1:
             return self._noted(_without_request(tasks), run_id, by, decision)
         task_id = tasks[0].task_id
-        before = self._requests.details(tasks[0])
-        seen = asked_at or before["askedAt"] or ""
-        answer = self._approvals.decide(task_id, decision, comment, seen, by=by, admin=admin)
+        seen, work = asked_at or approval_of(tasks[0])["askedAt"] or "", self._requests.work(tasks[0])
+        answer = self._approvals.decide(task_id, Decision(decision, comment, seen, work), by=by, admin=admin)
         # Not the script's NOT_FOUND: a task that has left Redis can be in the archive.
         task = self._store.get(task_id)
         if task is None:
@@ -102,7 +102,8 @@ class StoreApprovals(Operations):
         request = _for_caller(self._requests.details(task), by, admin=admin)
         if answer in (Answer.OK, Answer.SAME):
             return {"answer": Answer(answer), "request": request}
-        return self._noted(_refused(refusals.BY_ANSWER.get(answer) or refusals.closed(request)), task_id, by, decision)
+        refusal = refusals.own(request) if answer == "OWN" else refusals.BY_ANSWER.get(answer)
+        return self._noted(_refused(refusal or refusals.closed(request)), task_id, by, decision)
 
     def _noted(self, outcome: Document, task_id: str, by: str, decision: str) -> Document:
         """Record a refusal in the audit log, and return the outcome."""

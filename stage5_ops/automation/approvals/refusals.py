@@ -59,12 +59,23 @@ def refusal_for(request: Mapping[str, Any], by: str, *, admin: bool) -> Refusal 
     if "/" not in by:
         return BY_ANSWER["ANONYMOUS"]
     if caller_id(by) in map(caller_id, request["requestedBy"]):
-        return BY_ANSWER["OWN"]
+        return own(request)
     if admin:
         return None
     if request["role"] != "operator":
         return BY_ANSWER["ROLE"]
     return BY_ANSWER["AUTHOR"] if caller_id(by) in map(caller_id, request["writtenBy"]) else None
+
+
+def own(request: Mapping[str, Any]) -> Refusal:
+    """Return the refusal for somebody who has asked for the run. If two have, say how they can go on."""
+    if "/" not in request["startedBy"] or len(set(map(caller_id, request["requestedBy"]))) < 2:
+        return BY_ANSWER["OWN"]
+    english = (
+        "you have started or retried this run, and no earlier approval lets you decide, so another person must decide. "
+        "If {} cancels the waiting tasks and retries the run, those who retried it before can decide"
+    )
+    return Refusal(OWN, phrase("approval.both", english, request["startedBy"]))
 
 
 def closed(request: Mapping[str, Any]) -> Refusal:

@@ -3,14 +3,14 @@
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache
-from typing import Any
 
 from common.domain.stage5.approval import LATER, WAITING, WITHDRAWN, decode_approval
 from common.domain.task import Task
 from common.service.operations import Document
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
-from stage5_ops.automation.approvals.covered_tasks import CoveredTasks, run_of, step_name
+from stage5_ops.automation.approvals.covered_tasks import CoveredTasks, approval_of, run_of, step_name
+from stage5_ops.automation.approvals.same_work import earlier_approvers, requesters, work_of
 from stage5_ops.automation.approvals.store import ApprovalStore
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
@@ -40,8 +40,10 @@ class RequestReader:
 
     def summaries(self, task_ids: Sequence[str]) -> list[Document]:
         """Return the requests of these tasks, without what they run."""
-        tasks = (task for task in self._store.each(task_ids) if isinstance(task, Task) and _approval(task))
-        return [self._summary(task, [task]) for task in tasks]
+        tasks = (task for task in self._store.each(task_ids) if isinstance(task, Task) and approval_of(task))
+        return [
+            self._summary(task, self._sharing(task) if approval_of(task)["retriedBy"] else [task]) for task in tasks
+        ]
 
     def candidates(self, run_id: str) -> list[Task] | None:
         """Return the task with this id if it needs an approval; None if the id is unknown.
@@ -51,17 +53,17 @@ class RequestReader:
         return one that shows how the workflow's approval stands.
         """
         task = self._store.get(run_id)
-        if task and _approval(task).get("state") == WITHDRAWN:
+        if task and approval_of(task).get("state") == WITHDRAWN:
             return [self._still_waiting(task) or task]
-        if task and (_approval(task).get("state"), _approval(task).get("scope")) != (LATER, "workflow"):
-            return [task] if _approval(task) else []
+        if task and (approval_of(task).get("state"), approval_of(task).get("scope")) != (LATER, "workflow"):
+            return [task] if approval_of(task) else []
         members = self._members(task.workflow if task else run_id)
         if members is None:
             return [task] if task else None
         if task:
             members = [one for one in members if _group_of(one) == _group_of(task)]
-        waiting = {_group_of(one): one for one in reversed(members) if _approval(one)["state"] == WAITING}
-        newest = sorted(members, key=lambda one: _approval(one)["askedAt"] or "", reverse=True)
+        waiting = {_group_of(one): one for one in reversed(members) if approval_of(one)["state"] == WAITING}
+        newest = sorted(members, key=lambda one: approval_of(one)["askedAt"] or "", reverse=True)
         return list(reversed(waiting.values())) or ([] if task else self._waiting_inside(run_id)) or newest[:1]
 
     def _waiting_inside(self, workflow_id: str) -> list[Task]:
@@ -79,37 +81,46 @@ class RequestReader:
 
     def details(self, task: Task) -> Document:
         """Return the request of a task, with all that a decision on it is for."""
+        members, undecided = self._sharing(task), approval_of(task)["state"] in (WAITING, LATER)
+        # After the decision, today's jobs would not be what the approver has seen.
+        tasks = list(CoveredTasks(self._store, with_child_runs=undecided).of(members))
+        return self._summary(task, members) | {"tasks": tasks}
+
+    def work(self, task: Task) -> dict[str, list[str]]:
+        """Return the work of each task in the open request of this one; see `work_of`."""
+        return work_of(self._store, self._sharing(task)) if approval_of(task)["state"] == WAITING else {}
+
+    def _sharing(self, task: Task) -> list[Task]:
+        """Return the tasks that share the request of this one."""
         members = [task]
-        if (approval := _approval(task))["scope"] != "task":
+        if (approval := approval_of(task))["scope"] != "task":
             members = [one for one in self._members(task.workflow) or members if _group_of(one) == _group_of(task)]
             if approval["state"] == WAITING:
-                members = [one for one in members if not one.status.final and _approval(one)["state"] != "approved"]
+                members = [one for one in members if not one.status.final and approval_of(one)["state"] != "approved"]
             else:
-                members = [one for one in members if _approval(one)["askedAt"] in (approval["askedAt"], None)]
-        # After the decision, today's jobs would not be what the approver has seen.
-        tasks = list(CoveredTasks(self._store, with_child_runs=approval["state"] in (WAITING, LATER)).of(members))
-        return self._summary(task, members) | {"tasks": tasks}
+                members = [one for one in members if approval_of(one)["askedAt"] in (approval["askedAt"], None)]
+        return members
 
     def _still_waiting(self, cancelled: Task) -> Task | None:
         """Return a task that waits for the same request. Notifications link to it by the id of its first task."""
-        asked_at, group = _approval(cancelled)["askedAt"], _group_of(cancelled)
+        asked_at, group = approval_of(cancelled)["askedAt"], _group_of(cancelled)
         members = self._members(cancelled.workflow) if cancelled.workflow else None
-        waiting = (one for one in members or () if _approval(one)["state"] == WAITING)
-        return next((one for one in waiting if (_approval(one)["askedAt"], _group_of(one)) == (asked_at, group)), None)
+        waiting = (one for one in members or () if approval_of(one)["state"] == WAITING)
+        return next(
+            (one for one in waiting if (approval_of(one)["askedAt"], _group_of(one)) == (asked_at, group)), None
+        )
 
     def _members(self, workflow_id: str) -> list[Task] | None:
         (stored,) = self._store.workflows([workflow_id])
-        return [one for one in self._store.get_many(stored.task_ids) if one and _approval(one)] if stored else None
+        return [one for one in self._store.get_many(stored.task_ids) if one and approval_of(one)] if stored else None
 
     def _summary(self, task: Task, members: Sequence[Task]) -> Document:
-        approval = dict(_approval(task))
+        approval = dict(approval_of(task))
         run = run_of(task)
         if approval["scope"] == "workflow" and (stored := self._store.workflows([task.workflow])[0]):
             # The task itself can be the run of another job.
             run = stored.job or run
-        others = [
-            one for member in members for one in (*_approval(member)["scheduledBy"], _approval(member)["retriedBy"])
-        ]
+        approvers = earlier_approvers(self._store, members) if approval["state"] == WAITING else {}
         return {
             "taskId": task.task_id,
             "workflowId": task.workflow or None,
@@ -120,13 +131,10 @@ class RequestReader:
             "params": dict(run.params),
             "startedBy": run.started_by,
             **approval,
-            "writtenBy": list(dict.fromkeys(who for one in (task, *members) for who in _approval(one)["writtenBy"])),
-            "requestedBy": list(dict.fromkeys(filter(None, [run.started_by, *others]))),
+            "writtenBy": list(dict.fromkeys(who for one in (task, *members) for who in approval_of(one)["writtenBy"])),
+            "requestedBy": list(dict.fromkeys(who for one in (task, *members) for who in requesters(one, approvers))),
+            "approvedBefore": list(dict.fromkeys(approvers.values())) if len(approvers) == len(members) else [],
         }
-
-
-def _approval(task: Task) -> Any:
-    return run_of(task).approval or {}
 
 
 def _group(task_id: str, workflow_id: str, scope: str) -> tuple[str, str]:
@@ -135,4 +143,4 @@ def _group(task_id: str, workflow_id: str, scope: str) -> tuple[str, str]:
 
 
 def _group_of(task: Task) -> tuple[str, str]:
-    return _group(task.task_id, task.workflow, _approval(task)["scope"])
+    return _group(task.task_id, task.workflow, approval_of(task)["scope"])

@@ -41,6 +41,7 @@ class ApprovalSummary(TaskApproval):
     params: dict[str, Any]
     started_by: str
     requested_by: list[str]
+    approved_before: list[str] = Field(default=[], description="after a retry, who has approved the same work")
     refusal: ApprovalRefusal | None
 
 
@@ -125,7 +126,7 @@ def get_approval(context: Context, request: Request) -> Reply:
 
 
 def approve_task(context: Context, request: Request) -> Reply:
-    """Approve a task that waits for it, and all that share its request. Who started, scheduled or retried the run
+    """Approve a task that waits for it, and all that share its request. Those in its `requestedBy`
     can't, even as an admin. Repeating it changes nothing.
     """
     return _decide(context, request, StoreApprovals.on(context.service).approve_task)

@@ -1,10 +1,24 @@
 """ApprovalStore: finds the tasks that wait for an approval, and stores decisions. Internal."""
 
+from collections.abc import Mapping, Sequence
+from itertools import compress
+from typing import NamedTuple
+
+from common.domain.formatting import compact_json
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.approvals.keys import waiting_key
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
+
+
+class Decision(NamedTuple):
+    """A decision on the request that was made at `asked_at`. See same_work.py for `work`."""
+
+    state: str
+    comment: str
+    asked_at: str
+    work: Mapping[str, Sequence[str]]
 
 
 class ApprovalStore:
@@ -21,8 +35,21 @@ class ApprovalStore:
         fields = StoredTask.status, StoredTask.approval_json, StoredTask.workflow_id
         return dict(zip(ids, read_tasks(self._store, ids, *fields, strict=False), strict=True))
 
-    def decide(self, task_id: str, decision: str, comment: str, asked_at: str, *, by: str, admin: bool) -> str:
-        """Decide on the request that was made at `asked_at`. Returns the answer of decide.lua."""
+    def decide(self, task_id: str, decision: Decision, *, by: str, admin: bool) -> str:
+        """Decide on the request of a task. Returns the answer of decide.lua."""
         keys = self._store.keys
         used = [keys.task(task_id), keys.delayed, keys.pending, keys.bell, keys.expiring, self._waiting]
-        return str(self._scripts.call("decide", by, used, [task_id, decision, comment, asked_at, int(admin)]))
+        state, comment, asked_at, work = decision
+        return str(
+            self._scripts.call("decide", by, used, [task_id, state, comment, asked_at, int(admin), compact_json(work)])
+        )
+
+
+def attempts_with_artifacts(store: TaskStore, task_ids: Sequence[str]) -> dict[str, int]:
+    """Return the last attempt of each task, by id, if that attempt has artifacts. Raises Unavailable."""
+    attempts = [task.attempt for task in read_tasks(store, task_ids, StoredTask.attempt, strict=False)]
+    last = list(zip(task_ids, attempts, strict=True))
+    with redis_errors(), store.redis.pipeline(transaction=False) as pipe:
+        for task_id, attempt in last:
+            pipe.hexists(store.keys.task(task_id), f"artifacts:{attempt}")
+        return dict(compress(last, pipe.execute()))

@@ -60,7 +60,7 @@ GUARDS = (
         ("approval: the start gate refuses it", f"{STORE}/start.lua", "stopped or found[9] or", "stopped or"),
         ("approval: the end uses it up", f"{STAGE_5}/tasks.lua", "if approval then", "if false then"),
         ("approval: a retry needs a new one", f"{STORE}/retry.lua", "found[10], found[11],", "found[10], false,"),
-        ("approval: not by who asked for the run", DECIDE, "  if has_caller({", "  if false and has_caller({"),
+        ("approval: not by who asked for the run", DECIDE, "has_caller(requesters(member))", "false"),
         ("approval: not without a token", DECIDE, "elseif not caller then", "elseif false then"),
         ("approval: not after its expiry", DECIDE, "or now) <= now then", "or now) <= 0 then"),
         ("approval: not for another request", DECIDE, "approval.askedAt ~= seen", "false"),

@@ -1,6 +1,6 @@
 -- Tasks that wait for an approval (stage5_ops/automation/approvals).
 -- No script gives a task to an agent while it has the field `unapproved`. Its field `approval` is JSON with the rule
--- (role, within, scope) and the `state` of the current request.
+-- (role, within, scope) and the `state` of the current request. Its `work` is what a second person has approved.
 
 -- Returns the prefix that the ids of a request's tasks have. Without one, the request is for this task alone.
 local function approval_prefix(id, workflow, scope)
@@ -188,14 +188,16 @@ local function step_name(id, workflow)
 end
 
 -- Returns the rule that a child run inherits: the strictest one of the steps around it, and of their jobs as they are
--- now. Also returns whether one of these jobs now needs an approval that the steps did not get.
+-- now. Also returns whether one of these jobs now needs an approval that the steps did not get, and the work
+-- that was approved for the nearest step.
 local function inherited_rule(workflow)
-  local rule, given, lacking, seen = nil, 0, false, {}
+  local rule, given, lacking, seen, work = nil, 0, false, {}, nil
   local step = workflow and fields(space .. 'workflow:' .. workflow, 'parent')[1]
   while step and not seen[step] do
     local text, outer = unpack(fields(space .. 'task:' .. step, 'approval', 'workflow'), 1, 2)
     local had, newer = decoded(text), outer and newer_rule(space .. 'workflow:' .. outer, step_name(step, outer))
     given = math.max(given, had.state == 'approved' and strictness(had) or 0)
+    work = work or had.state == 'approved' and had.work or nil
     lacking = lacking or strictness(newer) > given
     for _, found in ipairs({ had, newer or nil }) do
       if strictness(found) > strictness(rule) then
@@ -205,7 +207,7 @@ local function inherited_rule(workflow)
     seen[step] = true
     step = outer and fields(space .. 'workflow:' .. outer, 'parent')[1]
   end
-  return rule, lacking
+  return rule, lacking, work
 end
 
 -- Called with a new task that has its own approval. In a child run, that approval can't lower the role of the runs around it.
@@ -222,15 +224,19 @@ end
 -- `retried_alone`, without that step.
 local function present_rule(task, workflow, text, step, retried_alone)
   local own, whole = newer_rule(task, step), workflow and newer_rule(space .. 'workflow:' .. workflow, step)
-  local inherited, lacking = inherited_rule(workflow)
+  local inherited, lacking, work = inherited_rule(workflow)
+  local covered = not (text or own or whole or lacking)
   whole = whole or (lacking or retried_alone) and inherited
   local rule = text and decoded(text) or whole or own
   if not rule then
     return
   end
+  -- Not from `text`, which can be the rule of the task for another machine.
+  local before = text and decoded(fields(task, 'approval')[1]) or {}
   local admin = math.max(strictness(own), strictness(whole), strictness(inherited)) == 2
   return { within = rule.within, role = admin and 'admin' or rule.role,
     scope = not text and (whole and 'workflow' or fields(task, 'itemOf')[1] and 'shards') or rule.scope,
+    work = covered and work or before.state ~= 'rejected' and before.work or nil,
     scheduledBy = rule.scheduledBy, writtenBy = rule.writtenBy, retriedBy = fields(task, 'retriedBy')[1] or rule.retriedBy }
 end
 
@@ -321,4 +327,5 @@ local function on_retry(task, workflow, text, job, named, follows, with_step)
   end
   local alone = workflow and not with_step and fields(space .. 'workflow:' .. workflow, 'parent')[1]
   return rule, (rule and not text and ',"approvalAdded":true' or '') .. (alone and ',"alone":true' or '')
+    .. (rule and not text and rule.work and ',"work":' .. cjson.encode(rule.work.parts) or '')
 end

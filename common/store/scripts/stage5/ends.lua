@@ -39,19 +39,31 @@ local function union(...)
   return items[1] and items
 end
 
--- Returns who wrote the revision that a task or workflow is a run of, if that is still kept.
+-- Returns the person or token in a `by`, or nil; see stage5_ops/access/login/identity.py.
+local function identity(text)
+  return string.match(text, '/.*(~%x+)$') or string.match(text, '/(.+)$')
+end
+
+-- Returns who wrote the revision that a task or workflow is a run of, if that is still kept; or who
+-- submitted a workflow without a job.
 local function author_of(run)
-  local job, revision = unpack(fields(run, 'job', 'jobRevision'), 1, 2)
-  return job and decoded(fields(space .. 'job:' .. job .. ':revisions', revision .. ':about')[1]).updatedBy or nil
+  local job, revision, submitter = unpack(fields(run, 'job', 'jobRevision', 'createdBy'), 1, 3)
+  if not job then
+    return identity(submitter or '') and submitter
+  end
+  return decoded(fields(space .. 'job:' .. job .. ':revisions', revision .. ':about')[1]).updatedBy
 end
 
 -- Returns the field `lineage` for the runs that this one causes: the `jobs` that have led to them, who has scheduled or
 -- retried those (`askers`), and who wrote them (`authors`). These people can't approve the new runs.
-local function lineage_after(run)
-  local found = fields(run, 'lineage', 'job', 'scheduledBy', 'retriers', 'writtenBy')
+-- If the starter has retried the `step` of a child run, earlier retries don't count for that child run.
+local function lineage_after(run, step)
+  local found = fields(run, 'lineage', 'job', 'scheduledBy', 'retriers', 'writtenBy', 'jobStartedBy')
+  local retrier = step and identity(fields(step, 'retriedBy')[1] or '')
+  local retriers = retrier and retrier == identity(found[6] or '') and {} or decoded(found[4])
   local before = decoded(found[1])
   return cjson.encode({ jobs = union(before.jobs or {}, { found[2] or nil }),
-    askers = union(before.askers or {}, decoded(found[3]), decoded(found[4])),
+    askers = union(before.askers or {}, decoded(found[3]), retriers),
     authors = union(before.authors or {}, decoded(found[5]), { author_of(run) }) })
 end
 
@@ -92,7 +104,7 @@ local function link_run(run, id, from)
   if kind == 'parent' then
     local step = space .. 'task:' .. cause
     redis.call('HSET', step, 'child', id, 'childRound', round)
-    redis.call('HSET', run, 'lineage', lineage_after(space .. 'workflow:' .. fields(step, 'workflow')[1]))
+    redis.call('HSET', run, 'lineage', lineage_after(space .. 'workflow:' .. fields(step, 'workflow')[1], step))
     pass_people_up(run, step)
     return wake_step(cause)
   elseif kind == 'follows' then
@@ -186,6 +198,6 @@ local function note_retry(task, workflow)
   if child and child == workflow and step_is(space .. 'task:' .. parent, 'open', round or 0) then
     redis.call('HSET', space .. 'task:' .. parent, 'childRound', round or 0)
     wake_step(parent)
-    redis.call('HSET', run, 'lineage', lineage_after(space .. 'workflow:' .. outer))
+    redis.call('HSET', run, 'lineage', lineage_after(space .. 'workflow:' .. outer, space .. 'task:' .. parent))
   end
 end

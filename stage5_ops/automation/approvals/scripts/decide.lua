@@ -2,16 +2,12 @@
 -- KEYS    8 the task's hash  9 queue:delayed  10 queue:pending  11 bell:pending  12 tasks:expiring  13 approvals:waiting
 --         The other tasks are found in the store, so the script builds their keys.
 -- ARGV    3 id  4 'approved' or 'rejected'  5 a comment or ''  6 when the request was made, as the caller saw it
---         7 '1' if the caller is an admin
+--         7 '1' if the caller is an admin  8 JSON: the parts of each task's work, by id (same_work.py)
 -- Returns OK; SAME: this caller has decided so before; NOT_FOUND; CLOSED: no request is open, or it has just expired;
 --         RENEWED: another request is open; ANONYMOUS: the caller has no token; OWN: the caller asked for the run;
 --         AUTHOR: the caller wrote a part of it, and is not an admin; ROLE: it needs an admin
 local id, decision, comment, seen, admin = unpack(ARGV, 3, 7)
-
--- Returns the person or token in a `by`, or nil; see stage5_ops/access/login/identity.py.
-local function identity(text)
-  return string.match(text, '/.*(~%x+)$') or string.match(text, '/(.+)$')
-end
+local work = decoded(ARGV[8])
 
 local caller = identity(by)
 
@@ -23,13 +19,42 @@ local function has_caller(people)
   end
 end
 
+local function was_approved(member)
+  local before, parts = member.approval.work, work[member.id]
+  return before and parts and #union(before.parts, parts) == #before.parts
+end
+
+-- Returns who has asked for a task. A retry is the request of its caller alone, if a second person has approved the
+-- same work before, or if that caller has also started the run.
+local function requesters(member)
+  local starter, retrier = fields(member.task, 'jobStartedBy')[1] or '', member.approval.retriedBy or ''
+  if identity(retrier) and (was_approved(member) or identity(retrier) == identity(starter)) then
+    return { retrier }
+  end
+  return { starter, retrier, unpack(member.approval.scheduledBy or {}) }
+end
+
+-- Otherwise, a retry of its step would bring back a rejected item as work that was approved before.
+local function forget_work_of_step(item)
+  local step = space .. 'task:' .. (fields(item.task, 'itemOf')[1] or '')
+  local approval = decoded(fields(step, 'approval')[1])
+  if approval.work then
+    approval.work = nil
+    redis.call('HSET', step, 'approval', cjson.encode(approval))
+  end
+end
+
 local function approve(member)
-  local approval, task = member.approval, member.task
+  local approval, task, parts = member.approval, member.task, work[member.id]
+  if not was_approved(member) then
+    approval.work = parts and { by = by, parts = parts }
+  end
   approval.state, approval.askedAt, approval.decidedBy, approval.decidedAt = 'approved', seen, by, stamp
   approval.comment = comment ~= '' and comment or nil
   redis.call('HDEL', task, 'unapproved', 'waiting', 'waitingIds')
   redis.call('ZREM', KEYS[13], member.id)
   note_approval(member.id, task, approval, 'approve', (admin ~= '1' and ',"byOperator":true' or '')
+    .. (parts and ',"work":' .. cjson.encode(parts) or '')
     .. (comment ~= '' and ',"comment":' .. cjson.encode(comment) or ''))
   if not member.needs then
     restart_deadline(KEYS[12], task, member.id)
@@ -61,7 +86,7 @@ end
 local members = approval_members(id, approval.scope)
 for _, member in ipairs(members) do
   local rule = member.approval
-  if has_caller({ fields(member.task, 'jobStartedBy')[1] or '', rule.retriedBy or '', unpack(rule.scheduledBy or {}) }) then
+  if has_caller(requesters(member)) then
     return 'OWN'
   elseif admin ~= '1' and rule.role ~= 'operator' then
     return 'ROLE'
@@ -75,6 +100,9 @@ if decision == 'approved' then
     approve(member)
   end
 else
+  for _, member in ipairs(members) do
+    forget_work_of_step(member)
+  end
   close_request(members, { state = 'rejected', askedAt = seen, decidedBy = by, decidedAt = stamp,
     comment = comment ~= '' and comment or nil })
   notable({ event = 'rejected', taskId = id, data = { decidedBy = by, comment = comment, scope = approval.scope } })

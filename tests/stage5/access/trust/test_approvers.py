@@ -11,7 +11,7 @@ def test_the_author_of_any_job_of_a_run_cannot_approve_it_unless_an_admin(office
     run = office.post("boss", "workflows", **steps(build={"job": "build"}, go={"job": "deploy"}))
     office.put("bob", "jobs/build", task={"content": "./later"})
 
-    assert office.get(f"tasks/{run}.go/approval")["writtenBy"] == ["api-1/ann", "api-1/root"]
+    assert office.get(f"tasks/{run}.go/approval")["writtenBy"] == ["api-1/ann", "api-1/root", "api-1/boss"]
     assert "you have written" in office.refused("ann", "POST", f"tasks/{run}/approve")
     assert "you have started" in office.refused("boss", "POST", f"tasks/{run}/approve")
     office.post("root", f"tasks/{run}/approve")

@@ -112,7 +112,7 @@ def test_automatic_attempts_need_no_approval_but_a_retry_does(store: Store) -> N
     store.finish(run, fails=True)
     assert [*store.store.retry([run], BOB), *store.store.retry([run], BOB)] == [Answer.OK, Answer.SAME]
     assert (store.state(run), store.ready()) == ("PENDING waiting", [])
-    assert [store.approve(run, one) for one in (ANN, BOB, CAT)] == ["OWN_APPROVAL", "OWN_APPROVAL", "OK"]
+    assert [store.approve(run, one) for one in (BOB, CAT)] == ["OWN_APPROVAL", "OK"]
     assert store.ready() == [run]
 
 

@@ -22,7 +22,8 @@ approval.scope = approval.scope == 'workflow' and 'workflow' or 'shards'
 -- The approval of the step was given for its whole list.
 local function pass_approval(id, task)
   redis.call('HDEL', task, 'unapproved')
-  note_approval(id, task, approval, 'approve', ',"withStep":' .. cjson.encode(step_id))
+  note_approval(id, task, approval, 'approve', ',"withStep":' .. cjson.encode(step_id)
+    .. (approval.work and ',"work":' .. cjson.encode(approval.work.parts) or ''))
 end
 
 local function release(id)
