@@ -64,7 +64,7 @@ class Options(_SharedOptions, total=False):
 class StepOptions(_SharedOptions, total=False):
     """The options of `Step.options`. `at_once` and `stop_after` are for the steps that `map` returns."""
 
-    at_once: int | None
+    at_once: int | str | list[int | str] | None
     stop_after: int | None
 
 

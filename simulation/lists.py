@@ -5,6 +5,7 @@ from random import Random
 
 from common.domain.task import Task
 from common.domain.workflows.workflow import Workflow
+from simulation.rollouts import WIDTHS
 
 BATCH = 3
 """How many items one script creates in a simulation, so that a crash can interrupt a short list."""
@@ -22,7 +23,8 @@ def list_workflow(random: Random) -> Workflow:
         "forEach": {"task": "list"},
         "returns": "json",
         "when": random.choice(("success", "always")),
-        **{limit: random.randint(1, 3) for limit in ("atOnce", "stopAfter") if random.random() < 0.7},
+        "atOnce": random.choice((None, 2, 3, *WIDTHS)),
+        "stopAfter": random.choice((None, 1, 2, 3)),
     }
     tasks = {
         "prepare": {"content": "run 0.05 1 1"},

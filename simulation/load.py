@@ -16,6 +16,7 @@ from dts_client.status import Submitted
 from dts_tools.doctor.history.records import ClientCall
 from simulation.lists import list_workflow
 from simulation.plan import TaskKind
+from simulation.rollouts import rollout_workflow
 from simulation.threads import WALL, now
 
 CLIENTS = 4
@@ -111,6 +112,19 @@ class Load:
                 self._request("cancel", [step], partial(self._cancelled, [step]))
             with suppress(DtsError):
                 self._client.retry(random.choice((names, names, [step], [f"{step}.{random.randrange(3)}"])), "client")
+        self.busy -= 1
+
+    def run_rollout(self, workflow_id: str) -> None:
+        """Run a client that submits a rollout with a rollback, and retries or cancels some of its tasks. Internal."""
+        self.busy += 1
+        random, workflow = self._random, rollout_workflow(self._random)
+        names = [f"{workflow_id}.{name}" for name in ("check", "deploy.0", "deploy.1", "deploy.2", "undo.0")]
+        now.loop.sleep(random.random() * self.over)
+        self._request("workflow", names[:2], partial(self._started, workflow_id, workflow, names[:2]))
+        for _ in range(LIST_RETRIES):
+            if random.random() < CANCELLED:
+                self._request("cancel", names[1:2], partial(self._cancelled, names[1:2]))
+            self._retry(random.choice((names, names, [random.choice(names)])))
         self.busy -= 1
 
     def _retry(self, task_ids: Sequence[str]) -> None:

@@ -13,6 +13,7 @@ from common.domain.result import Reason, Result, TerminationProof, failure, stop
 from common.domain.task import Task
 from dts_tools.doctor.history.records import JournalLine
 from simulation.lists import item_fails, returned_by
+from simulation.rollouts import machine_fails
 from simulation.threads import WALL, Event, now, process
 from stage1_mvp.agent.running_tasks import CancelToken
 from stage1_mvp.agent.safety.fence import BY, KillResult
@@ -124,7 +125,7 @@ class SimulatedExecutor:
             # The runner catches the exception that kills its thread, and takes the next task.
             raise GreenletExit
         seconds, code, *tries = str(task.spec.content).split()[1:]
-        if item_fails(task):
+        if item_fails(task) or machine_fails(task):
             code = "1"
         succeeds = bool(tries) and task.attempt > int(tries[0])
         command = SimulatedCommand(self._machine, task, float(seconds), 0 if succeeds else int(code))

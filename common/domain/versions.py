@@ -119,6 +119,7 @@ def features_used(
         if isinstance(task, WorkflowTaskSpec) and _uses_steps(task):
             used.add(STEPS)
             used.update([RELEASES] if _runs_job_on_each(task) else [])
+            used.update([RELEASES] if task.reached or isinstance(task.at_once, str | list) else [])
             used.update(DEFAULT for reference in task.references.values() if reference.has_default)
         # `getattr` is slow for the fields that a model lacks.
         used.update(name for name, attribute in _OF_ANY_PART.items() if task.__dict__.get(attribute))

@@ -29,6 +29,7 @@ from common.domain.workflows.expansion import (
     task_id_of,
 )
 from common.domain.workflows.plans import step_fields
+from common.domain.workflows.rollouts import NOT_REACHED
 from common.domain.workflows.workflow import Workflow
 from common.store.codec import StoredRun, decode_error, decode_job, encode_job, encode_submission
 from common.store.fields import Field, mark_field, optional_field, text_field
@@ -366,6 +367,8 @@ def _error(fields: Mapping[str, str], approval: Mapping[str, Any] | None) -> str
         how, _, cause = fields["cause"].partition(" ")
         if error == CONDITION_FAILED.format(cause):
             return Phrase(error, "skipped.condition", cause)
+        if error == NOT_REACHED.format(cause):
+            return Phrase(error, "skipped.unreached", cause)
         return Phrase(error, f"skipped.{how}", cause)
     if reason == "EXPIRED":
         return expired_text(error, fields["expiresAt"], approval)

@@ -14,6 +14,8 @@ def machines_of(definition: Mapping[str, Any]) -> list[str]:
         if not step or step.get("job"):
             continue
         labels, each = step.get("labels") or {}, step.get("onEach")
+        if isinstance(each, dict) and "reached" in each:
+            continue
         if named := labels.get(AGENT_LABEL) or (each is not True and each):
             places += map(_text_of, named if isinstance(named, list) else [named])
         else:

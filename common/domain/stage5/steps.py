@@ -54,7 +54,7 @@ class StepPlan:
     for_each: Sequence[Any] | Reference | None = None
     groups: Mapping[str, int] = field(default_factory=dict)
     """How many tasks each step with `onEach` or `shards` has that it refers to."""
-    rollout: Mapping[str, int] = field(default_factory=dict)
+    rollout: Mapping[str, Any] = field(default_factory=dict)
     """`atOnce` and `stopAfter` for the items of `forEach`."""
     revisions: Mapping[str, KeptRevision] = field(default_factory=dict)
     """If it starts the child run of one machine: the revisions that all machines get, by their jobs."""

@@ -8,6 +8,7 @@ from common.domain.errors import InvalidWorkflow
 from common.domain.phrases import phrase
 from common.domain.stage5.trust import NOT_TRUSTED, TRUSTED, Trust, callers_trust
 from common.domain.task import CALL, Submission
+from common.domain.workflows.rollouts import turn_fields
 from common.domain.workflows.step_spec import fields_with
 from common.domain.workflows.workflow import STEP_FIELDS, Workflow, WorkflowTaskSpec, check_count
 
@@ -74,13 +75,15 @@ def select_agents(
 
     Raises InvalidWorkflow if nobody does, or too many, or if an agent is missing that a task names or requires.
     """
-    found = {}
-    for name, task in workflow.tasks.items():
+    found: dict[str, AgentSelection] = {}
+    for name, task in sorted(workflow.tasks.items(), key=lambda named: bool(named[1].reached)):
         if task.on_each:
             trust = task.trust or workflow.trust or callers_trust()
             refusals = {agent.agent_id: agent.refuses(task, trust) for agent in agents}
             if isinstance(task.on_each, list):
                 found[name] = _named_agents(name, task.on_each, refusals)
+            elif task.reached:
+                found[name] = _named_agents(name, found[task.reached].agents, refusals)
             elif task.on_each is True:
                 required = [agent.agent_id for agent in joined if task.require_all and not agent.refuses(task)]
                 found[name] = _all_agents(name, required, refusals)
@@ -158,15 +161,18 @@ def expand_tasks(
 def fields_of_members(workflow: Workflow, workflow_id: str, each: Mapping[str, AgentSelection]) -> dict[str, list[str]]:
     """Return the `member_fields` of the shards and of the tasks of agents, by their ids. Internal."""
     return {
-        task_id_of(workflow_id, f"{name}.{number}"): member_fields(workflow_id, name, step, title)
+        task_id_of(workflow_id, f"{name}.{number}"): member_fields(workflow_id, name, step, titles, number)
         for name, step in workflow.tasks.items()
-        for number, title in enumerate(each[name].agents if name in each else [""] * (step.shards or 0))
+        if (titles := each[name].agents if name in each else [""] * (step.shards or 0))
+        for number in range(len(titles))
     }
 
 
-def member_fields(workflow_id: str, name: str, step: WorkflowTaskSpec, title: str) -> list[str]:
+def member_fields(workflow_id: str, name: str, step: WorkflowTaskSpec, titles: Sequence[str], number: int) -> list[str]:
     """Return the fields and values that make a task one of the many of a step (stage5/groups.lua). Internal."""
-    own = {"title": title, "atOnce": step.at_once, "stopAfter": step.stop_after}
+    own = {"title": titles[number], **turn_fields(step.at_once, len(titles)), "stopAfter": step.stop_after}
+    if step.reached:
+        own |= {"reached": task_id_of(workflow_id, f"{step.reached}.{number}"), "stage5": 1}
     if step.at_once or step.stop_after:
         own |= {"group": task_id_of(workflow_id, name), "linked": 1, "stage5": 1}
     return [text for key, value in own.items() if value for text in (key, str(value))]

@@ -16,6 +16,7 @@ from common.domain.stage5.references import ITEM, Condition, Reference, check_js
 from common.domain.stage5.steps import JobOnEach
 from common.domain.task import CALL, TaskSpec
 from common.domain.task_spec import MAX_ARGUMENTS
+from common.domain.workflows.rollouts import AtOnce, Reached, check_at_once
 
 MAX_TASKS = 1000
 MAX_ITEMS = 10_000
@@ -23,7 +24,7 @@ MAX_ITEMS = 10_000
 MAX_VARIABLE = 130_000
 """Bytes of a constant for a command. Linux starts no program with a variable of more than 128 KiB."""
 _FORMS = {
-    "on_each": ((bool, list), "true | [AGENT, ...] | {from: PARAMETER}"),
+    "on_each": ((bool, list, Reached), "true | [AGENT, ...] | {from: PARAMETER} | {reached: STEP}"),
     "only_if": ((bool,), "{task: STEP, at: POINTER, equals: VALUE} | {from: PARAMETER}"),
     "for_each": ((list,), "[ITEM, ...] | {task: STEP, at: POINTER} | {from: PARAMETER}"),
 }
@@ -49,12 +50,14 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
     job: JobName | None = None
     params: Params = Field(default_factory=dict)
     shards: int | None = Field(None, ge=1, le=MAX_TASKS)
-    on_each: bool | Annotated[list[str], Field(min_length=1, max_length=MAX_TASKS)] | Reference = False
+    on_each: bool | Annotated[list[str], Field(min_length=1, max_length=MAX_TASKS)] | Reference | Reached = False
     only_if: Condition | bool | None = Field(None, description="the step is skipped unless this holds (stage 5)")
     for_each: Annotated[list[Any], Field(max_length=MAX_ITEMS)] | Reference | None = Field(
         None, description="a list, or a reference to one: each item gets a task (stage 5)"
     )
-    at_once: int | None = Field(None, ge=1, le=MAX_ITEMS, description="how many of its tasks run together (stage 5)")
+    at_once: AtOnce | None = Field(
+        None, description='how many of its tasks run together: 2, "25%", or waves like [1, "25%"] (stage 5)'
+    )
     stop_after: int | None = Field(
         None, ge=1, le=MAX_ITEMS, description="after so many failures, its other tasks are skipped (stage 5)"
     )
@@ -73,6 +76,11 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
     def with_job_on_each(self, job: JobOnEach) -> Self:
         """Return a copy with this mark. Internal."""
         return self._marked("_job_on_each", job)
+
+    @property
+    def reached(self) -> str:
+        """The step in `onEach: {reached: STEP}`, or ''."""
+        return self.on_each.reached if isinstance(self.on_each, Reached) else ""
 
     @property
     def param_references(self) -> dict[str, Reference]:
@@ -115,6 +123,8 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
     @classmethod
     def _in_one_form(cls, value: Any, info: ValidationInfo) -> Any:
         # pydantic would report an error for each form.
+        if info.field_name == "on_each" and isinstance(value, dict) and "reached" in value:
+            return Reached.model_validate(value)
         if isinstance(value, dict):
             return (Condition if info.field_name == "only_if" else Reference).of(value)
         types, forms = _FORMS[str(info.field_name)]
@@ -128,6 +138,13 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
             check_json(value)
         return value
 
+    @field_validator("at_once", mode="before")
+    @classmethod
+    def _widths(cls, value: Any) -> Any:
+        if value is not None:
+            check_at_once(value)
+        return value
+
     @field_validator("params")
     @classmethod
     def _constants_or_references(cls, params: dict[str, Any]) -> dict[str, Any]:
@@ -139,7 +156,8 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
 
     @model_validator(mode="after")
     def _needs_its_sources(self) -> Self:
-        if sources := [reference.task for reference in self.references.values() if reference.task]:
+        named = [self.reached, *(reference.task for reference in self.references.values())]
+        if sources := list(filter(None, named)):
             vars(self)["needs"] = list(dict.fromkeys([*self.needs, *sources]))
             self.model_fields_set.add("needs")
         return self
@@ -155,6 +173,9 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
         if (self.at_once or self.stop_after) and not self.is_group:
             why = phrase("reference.single", "this step is a single task; add onEach, shards or forEach")
             raise BadField(("atOnce" if self.at_once else "stopAfter",), why)
+        if self.reached and isinstance(self.at_once, list):
+            english = "can't be a list with `reached`, which may skip the first machines; give a number or a share"
+            raise BadField(("atOnce",), phrase("reference.reached-waves", english))
         if self.require_all and not self.on_each:
             raise BadField(("requireAll",), phrase("reference.require-all", "goes with onEach; add `onEach: true`"))
         if isinstance(self.on_each, Reference) and self.on_each.task:
@@ -163,6 +184,11 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
         if self.params or self.for_each is not None:
             self._check_params()
         return self
+
+    def _check_needs(self) -> None:
+        # This runs before the step in `reached` is added to `needs`.
+        if self.needs or not self.reached:
+            super()._check_needs()
 
     def _check_params(self) -> None:
         names = self.param_names

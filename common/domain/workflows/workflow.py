@@ -103,6 +103,9 @@ class Workflow(MayBeRun):
     @model_validator(mode="after")
     def _values_fit(self) -> Self:
         for name, task in self.tasks.items():
+            if (source := self.tasks.get(task.reached)) and (source.reached or not source.on_each):
+                english = "{} does not choose machines; name the step that has `onEach: true`, or a list of agents"
+                raise BadField(("tasks", name, "onEach", "reached"), phrase("reference.reached", english, task.reached))
             for place, reference in task.references.items():
                 with checking("tasks", name, *place):
                     if reference.task:
@@ -161,6 +164,8 @@ class Workflow(MayBeRun):
 
 
 def _place_of_need(task: WorkflowTaskSpec, need: str) -> tuple[str, ...]:
+    if need == task.reached:
+        return "onEach", "reached"
     return next((place for place, reference in task.references.items() if reference.task == need), ("needs",))
 
 

@@ -43,6 +43,7 @@ STAGE_5 = tuple(
         "ends",
         "groups",
         "items",
+        "rollbacks",
         "runs",
         "schedules",
         "steps",

@@ -48,7 +48,7 @@ local WHY = { failure = '%s failed', cancel = '%s was cancelled', gone = '%s doe
 local function skip(id, task, attempt, causes, linked, watches)
   local how = causes.failure and 'failure' or causes.cancel and 'cancel' or causes.gone and 'gone' or 'ok'
   local cause = causes[how] or id
-  local why = string.format(WHY[how], cause)
+  local why = string.format(causes.why or WHY[how], cause)
   move(id, task, 'PENDING', 'CANCELLED', 'reason', 'SKIPPED', 'error', 'skipped: ' .. why, 'cause',
     how .. ' ' .. cause, 'finishedAt', stamp)
   redis.call('RPUSH', task .. ':history', entry('judge', 'PENDING', 'CANCELLED', attempt,
@@ -174,10 +174,12 @@ local function judge(id, hint)
     redis.call('ZADD', KEYS[8], now + again, id)
     return
   end
-  if runs and found[10] then
-    causes = {}
-    runs, causes.failure = stage5.take_group_place(task, id, found[10], repaired_groups)
-    if not (runs or causes.failure) then
+  local reached = runs and found[7] and fields(task, 'reached')[1]
+  if reached and not stage5.ever_began(KEYS[11] .. reached) then
+    runs, causes = false, { ok = reached, why = '%s never began' }
+  elseif runs and found[10] then
+    runs, causes = stage5.take_group_place(task, id, found[10], repaired_groups)
+    if not (runs or causes) then
       return
     end
   end

@@ -1,6 +1,7 @@
 -- retry: runs a FAILED or CANCELLED task again, with all its retries. Attempt numbers continue.
 -- Its followers wait for their needs again: tasks that need it and were skipped, or have `when: always` or
--- `when: failure`, and the followers of those. No other SUCCESS becomes PENDING.
+-- `when: failure`, and the followers of those. If a follower has rolled a task back (stage5/rollbacks.lua), that task
+-- and all steps after it follow too. No other SUCCESS becomes PENDING.
 -- KEYS    8 queue:pending  9 bell:pending  10 queue:delayed  11 tasks:expiring
 --         then per task: hash, history
 --         The followers are found in the store, so the script builds their keys.
@@ -55,8 +56,8 @@ local function dependents_of(id)
       outside[#outside + 1] = other
     end
   end
-  local workflow, status, group = unpack(fields(task, 'workflow', 'status', 'group'), 1, 3)
-  group = status == 'FAILED' and group
+  local workflow, status, group, waves = unpack(fields(task, 'workflow', 'status', 'group', 'waves'), 1, 4)
+  group = (status == 'FAILED' or waves) and group
   if group then
     skipped_members[group] = skipped_members[group] or stage5.skipped_by_stop(group)
   end
@@ -72,9 +73,27 @@ end
 
 -- Returns the followers of these tasks, each as {id, the task that it follows}. Returns nothing if a task that needs
 -- one of them is ready or running: a clean-up must not run beside the work that it cleans up after.
--- Also returns the tasks of workflows that need one of them, but have succeeded and are not repeated.
+-- Also returns the tasks of workflows that need one of them, but have succeeded and are not repeated; and the set of
+-- tasks that start afresh because of a rollback.
 local function followers_of(ids)
   local followers, kept, queue, seen = {}, {}, {}, {}
+  local afresh, redone_lists = {}, {}
+  local function redo(id, follows)
+    local status, deleted, workflow = unpack(fields(key_of(id), 'status', 'deleted', 'workflow'), 1, 3)
+    if afresh[id] or deleted or not workflow then
+      return
+    end
+    afresh[id] = true
+    if final[status] then
+      followers[#followers + 1], queue[#queue + 1], seen[id] = { id, follows }, id, true
+    end
+    for _, list in ipairs(graph_of(workflow)[id] or {}) do
+      for _, later in ipairs(redone_lists[list] and {} or list) do
+        redo(later, id)
+      end
+      redone_lists[list] = true
+    end
+  end
   for _, id in ipairs(ids) do
     if not stays_skipped(id) then
       queue[#queue + 1], seen[id] = id, true
@@ -86,6 +105,10 @@ local function followers_of(ids)
       for _, id in ipairs(seen[list] and {} or list) do
         local status, waits, reason, when, deleted, workflow =
           unpack(fields(key_of(id), 'status', 'waitsFor', 'reason', 'when', 'deleted', 'workflow'), 1, 6)
+        local undone = when == 'failure' and stage5.undone_by(key_of(id))
+        if undone then
+          redo(undone, id)
+        end
         if status and not deleted and not seen[id] then
           if final[status] and (reason == 'SKIPPED' or when == 'always' or when == 'failure') then
             followers[#followers + 1], queue[#queue + 1] = { id, queue[at] }, id
@@ -103,10 +126,15 @@ local function followers_of(ids)
     end
     at = at + 1
   end
-  return followers, kept
+  for i = #kept, 1, -1 do
+    if afresh[kept[i]] then
+      table.remove(kept, i)
+    end
+  end
+  return followers, kept, afresh
 end
 
--- Sets an ended task to PENDING. `follows` is the needed task that runs again, if that is the cause.
+-- Sets an ended task to PENDING. `follows` is the needed task or the rollback that runs again, if that is the cause.
 local reopened, failed_members = {}, {}
 local function reopen(id, follows)
   if reopened[id] then
@@ -125,6 +153,9 @@ local function reopen(id, follows)
     .. (found[9] and #found[9] <= 65536 and ',"returned":' .. cjson.encode(found[9]) or '') .. '}'
     .. (follows and ',"follows":' .. cjson.encode(follows) or '') .. (note or '')
   forget_result(task)
+  if workflow then
+    stage5.keep_beginning(task)
+  end
   redis.call('HDEL', task, 'cancelRequested', 'startedAt', 'finishedAt', 'waiting', 'waitingIds', 'limitedBy', 'warnings')
   move(id, task, status, 'PENDING', 'failures', 0, 'lost', 0)
   redis.call('RPUSH', task .. ':history', entry('retry', status, 'PENDING', found[2], detail))
@@ -163,11 +194,11 @@ end
 local function retry(ids)
   local first = ids[1]
   ids = stage5.with_items_and_steps(ids)
-  local followers, kept = followers_of(ids or {})
+  local followers, kept, afresh = followers_of(ids or {})
   if not (ids and followers) then
     return 'STALE_STATE'
   end
-  stage5.add_following_items(followers)
+  stage5.add_following_items(followers, afresh)
   for i = 1, #ids + #followers + #kept do
     if stage5.is_archived(ids[i] or kept[i - #ids - #followers] or followers[i - #ids][1]) then
       return 'ARCHIVED'
@@ -185,6 +216,9 @@ local function retry(ids)
   end
   for _, follower in ipairs(followers) do
     reopen(follower[1], follower[2])
+  end
+  for id in pairs(afresh) do
+    stage5.start_afresh(key_of(id))
   end
   stage5.warn_of_stale_values(kept, reopened)
   return 'OK'

@@ -31,6 +31,7 @@ from dts_tools.doctor.history.reader import archived_records
 from dts_tools.doctor.history.records import JournalLine, TaskRecords
 from dts_tools.doctor.history.results import check_results
 from dts_tools.doctor.history.revocations import Revocations, check_revocations
+from dts_tools.doctor.history.rollbacks import RollbackCheck
 from dts_tools.doctor.history.run_numbers import check_run_numbers
 from dts_tools.doctor.history.runs import check_runs
 from dts_tools.doctor.history.schedule_times import ScheduleHistory, check_schedule_times
@@ -118,6 +119,7 @@ class HistoryChecker:
         self._crowds = AgentConcurrency(terms.agents.slots)
         self._trust = TrustCheck(terms.lookup, terms.now) if terms.lookup else None
         self._groups, self._causes = GroupCheck(terms.now), CausedRuns(terms.lookup) if terms.lookup else None
+        self._rollbacks = RollbackCheck(terms.now)
         self._waits, self._items = StepWaits(terms.now, terms.quiet), ItemApprovals(terms.now)
         self._outermost = OutermostRuns(terms.lookup, terms.now) if terms.lookup else None
         have = {RecordKind.STORE} | ({RecordKind.JOURNAL} if journal is not None else set())
@@ -188,6 +190,7 @@ class HistoryChecker:
         self._note(self._crowds.violations())
         self._note(self._places.violations())
         self._note(self._groups.violations())
+        self._note(self._rollbacks.violations())
         self._note(self._waits.violations())
         self._note(self._items.violations())
         self._note(self._outermost.violations() if self._outermost else ())
@@ -207,6 +210,7 @@ class HistoryChecker:
         self._crowds.note(life)
         self._places.note(life)
         self._groups.note(life)
+        self._rollbacks.note(life)
         self._items.note(life)
 
     def _forget(self, before: float) -> None:
@@ -218,6 +222,7 @@ class HistoryChecker:
         self._ids.forget(before)
         self._deliveries.forget(before)
         self._note(self._groups.violations(before))
+        self._note(self._rollbacks.violations(before))
         self._note(self._items.violations(before))
         if self._causes:
             self._causes.forget(before - STUBS)

@@ -1,6 +1,6 @@
 """DependencyCheck: a task that needs others is judged once, after all of them have ended. I17.
 
-A task that succeeded is retried only together with a task that it needs. I4.
+A task that succeeded is retried only together with a task that it needs, or with its rollback. I4.
 """
 
 import math
@@ -13,6 +13,7 @@ from common.domain.status import Status, Verb
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.invariants import I4, I17, Violation
 from dts_tools.doctor.history.records import Entry, TaskRecords
+from dts_tools.doctor.history.rollbacks import follows_rollback
 
 WITHIN = 30.0
 """Seconds after the end of the last needed task within which a task is judged."""
@@ -39,6 +40,7 @@ class DependencyCheck:
             self._ends.setdefault(life.task_id, []).append(changes)
         for entry in life.entries:
             repeated = entry.verb is Verb.RETRY and entry.before is Status.SUCCESS
+            repeated = repeated and not follows_rollback(life.task_id, stored, entry)
             if repeated and entry.more.get("follows") not in ((stored.item_of,) if stored.item_of else stored.needs):
                 yield Violation(I4, life.task_id, "it was retried after SUCCESS without a needed task", (entry.raw,))
         # An item has the needs of its step, which has waited for them.

@@ -1,4 +1,4 @@
-"""The invariants I1 to I39, and violations of them."""
+"""The invariants I1 to I41, and violations of them."""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -64,7 +64,7 @@ I27 = Invariant("I27", "a schedule runs on no day that its calendar skips")
 I28 = Invariant("I28", "one delivery of a webhook starts one run")
 I29 = Invariant("I29", "a trusted task gets only results that an admin has chosen, unless its job takes any input")
 I30 = Invariant("I30", "an untrusted task does not run on an agent that refuses such tasks", more=RecordKind.JOURNAL)
-I31 = Invariant("I31", "no more tasks of a step run together than its atOnce allows")
+I31 = Invariant("I31", "no more tasks of a step run together than its atOnce allows, and none before its wave")
 I32 = Invariant("I32", "after stopAfter failures, no further task of a step begins")
 I33 = Invariant("I33", "a step with forEach has one task for each item of one list, and succeeds only with all of them")
 I34 = Invariant("I34", "a step runs with the values that it refers to, and only if its onlyIf holds")
@@ -73,11 +73,12 @@ I36 = Invariant("I36", "a run starts each job that follows it at most once")
 I37 = Invariant("I37", "no two runs of a job get the same number")
 I38 = Invariant("I38", "an outermost run has no more tasks than its budget allows")
 I39 = Invariant("I39", "inside a cancelled step, nothing is created, opened or assigned, except for its clean-up")
+I41 = Invariant("I41", "a rollback runs on the machines that its rollout has reached, and a retry redoes them")
 
 INVARIANTS = (
     *(I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12),
     *(I13, I14, I15, I16, I17, I18, I19, I20, I21, I22, I23, I24),
-    *(I25, I26, I27, I28, I29, I30, I31, I32, I33, I34, I35, I36, I37, I38, I39),
+    *(I25, I26, I27, I28, I29, I30, I31, I32, I33, I34, I35, I36, I37, I38, I39, I41),
 )
 """All invariants, in the order of the report."""
 

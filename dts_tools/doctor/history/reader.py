@@ -44,7 +44,7 @@ _FIELDS = (
     *("job", "jobStartedBy", "jobRequest", "approval", "lateAfter", "lateAt"),
     *("jobRevision", "approvalAfter", "trusted", "input", "maxLost"),
     *("createdAt", "step", UNRESOLVED, "group", "atOnce", "stopAfter", "held", "itemOf", "follows"),
-    *("child", "childRound", "stepRound", "when"),
+    *("child", "childRound", "stepRound", "when", "waves", "reached"),
 )
 _TEXTS = {
     "request_id": "requestId",
@@ -60,6 +60,7 @@ _TEXTS = {
     "phase": UNRESOLVED,
     "item_of": "itemOf",
     "follows": "follows",
+    "reached": "reached",
     "when": "when",
 }
 """The fields of a StoredTask that are text, and their names in the hash."""
@@ -178,7 +179,8 @@ def _stored(fields: Sequence[str | None] | Exception) -> StoredTask | None:
         values["delivery"] = (found["job"], found["jobRequest"])
     created = to_seconds_or_zero(found["createdAt"])
     if found["group"]:
-        values["group"] = Group(found["group"], created, _whole(found["atOnce"]), _whole(found["stopAfter"]))
+        waves = tuple(map(_whole, found["waves"].split()))
+        values["group"] = Group(found["group"], created, _whole(found["atOnce"]), _whole(found["stopAfter"]), waves)
     return StoredTask(
         Status(found["status"]),
         int(found["attempt"] or 0),

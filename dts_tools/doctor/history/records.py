@@ -86,6 +86,17 @@ class Group:
     created: float
     at_once: int = 0
     stop_after: int = 0
+    waves: tuple[int, ...] = ()
+    """With a list in `atOnce`: the number of the first task after each wave. `at_once` is for the remaining tasks."""
+
+    def turn_of(self, task_id: str) -> tuple[int, int]:
+        """Return how many of the first tasks must succeed before this one, and how many may then run together."""
+        first = 0
+        for end in self.waves:
+            if int(task_id.rpartition(".")[2]) < end:
+                return first, end - first
+            first = end
+        return first, self.at_once
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,6 +153,8 @@ class StoredTask:
     held: bool = False
     """Whether it waits for a place in its group."""
     item_of: str = ""
+    reached: str = ""
+    """With `onEach: {reached: STEP}`: the task of STEP for the same machine."""
     follows: str = ""
     """The end of a run that has started it."""
     when: str = ""

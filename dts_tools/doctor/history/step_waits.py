@@ -59,7 +59,8 @@ class StepWaits:
         if unfinished and stored.phase == OPEN:
             self._open[life.task_id] = stored, last
         if unfinished and group and stored.held:
-            self._held.setdefault(group.step, (life.task_id, stored, group.at_once or math.inf))
+            # The next wave waits for the last task of this one, although places are free.
+            self._held.setdefault(group.step, (life.task_id, stored, 1 if group.waves else group.at_once or math.inf))
 
     def violations(self) -> Iterator[Violation]:
         """Yield the tasks that wait without a reason."""

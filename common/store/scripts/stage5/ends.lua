@@ -150,6 +150,7 @@ local function on_run_end(name, status)
       pass_warnings_up(run, space .. 'task:' .. found[1])
     end
     pass_people_up(run, space .. 'task:' .. found[1])
+    pass_beginning_up(run, space .. 'task:' .. found[1])
     return wake_step(found[1])
   end
   for follower in string.gmatch(found[2] or '', '%S+') do

@@ -3,16 +3,18 @@
 --   group:<group>:held    it has no place yet, and has the field `held`. `judge` gives out places by number.
 --   group:<group>:placed  it has a place, which it keeps between its attempts.
 -- The hash of the workflow has `failures:<step>`, and `stoppedBy:<step>` once there are too many.
+-- A list in `atOnce` gives each member the field `waves`. "1 4" means: member 0, then 1 to 3, then the rest under `atOnce`.
+-- A member gets no place until all earlier waves have succeeded. `passed:<step>` counts the first members that have.
 
 -- Returns the keys of a group's held and placed members.
 local function group_keys(group)
   return space .. 'group:' .. group .. ':held', space .. 'group:' .. group .. ':placed'
 end
 
--- Returns the key of a group's workflow, and the names of its two fields there.
+-- Returns the key of a group's workflow, and the names of its three fields there.
 local function group_fields(group)
   local workflow, step = string.match(group, '^(.*)%.([^.]*)$')
-  return space .. 'workflow:' .. workflow, 'failures:' .. step, 'stoppedBy:' .. step
+  return space .. 'workflow:' .. workflow, 'failures:' .. step, 'stoppedBy:' .. step, 'passed:' .. step
 end
 
 -- Returns the id of the member whose failure has stopped the group, or a false value.
@@ -63,6 +65,41 @@ local function wake_held(held, first, last)
   if ids[1] then
     ring('bell:needs')
   end
+end
+
+-- Returns a member's number, the first number of its wave, and that of the next wave unless it is one of the rest.
+local function wave_of(id, waves)
+  local number, first = tonumber(string.match(id, '%d+$')), 0
+  for text in string.gmatch(waves or '', '%d+') do
+    if number < tonumber(text) then
+      return number, first, tonumber(text)
+    end
+    first = tonumber(text)
+  end
+  return number, first
+end
+
+-- Returns the number of the first among `count` members that has not succeeded, or nothing. If that one has ended, also
+-- returns the causes for which `judge` skips the later waves.
+local function first_unproven(group, count)
+  local workflow, _, _, passed = group_fields(group)
+  for number = tonumber(count > 0 and fields(workflow, passed)[1] or 0), count - 1 do
+    local id = group .. '.' .. number
+    local status, cause = unpack(fields(space .. 'task:' .. id, 'status', 'cause'), 1, 2)
+    local how = not status and 'gone' or status == 'FAILED' and 'failure'
+      or status == 'CANCELLED' and (string.match(cause or '', '^%l+') or 'cancel')
+    if status ~= 'SUCCESS' and how ~= 'ok' then
+      return number, how and { [how] = id }
+    end
+    redis.call('HSET', workflow, passed, number + 1)
+  end
+end
+
+-- Returns whether the end of this member decides if the next wave runs or is skipped.
+local function decides_wave(id, group, waves)
+  local number, _, next_wave = wave_of(id, waves)
+  local unproven, causes = first_unproven(group, next_wave or 0)
+  return next_wave and (not unproven or causes and unproven >= number)
 end
 
 -- Returns whether a member has begun its work. A stop lets it finish, because half a release is worse than a whole one.
@@ -117,12 +154,14 @@ local function leave_group(task, id, after, group, on_ended)
   if not group_is_open(group) then
     wake_step(group)
   end
-  local at_once, stop_after = unpack(fields(task, 'atOnce', 'stopAfter'), 1, 2)
+  local at_once, stop_after, waves = unpack(fields(task, 'atOnce', 'stopAfter', 'waves'), 1, 3)
   local free = at_once and tonumber(at_once) - redis.call('SCARD', placed) or 0
   if after == 'FAILED' and stop_after and count_failure(group, id, stop_after) then
     for _, other in ipairs(redis.call('SMEMBERS', placed)) do
       withdraw_member(other, id, on_ended)
     end
+    wake_held(held, 0, -1)
+  elseif waves and decides_wave(id, group, waves) then
     wake_held(held, 0, -1)
   elseif free > 0 then
     -- Those before it were woken by earlier ends.
@@ -144,17 +183,19 @@ local function repair_group(group, free)
   end
 end
 
--- Called by `judge` with a member whose needs are met. Returns true if it has a place now; false and the cause if it is
+-- Called by `judge` with a member whose needs are met. Returns true if it has a place now; false and the causes if it is
 -- to be skipped; false if it waits. `repaired` has the groups that this call of the script has repaired.
 local function take_group_place(task, id, group, repaired)
   local held, placed = group_keys(group)
-  local at_once, despite_stop = unpack(fields(task, 'atOnce', 'despiteStop'), 1, 2)
+  local at_once, despite_stop, waves = unpack(fields(task, 'atOnce', 'despiteStop', 'waves'), 1, 3)
   local cause = not despite_stop and stopped_by(group)
-  if cause then
-    return false, cause
+  local _, earlier, next_wave = wave_of(id, waves)
+  local unproven, causes = first_unproven(group, earlier)
+  if cause or causes then
+    return false, cause and { failure = cause } or causes
   end
   hold_member(task, id, group)
-  local free = at_once and tonumber(at_once) - redis.call('SCARD', placed)
+  local free = unproven and 0 or not next_wave and at_once and tonumber(at_once) - redis.call('SCARD', placed)
   if not free or redis.call('ZRANK', held, id) < free then
     redis.call('ZREM', held, id)
     redis.call('SADD', placed, id)
@@ -184,12 +225,12 @@ local function members_with(group, field, value)
   end
 end
 
--- Returns the members that a stop has skipped. They follow when a failed member is retried.
+-- Returns the members that a stop or an earlier wave has skipped. They follow when the cause is retried.
 local function skipped_by_stop(group)
   local ids = {}
   for _, id in ipairs(members_with(group, 'reason', 'SKIPPED')) do
-    local cause = fields(space .. 'task:' .. id, 'cause')[1] or ''
-    ids[#ids + 1] = string.match(cause, '^failure (.*)%.%d+$') == group and id or nil
+    local how, step = string.match(fields(space .. 'task:' .. id, 'cause')[1] or '', '^(%l+) (.*)%.%d+$')
+    ids[#ids + 1] = how ~= 'ok' and step == group and id or nil
   end
   return ids
 end

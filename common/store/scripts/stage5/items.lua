@@ -55,13 +55,14 @@ local function with_items_and_steps(ids)
   return found
 end
 
--- Adds the items of the steps among the followers of a retry. A clean-up runs again with all of its items.
-local function add_following_items(followers)
+-- Adds the items of the steps among the followers of a retry. A clean-up runs again with all of its items, and so
+-- does a step in the set `afresh`.
+local function add_following_items(followers, afresh)
   for i = 1, #followers do
     local step = followers[i][1]
     local made, when = unpack(fields(space .. 'task:' .. step, 'itemsMade', 'when'), 1, 2)
-    for _, item in ipairs(made and items_to_retry(step, when == 'always' or when == 'failure') or {}) do
-      followers[#followers + 1] = { item, step }
+    for _, item in ipairs(made and items_to_retry(step, afresh[step] or when == 'always' or when == 'failure') or {}) do
+      followers[#followers + 1], afresh[item] = { item, step }, afresh[step]
     end
   end
 end

@@ -15,6 +15,7 @@ from common.domain.stage5.references import ITEM, BadValue, Reference, reference
 from common.domain.stage5.steps import JOB, StepPlan
 from common.domain.task import Submission
 from common.domain.work import Way
+from common.domain.workflows.rollouts import turn_fields
 from common.domain.workflows.step_spec import MAX_ITEMS
 from common.service.admission import admit
 from common.store.codec import encode_submission
@@ -66,7 +67,7 @@ class ItemList:
         references = {name: reference_in(value) for name, value in step.plan.params.items()}
         renamed = {name: reference for name, reference in references.items() if reference and reference.param == ITEM}
         self._references = renamed or {ITEM: Reference.model_validate({"from": ITEM})}
-        self._shared = _shared_fields(step)
+        self._shared = _shared_fields(step, len(self._items))
         state = step.task_id, step.stored.created_at, step.round, values.version(step, references_of(step.plan))
         self._digest = values.sharing.remember(
             state, lambda: hashlib.sha256(json.dumps([self._items, params()], sort_keys=True).encode()).hexdigest()[:24]
@@ -168,11 +169,11 @@ def _read_list(step: Step, values: Values) -> Source:
     return found
 
 
-def _shared_fields(step: Step) -> list[str]:
-    """Return the names and values that make a task an item of this step."""
+def _shared_fields(step: Step, count: int) -> list[str]:
+    """Return the names and values that make a task one of the `count` items of this step."""
     fields: dict[str, object] = {name: step.fields.get(name) for name in names_of(_INHERITED)}
     fields |= {StoredTask.item_of.name: step.task_id, "group": step.task_id, "linked": 1, "stage5": 1}
-    fields |= {"atOnce": AT_ONCE, **step.plan.rollout}
+    fields |= {**step.plan.rollout, **turn_fields(step.plan.rollout.get("atOnce", AT_ONCE), count)}
     return [text for name, value in fields.items() if value for text in (name, str(value))]
 
 

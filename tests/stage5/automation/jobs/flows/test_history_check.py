@@ -1,4 +1,4 @@
-"""The history checker accepts real flows, and finds each kind of damage in them: I31 to I36, I38 and I39."""
+"""The history checker accepts real flows, and finds each kind of damage in them: I31 to I36, and I38 to I41."""
 
 import json
 from typing import Any
@@ -29,7 +29,7 @@ def item(*steps: str, number: int = 0, **stored: Any) -> TaskRecords:
     return task(SUBMIT, *steps, task_id=f"w.a.{number}", **usual | stored)
 
 
-def member(number: int, *steps: str, **limits: int) -> TaskRecords:
+def member(number: int, *steps: str, **limits: Any) -> TaskRecords:
     return task(*steps, task_id=f"w.a.{number}", group=Group("w.a", 0, **limits))
 
 
@@ -44,6 +44,11 @@ def run_at(seconds: int) -> tuple[str, ...]:
         ({"at_once": 1}, [DONE], 4, ["I31"]),
         ({"at_once": 1}, [DONE], 5, []),
         ({"at_once": 1}, [FAILED], 7, ["I31"]),
+        ({"at_once": 5, "waves": (1,)}, [DONE], 4, ["I31"]),
+        ({"at_once": 5, "waves": (1,)}, [DONE], 5, []),
+        ({"at_once": 5, "waves": (1,)}, [BROKE], 6, ["I31"]),
+        ({"at_once": 5, "waves": (1,)}, [DONE, "6 retry SUCCESS PENDING 1"], 7, ["I31"]),
+        ({"at_once": 1, "waves": (2,)}, [DONE], 4, []),
         ({"stop_after": 1}, [BROKE], 6, ["I32"]),
         ({"stop_after": 1}, [BROKE], 4, []),
         ({"stop_after": 2}, [BROKE], 6, []),
@@ -53,6 +58,24 @@ def run_at(seconds: int) -> tuple[str, ...]:
 def test_a_group_keeps_to_its_limits(limits: Any, first: list[str], second_at: int, expected: list[str]) -> None:
     found = violations_of(member(0, *BEGUN, *first, **limits), member(1, *run_at(second_at), **limits))
     assert [text[:3] for text in found if text.startswith(("I31", "I32"))] == expected
+
+
+REDONE, FOLLOWS = "30 retry SUCCESS PENDING 1 follows=w.undo.0", "30 retry SUCCESS PENDING 1 follows=w.a.1"
+
+
+@pytest.mark.parametrize(
+    ("rollout", "rollback", "expected"),
+    [
+        ([*BEGUN, DONE, REDONE], [*run_at(9), FOLLOWS], []),
+        ([*BEGUN, DONE], [*run_at(9), FOLLOWS], ["I41"]),
+        ([SUBMIT, SKIPPED], run_at(9), ["I41"]),
+        ([*BEGUN, DONE, REDONE], [SUBMIT, SKIPPED], ["I4"]),
+    ],
+)
+def test_a_rollback_matches_its_rollout(rollout: list[str], rollback: list[str], expected: list[str]) -> None:
+    undo = task(*rollback, task_id="w.undo.0", workflow="w", reached="w.a.0", when="failure", needs=("w.a.0", "w.a.1"))
+    found = violations_of(task(*rollout, task_id="w.a.0", workflow="w"), undo)
+    assert [text.split()[0] for text in found if text.startswith("I4")] == expected
 
 
 def test_a_step_waits_for_its_work_but_not_for_a_task_manager() -> None:

@@ -26,3 +26,14 @@ def test_a_missing_value_stops_the_tasks_that_are_being_resolved(flows: Flows) -
     flows.finish("w.build", {})
     assert flows.ready() == []
     assert sorted(flows.task(f"w.s.{number}").status for number in range(3)) == ["CANCELLED", "CANCELLED", "FAILED"]
+
+
+def test_a_share_of_items_is_taken_from_the_list_that_a_step_returns(flows: Flows) -> None:
+    flows.submit({"list": {"returns": "json"}, "s": {"forEach": {"task": "list"}, "atOnce": [1, "50%"]}})
+    flows.finish("w.list", list("abcd"))
+    flows.finish("w.s.0", ok=False)
+    assert (flows.ready(), flows.store.workflow_status("w")) == ([], "FAILED")
+    flows.service.retry(["w.s.0"], BOB)
+    assert flows.ready() == ["w.s.0"]
+    flows.finish("w.s.0")
+    assert flows.ready() == ["w.s.1", "w.s.2"]

@@ -1,0 +1,69 @@
+"""Checks the steps with `onEach: {reached: STEP}`, and the retries after a rollback: I41. Internal."""
+
+import math
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+
+from common.domain.status import Status, Verb
+from dts_tools.doctor.history.invariants import I4, I41, Violation
+from dts_tools.doctor.history.records import Entry, StoredTask, TaskRecords
+
+
+def follows_rollback(task_id: str, stored: StoredTask, entry: Entry) -> bool:
+    """Return whether a retry names as its cause a task for the same machine that this task does not need."""
+    cause, number = str(entry.more.get("follows")), task_id.rpartition(".")[2]
+    return _is_member(task_id, stored) and cause not in stored.needs and cause.endswith(f".{number}")
+
+
+@dataclass(slots=True)
+class RollbackCheck:
+    """Ignores changes after `now`, because the tasks of a run are not read at the same moment."""
+
+    now: float
+    _members: dict[float, dict[str, tuple[StoredTask, list[Entry]]]] = field(default_factory=dict)
+    """The machines and shards of steps, by the time of their creation and their ids."""
+
+    def note(self, life: TaskRecords) -> None:
+        """Record a task."""
+        if (stored := life.stored) and not life.unreadable and _is_member(life.task_id, stored):
+            verbs = (Verb.START, Verb.RESOLVE, Verb.JUDGE, Verb.RETRY)
+            entries = [entry for entry in life.entries if entry.verb in verbs and entry.at < self.now]
+            self._members.setdefault(stored.created, {})[life.task_id] = stored, entries
+
+    def violations(self, before: float = math.inf) -> Iterator[Violation]:
+        """Check the runs that were created before a time, and forget them."""
+        for members in [self._members.pop(created) for created in list(self._members) if created < before]:
+            for task_id, (stored, entries) in members.items():
+                if stored.reached in members:
+                    yield from _check(task_id, stored, entries, members[stored.reached][1])
+                for entry in entries:
+                    if follows_rollback(task_id, stored, entry) and entry.before is Status.SUCCESS:
+                        cause = members.get(entry.more["follows"])
+                        if cause and not (cause[0].reached == task_id and _may_have_begun(cause[1], entry.at)):
+                            yield Violation(I4, task_id, "it was redone without a rollback", (entry.raw,))
+
+
+def _check(task_id: str, stored: StoredTask, own: Sequence[Entry], rollout: Sequence[Entry]) -> Iterator[Violation]:
+    undone_at, retries = None, [entry.at for entry in rollout if entry.verb is Verb.RETRY]
+    for entry in own:
+        seen = ""
+        if (entry.verb is Verb.START or entry.opens) and not _may_have_begun(rollout, entry.at):
+            seen = f"it ran, although {stored.reached} never began"
+        elif entry.more.get("because") == f"{stored.reached} never began":
+            if any(other.verb is Verb.START and other.at < entry.at for other in rollout):
+                seen = f"it was skipped, although {stored.reached} had begun"
+        elif stored.when == "failure" and entry.verb is Verb.START:
+            undone_at = entry.at
+        elif undone_at and "follows" in entry.more and not any(undone_at <= at <= entry.at for at in retries):
+            seen = f"it has rolled {stored.reached} back, but the retry did not redo that task"
+        if seen:
+            yield Violation(I41, task_id, seen, (entry.raw,))
+
+
+def _may_have_begun(entries: Sequence[Entry], at: float) -> bool:
+    """The history of a step does not show whether a task of its child run has started."""
+    return any((entry.verb is Verb.START or entry.opens) and entry.at <= at for entry in entries)
+
+
+def _is_member(task_id: str, stored: StoredTask) -> bool:
+    return bool(stored.workflow) and not stored.item_of and "." in task_id.removeprefix(f"{stored.workflow}.")

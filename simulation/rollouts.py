@@ -1,0 +1,31 @@
+"""Workflows with waves and a rollback. Internal."""
+
+from random import Random
+
+from common.domain.task import Task
+from common.domain.workflows.workflow import Workflow
+
+WIDTHS = (1, "50%", [1, "100%"], [1, 1, 2], [2, "25%"])
+"""The values of `atOnce` that a seed chooses from."""
+
+
+def rollout_workflow(random: Random) -> Workflow:
+    """Return a rollout in which some attempts of the machines fail, or the first check after them."""
+    failing = [f"{number}/{attempt}" for number in range(3) for attempt in (1, 2) if random.random() < 0.25]
+    deploy = {
+        "content": f"run {random.choice((0.0, 0.1))} 0",
+        "env": {"FAILING": " ".join(failing)},
+        "onEach": True,
+        "atOnce": random.choice(WIDTHS),
+        "stopAfter": random.choice((None, 1, 2)),
+    }
+    check = {"content": f"run 0.05 {random.randint(0, 1)} 1", "needs": ["deploy"]}
+    undo = {"content": "run 0.05 0", "onEach": {"reached": "deploy"}, "needs": ["check"], "when": "failure"}
+    return Workflow.of(
+        {"tasks": {"deploy": deploy, "check": check, "undo": undo | {"atOnce": random.choice((None, 1))}}}
+    )
+
+
+def machine_fails(task: Task) -> bool:
+    """Return whether this is a failing attempt of a rollout."""
+    return f"{task.task_id.rpartition('.')[2]}/{task.attempt}" in task.spec.env.get("FAILING", "").split()
