@@ -1,7 +1,9 @@
 """Finds the files that a definition's `files` names. Internal."""
 
+import glob
 import hashlib
 import os
+import re
 import stat
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
@@ -19,6 +21,9 @@ _LEFT_OUT = "left out, like all hidden files and installed packages without git 
 _LINKED = "left out, because it is a link to an ignored file; name it to send it"
 _IGNORED = "left out, because git ignores it; name each file that the task needs"
 _EMPTY = "left out, because the folder has no file to send; let the task create it"
+_LINK_EXCLUDED = "left out, because it is a link to an excluded file; name it to send it"
+_EXCLUDES_NOTHING = "excludes nothing, because there is no such file or folder; correct or remove it"
+_ONLY_AT_TOP = "applies only to the top folder, so deeper matches are sent; write '!**/{0}' for all, or '!./{0}'"
 _NEVER_MISSED = (".*", "*~", "*.py[co]", "*.log", "*.egg-info", "__pycache__", "node_modules", "htmlcov")
 """Ignored files and folders that are left out without a warning."""
 _CRLF = "has Windows line ends (CRLF), with which a script fails on Linux; convert them to LF"
@@ -53,7 +58,8 @@ def select(selection: object, beside: Path | None = None) -> Selected:
     with _reading(), ExitStack() as cleanup:
         root = _root(root_name, beside)
         start = _real(beside or root)
-        search = _Search(root, Ignored(start if root.is_relative_to(start) else root, cleanup))
+        names, exclusions = _split(root, names)
+        search = _Search(root, Ignored(start if root.is_relative_to(start) else root, cleanup), exclusions)
         for name in names:
             search.add(name)
         entries = search.entries()
@@ -95,11 +101,43 @@ def _root(name: str, beside: Path | None) -> Path:
     return root
 
 
+def _split(root: Path, names: Sequence[str]) -> tuple[list[str], list[str]]:
+    """Return the paths to send, and the exclusions without their `!`. A name that finds a file with `!` is a path."""
+    marked = [name for name in names if name.startswith("!") and not _finds(root, PurePath(name).parts)]
+    if len(marked) == len(names):
+        raise InvalidBundle(f"there are only exclusions; also name what to send, like ['.', {marked[0]!r}]")
+    for name in marked:
+        if not (path := PurePath(name[1:])).parts or path.anchor or ".." in path.parts:
+            raise InvalidBundle(f"{name!r} must have a relative path without `..` after the `!`, like '!tests/'")
+    return [name for name in names if name not in marked], [name[1:] for name in marked]
+
+
+def _finds(path: Path, pattern: Sequence[str]) -> bool:
+    """Return whether a pattern matches a file or folder below `path`."""
+    if not pattern:
+        return True
+    first, *rest = pattern
+    if os.path.lexists(path / first):
+        return _finds(path / first, rest)
+    # `glob` takes ** only as a whole part.
+    return any(path.glob("/".join(part if part == "**" else re.sub(r"\*+", "*", part) for part in pattern)))
+
+
+def _covers(pattern: Sequence[str], parts: Sequence[str]) -> bool:
+    """Return whether a pattern matches the path with these parts, or one of its folders."""
+    if not (pattern and parts):
+        return not pattern
+    if pattern[0] == "**":
+        return _covers(pattern[1:], parts) or _covers(pattern, parts[1:])
+    return fnmatchcase(parts[0], pattern[0]) and _covers(pattern[1:], parts[1:])
+
+
 class _Search:
     """Collects the files below one root. A link is replaced by a copy of its target."""
 
-    def __init__(self, root: Path, ignored: Ignored) -> None:
+    def __init__(self, root: Path, ignored: Ignored, exclusions: Sequence[str]) -> None:
         self._root, self._ignored = root, ignored
+        self._exclusions = {name: self._pattern(name) for name in exclusions}
         self._files = set[Path]()
         self._warned: dict[str, set[str]] = {}
         self.listings: dict[Path, set[str]] = {}
@@ -116,6 +154,8 @@ class _Search:
         while parts and os.path.lexists(start / parts[0]):
             start, parts = start / parts[0], parts[1:]
             self._target(start)
+        if exclusion := self._excluded_by(start):
+            raise InvalidBundle(f"{name!r} is named, but {exclusion!r} excludes it; remove or narrow one of them")
         if not parts and not start.is_dir():
             self._add_named(start)
             return
@@ -128,7 +168,7 @@ class _Search:
         if not matched:
             raise InvalidBundle(
                 f"{name!r} matches no file in {self._root}; correct or remove it. "
-                "Folders and patterns leave out ignored files"
+                "Folders and patterns leave out ignored files and exclusions"
             )
 
     def entries(self) -> list[Entry]:
@@ -142,8 +182,18 @@ class _Search:
         sent = {
             path.as_posix() for file in map(PurePath, map(self._name, self._files)) for path in (file, *file.parents)
         }
-        left_out = (_LEFT_OUT, _LINKED, _IGNORED, _EMPTY)
+        left_out = (_LEFT_OUT, _LINKED, _LINK_EXCLUDED, _IGNORED, _EMPTY)
         warned = {text: paths - sent if text in left_out else paths for text, paths in self._warned.items()}
+        for name, pattern in self._exclusions.items():
+            # In .gitignore, such a name applies to all folders.
+            if (
+                len(pattern) == 1
+                and name[:2] != "./"
+                and any(fnmatchcase(PurePath(path).name, *pattern) for path in sent)
+            ):
+                warned[_ONLY_AT_TOP.format(name)] = {f"!{name}"}
+            elif not re.search(r"[*?[]", name) and not os.path.lexists(self._root / name):
+                warned.setdefault(_EXCLUDES_NOTHING, set()).add(f"!{name}")
         return [
             ", ".join(path if path.isprintable() else repr(path) for path in sorted(paths)[:5])
             + (f" and {len(paths) - 5} more" if len(paths) > 5 else "")
@@ -151,6 +201,22 @@ class _Search:
             for text, paths in warned.items()
             if paths
         ]
+
+    def _pattern(self, name: str) -> list[str]:
+        """Return the parts of an exclusion. As in `add`, a name that exists is not a pattern."""
+        parts = PurePath(name).parts
+        return [
+            glob.escape(part) if os.path.lexists(self._root.joinpath(*parts[:end])) else part
+            for end, part in enumerate(parts, 1)
+        ]
+
+    def _excluded_by(self, path: Path) -> str:
+        """Return an exclusion that covers this path, or ''. One that ends with a slash is only for folders."""
+        for name, pattern in self._exclusions.items():
+            place = path.parent if name.endswith("/") and not path.is_dir() else path
+            if _covers(pattern, place.relative_to(self._root).parts):
+                return f"!{name}"
+        return ""
 
     def _add_named(self, path: Path) -> None:
         self._files.add(path)
@@ -175,7 +241,8 @@ class _Search:
             yield from self._matches(path, rest)
         folder, children = _real(path), sorted(path.iterdir())
         self.listings.setdefault(path, {child.name for child in children})
-        if not pattern and [child.name for child in children] != ["__pycache__"]:
+        only_cache = [child.name for child in children] == ["__pycache__"]
+        if not (pattern or only_cache or any(map(self._excluded_by, children))):
             # `warnings` drops this if a file below the folder is sent.
             self._warn(path, _EMPTY)
         for child in children:
@@ -185,6 +252,8 @@ class _Search:
 
     def _leaves_out(self, path: Path, place: Path, *, matched: bool) -> bool:
         """`place` is the same path without links among its folders. A folder that is only searched is not `matched`."""
+        if self._excluded_by(path):
+            return True
         if self._ignored.by_git(place):
             expected = any(fnmatchcase(path.name, name) for name in _NEVER_MISSED)
             if matched and not expected and not os.path.lexists(path / "pyvenv.cfg"):
@@ -196,6 +265,9 @@ class _Search:
             return True
         if path.is_symlink() and (self._ignored.by_git(real := self._target(path)) or self._ignored.by_default(real)):
             self._warn(path, _LINKED)
+            return True
+        if path.is_symlink() and self._excluded_by(self._target(path)):
+            self._warn(path, _LINK_EXCLUDED)
             return True
         return False
 

@@ -240,3 +240,49 @@ def test_a_gitignore_also_counts_outside_a_repository(tmp_path: Path) -> None:
     write(tmp_path, "src/a.py", "src/key.pem")
     write(tmp_path, ".gitignore", text="*.pem")
     assert paths({"root": "src", "include": ["."]}, tmp_path) == ["a.py"]
+
+
+@pytest.mark.parametrize(
+    ("exclusion", "left_out", "warning"),
+    [
+        *((name, "tests/t.py", "") for name in ("!tests/", "!tests", "!tests/**", "!*/t.py", "!**/tests/")),
+        ("!**/*.md", "a.md [a].md src/b.md", ""),
+        ("![a].md", "[a].md", ""),
+        ("!./*.md", "a.md [a].md", ""),
+        ("!*.md", "a.md [a].md", "write '!**/*.md' for all"),
+        ("!./*/", "src/b.md tests/t.py", ""),
+        ("!test/", "", "!test/: excludes nothing"),
+    ],
+)
+def test_an_exclusion_leaves_files_out(tmp_path: Path, exclusion: str, left_out: str, warning: str) -> None:
+    write(tmp_path, *(names := {"a.md", "[a].md", "src/b.md", "tests/t.py"}))
+    assert set(paths([exclusion, "."], tmp_path)) == names - set(left_out.split())
+    assert [warning in text for text in select([".", exclusion], tmp_path).warnings] == ([True] if warning else [])
+
+
+@pytest.mark.parametrize(
+    ("selection", "message"),
+    [
+        (["!tests/"], "only exclusions"),
+        (["tests/t.py", "!tests/"], "'!tests/' excludes it"),
+        (["tests/", "!**/*.py"], "matches no file"),
+        *(([".", name], "after the `!`") for name in ("!", "!/tests", "!../a")),
+    ],
+)
+def test_exclusions_that_make_no_sense_are_refused(tmp_path: Path, selection: list[str], message: str) -> None:
+    write(tmp_path, "tests/t.py")
+    with pytest.raises(InvalidBundle, match=message):
+        select(selection, tmp_path)
+
+
+def test_a_file_whose_name_begins_with_the_mark_is_still_sent(tmp_path: Path) -> None:
+    write(tmp_path, "!a.txt", "a.txt", "!old/b.py")
+    assert paths(["!a.txt"], tmp_path) == paths(["!*.txt"], tmp_path) == ["!a.txt"]
+    assert paths(["!old/*.py", "a.txt"], tmp_path) == paths([".", "!!a.txt"], tmp_path) == ["!old/b.py", "a.txt"]
+
+
+def test_links_neither_bring_excluded_files_back_nor_fail_in_an_excluded_folder(tmp_path: Path) -> None:
+    write(tmp_path, "a.py", "private/key")
+    (tmp_path / "key").symlink_to("private/key")
+    (tmp_path / "private/broken").symlink_to("nothing")
+    assert paths([".", "!private/"], tmp_path) == ["a.py"]

@@ -16,6 +16,7 @@ Path = tuple[str, ...]
 """The keys that lead to a value; "-" stands for an item of a list, and "?" for a key."""
 QUOTE = "put it in quotes, like 'this'"
 BLOCK = "write `content: |` and indent the lines below it"
+TAG = Phrase(f"YAML takes a ! at the start of a value for a tag, and drops it; {QUOTE}", "yaml.tag")
 WRAPPED = 80
 """Programs that write YAML wrap a long value only after this column."""
 _UNPRINTABLE = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x84\x86-\x9f\ud800-\udfff\ufffe\uffff]")
@@ -109,6 +110,8 @@ class YamlSource:
 
     def _misplaced(self, problem: str, context: str, start: int, stop: int, before: int) -> BadSyntax:
         """Explain an error in the structure. The numbers are the lines where it starts, is noticed, and before that."""
+        if "tag" in f"{context} {problem}".split():
+            return BadSyntax(stop + 1, TAG)
         if "flow" in context or ("scanning" in context and re.match(_VALUE + r"[\[{]", self._lines[stop])):
             advice = Phrase(
                 f"a bracket or comma is missing; if a value between brackets has , : * [ ] {{ or }}, {QUOTE}",

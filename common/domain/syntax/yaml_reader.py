@@ -13,7 +13,7 @@ import yaml
 
 from common.domain.phrases import Phrase, phrase
 from common.domain.syntax.values import MAX_DEPTH, TOO_DEEP, BadSyntax, DuplicateKey, LocatedMapping, UnquotedScalar
-from common.domain.syntax.yaml_hints import QUOTE, Path, YamlSource
+from common.domain.syntax.yaml_hints import QUOTE, TAG, Path, YamlSource
 
 MAX_VALUES, MAX_TEXT = 500_000, 10_000_000
 """How many keys and values a file may have, and how many characters in them, with all aliases expanded."""
@@ -90,9 +90,7 @@ class _Builder:
         if isinstance(event, yaml.AliasEvent):
             return self._alias(str(event.anchor), line, len(path))
         if event.tag is not None and event.tag not in _TAGS:
-            raise BadSyntax(
-                line, Phrase(f"YAML takes a ! at the start of a value for a tag, and drops it; {QUOTE}", "yaml.tag")
-            )
+            raise BadSyntax(line, TAG)
         if event.anchor is None:
             return self._node(event, path)
         if event.anchor in self._anchors:

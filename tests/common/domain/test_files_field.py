@@ -7,6 +7,8 @@ import pytest
 from common.domain.errors import Rejected
 from common.domain.schedules import runs as schedules
 from common.domain.schedules.schedule import Schedule
+from common.domain.syntax.values import BadSyntax
+from common.domain.syntax.yaml_reader import parse_yaml
 from common.domain.task import Submission
 from common.domain.versions import FIELDS, FILES, PROJECT, features_used, fields_lacking, fields_used, lacks_only_uv
 from common.domain.workflows.expansion import expand_tasks
@@ -77,3 +79,9 @@ def test_the_form_that_submits_a_task_again_keeps_its_files() -> None:
     form = form_values(TASK | {"files": A})
     assert submission_of(form, "") == (Submission.of(**TASK, files=A), {})
     assert list(submission_of(form | {"files": "a.py"}, "")[1]) == ["files"]
+
+
+@pytest.mark.parametrize("files", ["[., !tests/]", "[!tests/, .]", "[., !**/*.md ]", "[., !测试/]", "\n- .\n- !tests/"])
+def test_an_exclusion_without_quotes_is_explained(files: str) -> None:
+    with pytest.raises(BadSyntax, match=r"takes a ! at the start .* put it in quotes"):
+        parse_yaml(f"files: {files}\ntask: {{content: a}}\n")
