@@ -9,6 +9,7 @@ LONGEST = 60
 _BOOLEANS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 _TYPES = {str: "text", bool: "boolean", int: "number", float: "number", list: "list", dict: "object"}
 MISMATCH = "onlyIf: the value is {} ({}), but `equals` is {} ({}); give both the same type"
+NOT_MISMATCH = "onlyIf: the value is {} ({}), but `notEquals` is {} ({}); give both the same type"
 WRONG_SHAPE = "{}, because a value of the type {} can't have the part {}; correct `at`"
 
 
@@ -20,6 +21,12 @@ def matches(value: object, equals: object) -> bool | None:
     if type_name(value) == type_name(equals):
         return value == equals or (isinstance(value, str) and value.strip() == str(equals).strip())
     return None if isinstance(value, list | dict) or _meaning(value) == _meaning(equals) else False
+
+
+def differs(value: object, other: object) -> bool | None:
+    """Return the opposite of `matches`, or None where that does."""
+    equal = matches(value, other)
+    return None if equal is None else not equal
 
 
 def can_have(value: object, part: str) -> bool:

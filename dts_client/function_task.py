@@ -80,7 +80,9 @@ def _first_failure(client: Client, last: Task) -> Task:
     if last.agent:
         return last
     steps = client._http.ask("GET", f"{item_path(PATH, last.workflow)}/steps")["steps"]  # noqa: SLF001
+    own = f"{last.task_id}."
     failed = [task for step in steps for task in (step, *step.get("tasks", ())) if task["status"] == Status.FAILED]
+    failed = [task for task in failed if not task.get("failureAllowed") or f"{task['taskId']}.".startswith(own)]
     # A step with forEach fails after its items, but maybe in the same millisecond.
     first = min(failed, key=lambda step: (step.get("finishedAt") or "", "." not in step["name"]), default=None)
     task = client.task(first["taskId"]) if first else last

@@ -66,6 +66,7 @@ class StepOptions(_SharedOptions, total=False):
 
     at_once: int | str | list[int | str] | None
     stop_after: int | None
+    allow_failure: bool | None
 
 
 COUNTERPARTS = {"startAt": "delay", "delay": "start_at", "startBy": "start_within", "startWithin": "start_by"}
@@ -76,6 +77,7 @@ SIMILAR = 0.65
 """How similar to a field a name must be to count as a typing error. At 0.6, `queue` is like `reuse`. Internal."""
 _IN_OTHER_TOOLS = {
     "after": "needs dependson upstream",
+    "allowFailure": "allowfailure continueon continueonerror ignoreerror ignoreerrors softfail",
     "atOnce": "serial forks parallelism maxparallel concurrency throttle",
     "content": "command commands cmd run script execstart",
     "cwd": "dir chdir workdir workingdir workingdirectory",
@@ -129,7 +131,7 @@ def check_options(options: Mapping[str, object], known: frozenset[str], function
 
         advice = "`dts docs tasks` lists the fields of a task"
         if name in StepOptions.__optional_keys__:
-            advice = f"Write .map(items).options({name}=...)"
+            advice = f"Write .{'step(...)' if name == 'allow_failure' else 'map(items)'}.options({name}=...)"
         elif ours := sorted(option for option in known if json_name(option) in fields_for(name)):
             advice = f"Did you mean {' or '.join(ours)}?"
         elif not fields_for(name) and (similar := sorted(get_close_matches(name, known, cutoff=SIMILAR))):

@@ -32,6 +32,9 @@ def list_workflow(random: Random) -> Workflow:
         "each": each,
         "sum": {"content": "run 0.05 0", "params": {"all": {"task": "each"}}},
     }
+    if "stopAfter" not in each and not isinstance(each.get("atOnce"), list) and len(items) % 2:
+        each["allowFailure"] = True
+        tasks["sum"] = {"content": "run 0.05 0", "params": {"all": {"task": "each", "default": "none"}}}
     return Workflow.of({"tasks": tasks})
 
 

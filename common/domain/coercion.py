@@ -138,7 +138,7 @@ def _object(values: Mapping[Any, Any], schema: Schema, defined: Schema) -> dict[
         }
     fields, found = schema["properties"], {}
     # These fields of a reference take any JSON value as it is.
-    of_reference = ("equals", "default") if {"task", "from"} <= fields.keys() else ()
+    of_reference = ("equals", "notEquals", "default") if {"task", "from"} <= fields.keys() else ()
     for key, value in values.items():
         name = key if key in fields or "_" not in str(key) else to_camel(key)
         if name not in fields:

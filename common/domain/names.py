@@ -28,7 +28,7 @@ _TAG_VALUE = rf"^[^{_UNSEEN}]{{0,200}}$"
 _TAG_ASKED = r"^[^:]{1,63}:[^\n]{0,200}$"
 _LABEL_VALUE = rf"^[^{_UNSEEN},]{{0,200}}$"
 
-WORKFLOW_FIELDS = ("shards", "onEach", "onlyIf", "forEach", "atOnce", "stopAfter", "requireAll")
+WORKFLOW_FIELDS = ("shards", "onEach", "onlyIf", "forEach", "atOnce", "stopAfter", "requireAll", "allowFailure")
 """Fields that only tasks in workflows have."""
 DURATIONS = frozenset({"timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter", "jitter"})
 """Fields in seconds. They also take a duration like 5m."""

@@ -121,6 +121,10 @@ def features_used(
             used.update([RELEASES] if _runs_job_on_each(task) else [])
             used.update([RELEASES] if task.reached or isinstance(task.at_once, str | list) else [])
             used.update(DEFAULT for reference in task.references.values() if reference.has_default)
+        if isinstance(task, WorkflowTaskSpec) and (
+            task.allow_failure or getattr(task.only_if, "not_equals", None) is not None
+        ):
+            used.add(RELEASES)
         # `getattr` is slow for the fields that a model lacks.
         used.update(name for name, attribute in _OF_ANY_PART.items() if task.__dict__.get(attribute))
     for part in around:

@@ -76,7 +76,7 @@ class Sampler:
 
 
 def _outline(task: WorkflowTaskState) -> TaskOutline:
-    mark = "skipped" if task.cause else "warned" if task.warnings else ""
+    mark = "skipped" if task.skipped else "warned" if task.warnings else ""
     return TaskOutline(task.name, task.status, mark, task.started_at, task.finished_at)
 
 

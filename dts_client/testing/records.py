@@ -30,7 +30,10 @@ DEFAULTS: Document = {
     **{name: {} for name in ("kwargs", "env", "labels", "tags", "limits", "secrets", "secretFiles")},
 }
 """The fields of a task. A test compares them with the server's."""
-STEP_FIELDS = ("params", "forEach", "onlyIf", "atOnce", "stopAfter", "job", "shards", "onEach", "requireAll")
+STEP_FIELDS = (
+    *("params", "forEach", "onlyIf", "allowFailure"),
+    *("atOnce", "stopAfter", "job", "shards", "onEach", "requireAll"),
+)
 _IDS = ("taskId", "requestId", "traceparent", "tracestate")
 _UNSET = ("agent", "boot", "requestId", "startedAt", "finishedAt")
 _RESULT = ("result", "reason", "exitCode", "error", "outputBytes", "returned")
@@ -73,7 +76,8 @@ class Record:
         self.task = self.task | fields | {"updatedAt": now()}
 
     def end(self, status: Status, **fields: Any) -> None:
-        self.cause = None if status is Status.SUCCESS else self
+        allowed = status is Status.FAILED and (self.step or self).sent.get("allowFailure")
+        self.cause = None if status is Status.SUCCESS or allowed else self
         self.update(status=status, finishedAt=now(), result="", outputBytes=0, backgroundEnded=0, **fields)
 
     def skip(self, why: str, cause: "Record | None" = None) -> None:

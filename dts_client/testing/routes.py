@@ -130,7 +130,10 @@ def _step(record: Record) -> Document:
     task = record.task
     name, *needs = (task_id.removeprefix(f"{task['workflow']}.") for task_id in (record.task_id, *task["needs"]))
     shown = ("taskId", "status", "when", "attempt", "agent", "startedAt", "finishedAt", "error")
-    return {"name": name, "needs": needs, "skipped": task["reason"] == "SKIPPED"} | {key: task[key] for key in shown}
+    allowed = {"failureAllowed": True} if record.status is Status.FAILED and not record.cause else {}
+    return {"name": name, "needs": needs, "skipped": task["reason"] == "SKIPPED", **allowed} | {
+        key: task[key] for key in shown
+    }
 
 
 def _not_found(kind: str, name: str) -> Refused:

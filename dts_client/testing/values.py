@@ -5,7 +5,7 @@ from contextlib import suppress
 from typing import Any
 
 from dts_client.arguments import MAX_ITEMS
-from dts_client.conditions import MISMATCH, WRONG_SHAPE, can_have, matches, quoted, type_name
+from dts_client.conditions import MISMATCH, NOT_MISMATCH, WRONG_SHAPE, can_have, differs, matches, quoted, type_name
 from dts_client.http import Document
 from dts_client.status import Status
 from dts_client.testing.records import Record, references_of
@@ -45,10 +45,11 @@ class Values:
 
     def condition_holds(self) -> bool:
         condition, value = self._step.get("onlyIf"), self.condition()
-        if isinstance(condition, dict) and (equals := condition.get("equals")) is not None:
-            if (equal := matches(value, equals)) is None:
-                raise BadValue(MISMATCH.format(quoted(value), type_name(value), quoted(equals), type_name(equals)))
-            return equal
+        for field, compare, mismatch in (("equals", matches, MISMATCH), ("notEquals", differs, NOT_MISMATCH)):
+            if isinstance(condition, dict) and (other := condition.get(field)) is not None:
+                if (holds := compare(value, other)) is None:
+                    raise BadValue(mismatch.format(quoted(value), type_name(value), quoted(other), type_name(other)))
+                return holds
         if not isinstance(value, bool):
             raise BadValue(f"{_written(condition)} is not a boolean; to compare another value, add `equals`")
         return value

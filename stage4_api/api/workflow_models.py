@@ -98,6 +98,8 @@ class WorkflowTask(ApiModel):
     """The task's machine, or the beginning of its item."""
     silent: bool = False
     """Whether a task with a title succeeded without output, so that there is no log to read."""
+    failure_allowed: bool = False
+    """Whether the task has failed, and its `allowFailure` has made that a warning of the workflow."""
     held: bool = False
     """Whether the task waits only because of `atOnce`."""
     child: str | None = None
@@ -120,7 +122,7 @@ class WorkflowStep(WorkflowTask):
 
 
 class WorkflowSummary(ApiModel):
-    """A workflow. Its status is FAILED if one of its tasks failed, even if another one was there to handle that."""
+    """A workflow. Its status is FAILED if a task without `allowFailure` failed, even if another one handled that."""
 
     workflow_id: WorkflowId
     status: Status

@@ -7,11 +7,12 @@ from enum import Enum
 from typing import Any, Self
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
+from pydantic.alias_generators import to_camel
 
 from common.domain.names import error_message
 from common.domain.phrases import phrase
 from common.domain.validation import DOCUMENT_CONFIG, BadField
-from dts_client.conditions import MISMATCH, WRONG_SHAPE, can_have, matches, quoted, type_name
+from dts_client.conditions import MISMATCH, NOT_MISMATCH, WRONG_SHAPE, can_have, differs, matches, quoted, type_name
 
 ITEM = "item"
 """The parameter that has the item in a step with `forEach`."""
@@ -31,7 +32,9 @@ class BadValue(ValueError):
 class Reference(BaseModel):
     """The value that a step returns, or a parameter of the job."""
 
-    model_config = DOCUMENT_CONFIG | ConfigDict(alias_generator=lambda name: "from" if name == "param" else name)
+    model_config = DOCUMENT_CONFIG | ConfigDict(
+        alias_generator=lambda name: "from" if name == "param" else to_camel(name)
+    )
 
     task: str = Field(default="", max_length=100, description="the step whose returned value it is")
     param: str = Field(default="", max_length=100, description="a parameter of the job, or `item` with forEach")
@@ -78,7 +81,7 @@ class Reference(BaseModel):
 
     @property
     def fallback(self) -> Self | None:
-        """Its default, if that refers to another step. The fallback of a condition has the same `equals`."""
+        """Its default, if that refers to another step. The fallback of a condition has the same comparison."""
         other = reference_in(self.default)
         return self.model_copy(update=dict(other)) if other else None
 
@@ -131,24 +134,44 @@ class Reference(BaseModel):
 
 
 class Condition(Reference):
-    """A reference to a boolean, or to a value that is compared with `equals`."""
+    """A reference to a boolean, or to a value that is compared with `equals` or `notEquals`."""
 
     equals: Any = Field(default=None, description="the step runs only if the value equals this one")
+    not_equals: Any = Field(default=None, description="the step runs only if the value differs from this one")
 
-    @field_validator("equals")
+    @field_validator("equals", "not_equals")
     @classmethod
     def _a_scalar(cls, equals: Any) -> Any:
         if not (isinstance(equals, str | int) or (isinstance(equals, float) and math.isfinite(equals))):
             raise ValueError(phrase("reference.equals", "must be a text, a number, true or false"))
         return equals
 
+    @model_validator(mode="after")
+    def _one_comparison(self) -> Self:
+        if self.equals is not None and self.not_equals is not None:
+            raise BadField(("notEquals",), phrase("reference.comparisons", "can't be combined with equals; remove one"))
+        return self
+
+    @property
+    def comparison(self) -> str:
+        """The name of the field that has its `operand`."""
+        return "equals" if self.not_equals is None else "notEquals"
+
+    @property
+    def operand(self) -> Any:
+        """The constant that the value is compared with; None if the value itself is a boolean."""
+        return self.equals if self.not_equals is None else self.not_equals
+
     def holds(self, value: Any) -> bool:
         """Return whether the step runs, given the value that the condition points at. Raises BadValue."""
-        if (equals := self.equals) is not None:
-            if (equal := matches(value, equals)) is None:
-                has, needs = type_name(value), type_name(equals)
-                raise BadValue(phrase("reference.mismatch", MISMATCH, quoted(value), has, quoted(equals), needs))
-            return equal
+        if (operand := self.operand) is not None:
+            compare = matches if self.not_equals is None else differs
+            if (holds := compare(value, operand)) is not None:
+                return holds
+            found, has, given, needs = quoted(value), type_name(value), quoted(operand), type_name(operand)
+            if self.not_equals is None:
+                raise BadValue(phrase("reference.mismatch", MISMATCH, found, has, given, needs))
+            raise BadValue(phrase("reference.not-mismatch", NOT_MISMATCH, found, has, given, needs))
         if not isinstance(value, bool):
             english = "{} is not a boolean; to compare another value, add `equals`"
             raise BadValue(phrase("reference.boolean", english, str(self)))

@@ -16,6 +16,7 @@ from dts_client.status import RunWarning
 LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "restarted"
 SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
 CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
+ALLOWED_FAILURE = "allowed-failure"
 MOST = 10
 """The most warnings that an attempt reports, and that a workflow shows of one kind."""
 LONGEST = 1000
@@ -76,6 +77,8 @@ def _message(record: Mapping[str, Any]) -> str:
         return phrase("in-field", "{}: {}", record["inner"], _message({**record, "inner": ""}))
     if record["kind"] == CLEAN_UP_SKIPPED:
         return clean_up_skipped(record["step"], record.get("when", "always"))
+    if record["kind"] == ALLOWED_FAILURE:
+        return phrase("run-warning.allowed", "{} failed, which its allowFailure permits", record["step"])
     if record["kind"] == STALE_VALUE:
         english = (
             "it used the value that {} had before a retry, and was not repeated; "
@@ -84,9 +87,11 @@ def _message(record: Mapping[str, Any]) -> str:
         return phrase("run-warning.stale", english, record["step"])
     if "message" in record:
         message = str(record["message"])
-        if record["kind"] == SECRET_IN_ARTIFACT:
-            return phrase("run-warning.secret", "{}", message)
-        return phrase("run-warning.artifact", "{}", message) if record["kind"] == ARTIFACT_DROPPED else message
+        phrases = {
+            SECRET_IN_ARTIFACT: phrase("run-warning.secret", "{}", message),
+            ARTIFACT_DROPPED: phrase("run-warning.artifact", "{}", message),
+        }
+        return phrases.get(record["kind"], message)
     return _about_agent(record)
 
 

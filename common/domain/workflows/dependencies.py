@@ -12,7 +12,7 @@ from common.domain.status import Status
 
 How = Literal["ok", "failure", "cancel", "gone"]
 """How a needed task ended: SUCCESS, or skipped although nothing had failed; FAILED, or skipped because of a failure;
-cancelled by somebody, or skipped because of that; deleted.
+cancelled by somebody, or skipped because of that; deleted. An allowed failure counts as the first.
 """
 RETRIED = frozenset({"failure", "cancel", "gone"})
 """Skipped tasks that run again with a retry of their workflow, by cause."""
@@ -26,7 +26,7 @@ class WorkflowTaskState:
     status: Status
     attempt: int = 0
     cause: str = ""
-    """Of a skipped task: how the task ended that caused it, and its id."""
+    """Of a skipped task: how the task ended that caused it, and its id. Of an allowed failure: "ok"."""
     when: str = "success"
     needs: Sequence[str] = ()
     """Names of its workflow."""
@@ -49,9 +49,23 @@ class WorkflowTaskState:
     """Whether it succeeded without output."""
 
     @property
+    def skipped(self) -> bool:
+        return self.status is Status.CANCELLED and bool(self.cause)
+
+    @property
+    def failure_allowed(self) -> bool:
+        """Whether it has failed, and its `allowFailure` has made that a warning."""
+        return self.status is Status.FAILED and self.cause == "ok"
+
+    @property
+    def fails_run(self) -> bool:
+        """Whether it has failed, and its workflow fails with it."""
+        return self.status is Status.FAILED and not self.failure_allowed
+
+    @property
     def how(self) -> How:
         """How it ended, for the tasks that need it."""
-        if self.status is Status.SUCCESS:
+        if self.status is Status.SUCCESS or self.failure_allowed:
             return "ok"
         if self.status is Status.FAILED:
             return "failure"

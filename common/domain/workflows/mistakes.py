@@ -7,7 +7,7 @@ from itertools import islice
 from typing import Any
 
 from common.domain.phrases import phrase
-from common.domain.stage5.references import ITEM
+from common.domain.stage5.references import ITEM, Condition
 from common.domain.syntax.values import line_of
 from common.domain.task import TaskSpec
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
@@ -81,7 +81,8 @@ def task_mistakes(tasks: Mapping[Path, TaskSpec], parameters: Collection[str] = 
             data |= {
                 ".".join((*place, "default")): to.default for place, to in task.references.items() if not to.fallback
             }
-            data["onlyIf.equals"] = getattr(task.only_if, "equals", None)
+            if isinstance(task.only_if, Condition):
+                data[f"onlyIf.{task.only_if.comparison}"] = task.only_if.operand
             sources["from"] = parameters if task.for_each is None else [*parameters, ITEM]
             if isinstance(task.on_each, list):
                 yield from label_mistakes((*path, "onEach"), dict.fromkeys(task.on_each, ""))

@@ -9,7 +9,7 @@ from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
 
 
 def step_fields(workflow: Workflow, each: Mapping[str, AgentSelection]) -> dict[str, list[str]]:
-    """Return the fields and values for the tasks of each such step, by its name."""
+    """Return the fields and values for the tasks of each such step, and of each that may fail, by its name."""
     found = {}
     for name, step in workflow.tasks.items():
         kind = FOR_EACH if step.for_each is not None else JOB if step.job else ""
@@ -35,6 +35,8 @@ def step_fields(workflow: Workflow, each: Mapping[str, AgentSelection]) -> dict[
                 rollout,
                 revisions=revisions,
             ).fields()
+        if step.allow_failure:
+            found[name] = [*found.get(name, ()), "allowFailure", "1", "linked", "1", "stage5", "1"]
     return found
 
 

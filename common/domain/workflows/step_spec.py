@@ -30,7 +30,7 @@ _FORMS = {
 }
 """The types of constants that these fields take beside references, and how to write them."""
 BESIDE_JOB = frozenset({"job", "params", "needs", "when", "only_if", "for_each", "at_once", "stop_after"})
-BESIDE_JOB |= {"on_each", "labels", "require_all"}
+BESIDE_JOB |= {"on_each", "labels", "require_all", "allow_failure"}
 """The only fields of a task that names a job. Any other would change what the job runs. Jobs add `approval`."""
 
 
@@ -62,6 +62,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
         None, ge=1, le=MAX_ITEMS, description="after so many failures, its other tasks are skipped (stage 5)"
     )
     require_all: bool = Field(False, description="with onEach: no joined agent with its labels is missing (stage 5)")
+    allow_failure: bool = Field(False, description="if it fails, the run goes on and gets a warning (stage 5)")
 
     @property
     def is_group(self) -> bool:
@@ -190,6 +191,13 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
         if self.needs or not self.reached:
             super()._check_needs()
 
+    @model_validator(mode="after")
+    def _goes_on_or_stops(self) -> Self:
+        if self.allow_failure and (self.stop_after or isinstance(self.at_once, list)):
+            english = "goes on after a failure, but stopAfter and a list in atOnce stop there; remove one of them"
+            raise BadField(("allowFailure",), phrase("reference.allow-or-stop", english))
+        return self
+
     def _check_params(self) -> None:
         names = self.param_names
         if names.count(ITEM) > 1:
@@ -221,7 +229,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
             raise ValueError(
                 Phrase(
                     f"{', '.join(map(to_camel, others))}: a task that names a job has only params, needs, when, "
-                    "onlyIf, forEach, onEach, atOnce and stopAfter; change the job itself",
+                    "onlyIf, allowFailure, forEach, onEach, atOnce and stopAfter; change the job itself",
                     "workflow.job",
                 )
             )

@@ -104,9 +104,11 @@ def counts_text(step: Entry) -> str:
 
 
 def failed_steps(tasks: Iterable[Entry]) -> list[str]:
-    """Name each step that failed, a fan-out like "install (web1, web2)"."""
+    """Name each step that has failed the run, a fan-out like "install (web1, web2)"."""
     names = []
     for step in steps_of(tasks):
+        if step.get("failureAllowed"):
+            continue
         if failed := [task.get("title") or task["name"] for task in visible_tasks(step)]:
             more = step["counts"]["failed"] - len(failed)
             names.append(f"{step['name']} ({', '.join([*failed, f'+{more:,}'] if more else failed)})")
@@ -118,7 +120,9 @@ def failed_steps(tasks: Iterable[Entry]) -> list[str]:
 def first_failure(steps: Sequence[Entry]) -> Entry | None:
     """Return the listed task that failed first, or else a step that failed although none of its items did."""
     for entries in (listed_tasks(steps), steps):
-        failed: list[Entry] = [entry for entry in entries if state_of(entry) == "failed"]
+        failed: list[Entry] = [
+            entry for entry in entries if state_of(entry) == "failed" and not entry.get("failureAllowed")
+        ]
         if failed:
             return min(failed, key=lambda entry: entry["finishedAt"] or "")
     return None
@@ -155,11 +159,12 @@ def _fan_out(own: Entry | None, members: Sequence[Entry]) -> dict[str, Any]:
     asking = next((task for task in left if task.get("approval") == "waiting"), None)
     # The task that speaks for the step: one to approve, the last to wait for, or the one with the worst end.
     first = asking or (left[-1] if left else own or tasks[0])
-    status = first["status"]
+    status, failed = first["status"], [task for task in group if state_of(task) == "failed"]
     if left:
         status = Status.PENDING if set(counts) == {"waiting"} else Status.RUNNING
     return {
         **{name: first[name] for name in ("taskId", "when", "skipped", "waitsFor", "approval") if name in first},
+        **({"failureAllowed": True} if failed and all(task.get("failureAllowed") for task in failed) else {}),
         "status": status,
         "needs": (own or first)["needs"],
         "attempt": 0,

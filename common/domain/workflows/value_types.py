@@ -32,8 +32,9 @@ def check_use(field: str, reference: Reference, source: ValueType, wanted: Value
             raise ValueError(phrase("reference.pointer", english, str(reference), " of ".join(source)))
     found, advice = source[len(parts) :], ""
     if isinstance(reference, Condition):
-        wanted = (_CONSTANTS.get(type(reference.equals), "boolean"),)
-        advice = phrase("reference.compare", '; compare it with a value of its type, like `equals: "yes"` for a text')
+        wanted = (_CONSTANTS.get(type(reference.operand), "boolean"),)
+        english = '; compare it with a value of its type, like `{}: "yes"` for a text'
+        advice = phrase("reference.compare", english, reference.comparison)
     elif field == "forEach":
         wanted = ("list",)
     if any(not _fits(field, has, needs) for has, needs in zip(found, wanted, strict=False)):

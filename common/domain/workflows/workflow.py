@@ -110,6 +110,9 @@ class Workflow(MayBeRun):
                 with checking("tasks", name, *place):
                     if reference.task:
                         check_use(place[0], reference, returned_type(reference.task, self.tasks[reference.task]))
+                        if self.tasks[reference.task].allow_failure and not reference.has_default:
+                            english = "{} has allowFailure, so its value may be missing; give the reference a `default`"
+                            raise ValueError(phrase("reference.may-fail", english, repr(reference.task)))
                     elif not (self.has_parameters or task.is_item(place)):
                         english = "only a job has parameters, and only the `params` of a forEach step have `item`"
                         raise ValueError(phrase("reference.no-job", english))

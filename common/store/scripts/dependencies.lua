@@ -89,6 +89,9 @@ end
 -- for each task with the field `linked` that leaves its agent or ends.
 local function settle(task, id, after)
   local found = fields(task, 'limits', 'limitedBy', 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed')
+  if after == 'FAILED' and fields(task, 'allowFailure')[1] then
+    stage5.allow_failure(task, id)
+  end
   if found[7] then
     stage5.skip_waiting_items(id, after, settle)
   end

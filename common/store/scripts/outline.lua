@@ -10,7 +10,7 @@ for name in string.gmatch(ARGV[3], '%S+') do
     return false
   end
   local mark = ''
-  if (cause or '') ~= '' then
+  if status == 'CANCELLED' and (cause or '') ~= '' then
     mark = 'skipped'
   elseif status == 'SUCCESS' and (warnings or '') ~= '' then
     mark = 'warned'

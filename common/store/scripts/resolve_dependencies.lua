@@ -28,7 +28,7 @@ local function ended_as(id)
     return nil, OUTPUT_AGAIN
   end
   stage5.note_need(id, found[5], found[7], found[8])
-  if status == 'SUCCESS' then
+  if status == 'SUCCESS' or found[3] == 'ok' then
     return 'ok', id
   elseif status == 'FAILED' then
     return 'failure', id

@@ -20,8 +20,8 @@ local function remember(owner, run, task)
   local status, finished, cause = unpack(fields(task, 'status', 'finishedAt', 'cause'), 1, 3)
   if not (status and finished) then
     return
-  elseif string.match(cause or '', '^ok') then
-    status = 'SUCCESS' -- It was skipped because nothing had failed.
+  elseif string.match(cause or '', '^ok') and not (status == 'FAILED' and task == space .. run) then
+    status = 'SUCCESS' -- It was skipped because nothing had failed, or its workflow has allowed it to fail.
   end
   if kept[2] == run then
     -- Another task of the same workflow: the worst status and the latest end count.

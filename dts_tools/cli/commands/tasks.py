@@ -363,7 +363,7 @@ def _note_rest(place: "TaskConnection", task_ids: Sequence[str]) -> None:
 def _unsuccessful_tasks(members: Sequence[Mapping[str, Any]]) -> list[str]:
     """Return the names of a workflow's tasks that failed, were cancelled, or were skipped because of that."""
     handlers = {one["name"]: one["needs"] for one in members if one["skipped"] and one["when"] == "failure"}
-    fine = {one["name"] for one in members if one["status"] == "SUCCESS"}
+    fine = {one["name"] for one in members if one["status"] == "SUCCESS" or one.get("failureAllowed")}
     while unneeded := {name for name in handlers.keys() - fine if fine.issuperset(handlers[name])}:
         fine |= unneeded
     return [one["name"] for one in members if one["status"] in ("FAILED", "CANCELLED") and one["name"] not in fine]

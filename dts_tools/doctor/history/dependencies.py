@@ -12,7 +12,7 @@ from common.domain.result import CHARGED
 from common.domain.status import Status, Verb
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.invariants import I4, I17, Violation
-from dts_tools.doctor.history.records import Entry, TaskRecords
+from dts_tools.doctor.history.records import Entry, StoredTask, TaskRecords
 from dts_tools.doctor.history.rollbacks import follows_rollback
 
 WITHIN = 30.0
@@ -51,6 +51,7 @@ class DependencyCheck:
                 entries,
                 stored.status is Status.PENDING and not stored.held,
             )
+        yield from _allowed_rightly(life, stored)
         if stored.needs or stored.group:
             yield from _in_order(life)
 
@@ -85,6 +86,18 @@ def _meant(lives: list[_Changes], created: float) -> _Changes:
     """Return the task that had an id when another one was created that needs it."""
     earlier = [one for one in lives if one[0][0] <= created]
     return max(earlier, key=lambda one: one[0][0]) if earlier else min(lives, key=lambda one: one[0][0])
+
+
+def _allowed_rightly(life: TaskRecords, stored: StoredTask) -> Iterator[Violation]:
+    """A failure counts as a success for other tasks only with `allowFailure`, and never after a cancel."""
+    if stored.status is not Status.FAILED:
+        return
+    last = [entry.verb for entry in life.entries if entry.verb in (Verb.RETRY, Verb.CANCEL)][-1:]
+    may_fail = stored.allows_failure and last != [Verb.CANCEL]
+    if stored.cause and not may_fail:
+        yield Violation(I17, life.task_id, "its failure was allowed without allowFailure, or after a cancel")
+    elif may_fail and not (stored.cause or stored.approval or stored.on_server):
+        yield Violation(I17, life.task_id, "it has allowFailure, but its failure was not allowed")
 
 
 def _in_order(life: TaskRecords) -> Iterator[Violation]:

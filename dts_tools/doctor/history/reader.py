@@ -44,7 +44,7 @@ _FIELDS = (
     *("job", "jobStartedBy", "jobRequest", "approval", "lateAfter", "lateAt"),
     *("jobRevision", "approvalAfter", "trusted", "input", "maxLost"),
     *("createdAt", "step", UNRESOLVED, "group", "atOnce", "stopAfter", "held", "itemOf", "follows"),
-    *("child", "childRound", "stepRound", "when", "waves", "reached"),
+    *("child", "childRound", "stepRound", "when", "waves", "reached", "cause", "allowFailure"),
 )
 _TEXTS = {
     "request_id": "requestId",
@@ -199,6 +199,8 @@ def _stored(fields: Sequence[str | None] | Exception) -> StoredTask | None:
         on_server=found["step"].startswith('{"kind":'),
         child=found["child"] if found["childRound"] == (found["stepRound"] or "0") else "",
         held=bool(found["held"]),
+        allows_failure=bool(found["allowFailure"]),
+        cause=found["cause"],
         **values,
     )
 

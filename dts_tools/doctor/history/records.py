@@ -142,6 +142,9 @@ class StoredTask:
     """From which needed tasks it gets results (common.domain.stage5.trust)."""
     created: float = 0.0
     """Its `createdAt`. For an item, that is the time of its workflow, and earlier than its history."""
+    allows_failure: bool = False
+    cause: str = ""
+    """Why it was skipped; "ok" if its failure was allowed."""
     is_step: bool = False
     """Whether a task-manager resolves it."""
     on_server: bool = False

@@ -21,12 +21,12 @@ def as_text(value: object) -> str:
 
 
 def pointed_at(pointer: str, value: Any, gaps: Any = "") -> tuple[Any, Any]:
-    """Return a part of a value with its gaps. A part that is missing or was skipped is NOTHING."""
+    """Return a part of a value with its gaps. A part that is missing, failed or was skipped is NOTHING."""
     for key in (part.replace("~1", "/").replace("~0", "~") for part in pointer.split("/")[1:]):
         parts = {str(at): part for at, part in enumerate(value)} if isinstance(value, list) else value
         value = parts.get(key, NOTHING) if isinstance(parts, dict) else NOTHING
         gaps = gaps.get(key, "") if isinstance(gaps, dict) else gaps
-    return NOTHING if gaps == "skipped" else value, gaps
+    return NOTHING if gaps in ("skipped", "failed") else value, gaps
 
 
 def shows_mask(value: Any, gaps: Any) -> bool:

@@ -108,6 +108,10 @@ class _Step:
         """Yield the value and the gaps that a reference had when the step was resolved, if they are still stored."""
         for whole in self._whole(reference):
             value, gaps = pointed_at(reference.at, *whole)
+            if value is not NOTHING and ': "failed"' in json.dumps(gaps):
+                # A step of a child run was allowed to fail. Only a default can have filled that part.
+                yield from () if reference.has_default or reference is self.plan.for_each else [(NOTHING, "")]
+                continue
             parts = value if isinstance(value, list) else [value]
             if not (reference.has_default and NOTHING in parts):
                 yield value, gaps
@@ -151,7 +155,12 @@ class _Step:
 
 
 def _holds(condition: Condition, value: Any) -> bool:
-    wanted = True if condition.equals is None else condition.equals
+    if condition.not_equals is not None:
+        return value is not NOTHING and not _equal(value, condition.not_equals)
+    return _equal(value, True if condition.equals is None else condition.equals)
+
+
+def _equal(value: Any, wanted: Any) -> bool:
     if isinstance(value, str) and isinstance(wanted, str):
         return value.strip() == wanted.strip()
     return bool(value == wanted) and isinstance(value, bool) == isinstance(wanted, bool)

@@ -78,10 +78,12 @@ def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator
         for place, text in _texts((*path, field), value):
             for written in (*(one[0] for one in _REFERENCE.finditer(text)), *_templates(text, variables)):
                 yield Mistake(place, written, _not_replaced(written, field))
-    equals = getattr(getattr(task, "only_if", None), "equals", None)
-    if isinstance(equals, str) and (_REFERENCE.search(equals) or any(_templates(equals, variables))):
+    condition = getattr(task, "only_if", None)
+    operand = getattr(condition, "operand", None)
+    if condition and isinstance(operand, str) and (_REFERENCE.search(operand) or any(_templates(operand, variables))):
         english = "{} is compared as plain text. To compare two values, let a step return the result"
-        yield Mistake((*path, "onlyIf", "equals"), equals, phrase("job.literal-equals", english, equals[:200]))
+        why = phrase("job.literal-equals", english, operand[:200])
+        yield Mistake((*path, "onlyIf", condition.comparison), operand, why)
     place, script = (*path, "content"), COMMENT.sub("", script)
     if task.type == "SHELL":
         yield from (Mistake(place, one, _not_replaced(one, "content")) for one in _templates(script, variables))

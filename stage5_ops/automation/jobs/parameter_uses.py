@@ -133,10 +133,10 @@ def _check_reference(field: str, reference: Reference, parameter: Parameter) -> 
         _check_chooses_agents(reference.param, parameter.kind)
     if (
         isinstance(reference, Condition)
-        and reference.equals is not None
-        and (why := parameter.problem(reference.equals))
+        and reference.operand is not None
+        and (why := parameter.problem(reference.operand))
     ):
-        raise BadField(("equals",), message_of({reference.param: why}))
+        raise BadField((reference.comparison,), message_of({reference.param: why}))
 
 
 def _check_chooses_agents(name: str, kind: str) -> None:
@@ -185,7 +185,8 @@ def _filled_step(step: WorkflowTaskSpec, values: Mapping[str, Any]) -> dict[str,
             continue
         value = values.get(reference.param)
         if isinstance(reference, Condition):
-            fields["only_if"] = value is not None and reference.holds(value)
+            # An optional parameter that was left out differs from everything but the empty text.
+            fields["only_if"] = reference.not_equals not in (None, "") if value is None else reference.holds(value)
         elif place == ("forEach",):
             fields["for_each"] = value or []
         elif place == ("onEach",):

@@ -13,7 +13,7 @@ from typing import Any
 from common.domain.errors import CorruptTask, InvalidSchedule
 from common.domain.ids import IdGenerator
 from common.domain.notify import Notify, NotifyValue, secret_of
-from common.domain.stage5.run_warnings import LEFT_OUT, Warnings, task_warnings
+from common.domain.stage5.run_warnings import ALLOWED_FAILURE, LEFT_OUT, Warnings, task_warnings
 from common.domain.status import Answer, Status
 from common.domain.timestamps import to_seconds
 from common.domain.workflows.dependencies import workflow_status
@@ -293,11 +293,12 @@ def _warning_receivers(receivers: Sequence[Notify]) -> list[Notify]:
 def _update_row(row: str | None, warnings: Warnings) -> tuple[str, bool]:
     """Return the field WARNED after one more run, and whether that run has a new loss.
 
-    A run without warnings ends the row. Another machine is a new loss. Another file is not, because the names of
-    files often contain the date.
+    A run without warnings ends the row. Another machine or failed step is a new loss. Another file is not, because
+    the names of files often contain the date.
     """
     known = set((row or "").split())
-    losses = {_digest(warning.message if warning.kind == LEFT_OUT else warning.kind) for warning in warnings}
+    named = LEFT_OUT, ALLOWED_FAILURE
+    losses = {_digest(warning.message if warning.kind in named else warning.kind) for warning in warnings}
     return " ".join(sorted(known | losses)) if losses else "", not losses <= known
 
 

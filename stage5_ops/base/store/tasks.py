@@ -61,6 +61,7 @@ class StoredTask(StoredRun):
 
     # Its result.
     reason = text_field("reason")
+    allows_failure = mark_field("allowFailure")
     cause = text_field("cause")
     error = text_field("error")
     error_ids = text_field("errorIds")

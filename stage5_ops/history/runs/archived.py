@@ -139,7 +139,7 @@ def _details(
         if key not in workflows:
             return tasks[key].fields if key in tasks else {}
         own = [tasks[task] for task in members.get(key, ()) if task in tasks]
-        cause = next((task.fields for task in own if task.status == Status.FAILED), {})
+        cause = next((task.fields for task in own if task.status == Status.FAILED and not task.stored.cause), {})
         warned = [task for task in own if task.status == Status.SUCCESS and task.stored.warnings_json]
         return {
             **workflows[key].fields,

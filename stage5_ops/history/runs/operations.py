@@ -54,7 +54,7 @@ class StoreRuns(Operations):
             sample = self._sampler.read(stored) if many_items(stored) else None
             tasks = sample.tasks if sample else next(members)
             summary = workflow_document(stored, tasks, whole=False) | ({"counts": sample.counts} if sample else {})
-            failed = (task_id_of(stored.workflow_id, task.name) for task in tasks if task.status is Status.FAILED)
+            failed = (task_id_of(stored.workflow_id, task.name) for task in tasks if task.fails_run)
             summary["failedTask"] = next(failed, None)
             summaries.append(summary | {"agents": _machines(stored, tasks)})
         return summaries

@@ -10,7 +10,7 @@ from common.domain.stage5.job_patterns import matches
 from common.domain.status import Status
 from common.domain.task import Task
 from common.domain.timestamps import to_ms_or_zero
-from common.domain.workflows.expansion import name_of
+from common.domain.workflows.expansion import name_of, task_id_of
 from common.domain.workflows.steps import step_name
 from common.store.results import FAILURES, RunState
 from common.store.tasks import TaskStore
@@ -72,6 +72,9 @@ def recent_tasks(
         tasks = store.find(Query((status,), since=since), FAILURES).tasks
         left = {task.workflow for task in tasks if task.workflow and task.task_id not in rows}
         runs = {stored.workflow_id: stored for stored in store.workflows(list(left)) if stored}
+        steps = ((run, step) for run, stored in runs.items() if stored.warnings_json for step in store.members(stored))
+        allowed = {task_id_of(run, step.name) for run, step in steps if step.failure_allowed}
+        tasks = [task for task in tasks if task.task_id not in allowed]
         rows = {task.task_id: _row(task, runs.get(task.workflow)) for task in tasks} | rows
     found = []
     for task_id, at_ms, name, agent, workflow, schedule, job, outer, parent in rows.values():

@@ -11,6 +11,7 @@ from typing import Self
 
 from common.domain.errors import Unavailable, UnknownMethod
 from common.domain.query import Query
+from common.domain.stage5.run_warnings import ALLOWED_FAILURE
 from common.domain.status import Status
 from common.domain.task import Task
 from common.domain.timestamps import to_seconds
@@ -99,13 +100,15 @@ class RunList:
         return list(self._rows.values()), "!".join([position, *marks])
 
     def _with_skipped(self, tasks: Sequence[Task], start: str, end: str) -> Sequence[Task]:
-        """Add the cancelled steps between two positions, because a workflow succeeds if all its steps are skipped."""
+        """Add the cancelled and failed steps between two positions, because a workflow can succeed with only such."""
         query, sign = self._query, 1 if self._query.oldest_first else -1
-        if Status.SUCCESS not in query.statuses or Status.CANCELLED in query.statuses:
+        others = [status for status in (Status.CANCELLED, Status.FAILED) if status not in query.statuses]
+        if Status.SUCCESS not in query.statuses or not others:
             return tasks
         steps = [
             task
-            for task in self._service.find(replace(query, statuses=(Status.CANCELLED,)), WAITING, start).tasks
+            for status in others
+            for task in self._service.find(replace(query, statuses=(status,)), WAITING, start).tasks
             if task.workflow and (not end or sign * _ms(task.updated_at) <= sign * entry_of(end).score)
         ]
         return sorted([*tasks, *steps], key=lambda task: sign * _ms(task.updated_at))
@@ -121,7 +124,9 @@ class RunList:
             if row.run.status not in (self._query.statuses or tuple(Status)) or _mark(row) in self._earlier:
                 continue
             row = self._rows.setdefault((row.ref, row.run.created_at), row)
-            if task.status is Status.FAILED and not row.cause:
+            # This may be the step that was allowed to fail. `_add_causes` reads the one that was not.
+            unsure = any(warning.kind == ALLOWED_FAILURE for warning in row.run.warnings)
+            if task.status is Status.FAILED and not (row.cause or unsure):
                 row.cause = task_document(task)
 
     def _add_causes(self) -> None:

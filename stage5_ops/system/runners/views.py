@@ -11,6 +11,7 @@ from common.domain.phrases import Phrase, id_of, phrase
 from common.domain.result import Reason, Result, exit_result, stopped_result
 from common.domain.stage5.budget import is_about_budget
 from common.domain.stage5.run_warnings import (
+    ALLOWED_FAILURE,
     ARTIFACT_DROPPED,
     CLEAN_UP_SKIPPED,
     LEFT_OUT,
@@ -73,6 +74,7 @@ _UNPLACEABLE = Phrase(UNPLACEABLE + _NO_AGENT, "unplaceable", _NO_AGENT)
 _ITS_TURN = phrase("runner.waits", "it waits for its turn")
 _CHOSEN = phrase("runner.chosen", "the agent could run it, and had a free slot")
 _WARNINGS = {
+    ALLOWED_FAILURE: phrase("runner.allowed", "a step failed that is allowed to fail"),
     CLEAN_UP_SKIPPED: phrase("runner.clean-up", "a clean-up or an alarm was skipped"),
     STALE_VALUE: phrase("runner.stale", "a step used a value from before a retry"),
     LEFT_OUT: phrase("runner.left-out", "a machine was left out; an operator can see which one"),

@@ -19,7 +19,7 @@ local function workflow_end(workflow)
     if status and not final[status] then
       redis.call('HSET', key, 'unended', name)
       return
-    elseif status == 'FAILED' or how == 'failure' then
+    elseif status == 'FAILED' and cause ~= 'ok' or how == 'failure' then
       worst = 'FAILED'
     elseif how and how ~= 'ok' and worst == 'SUCCESS' then
       worst = 'CANCELLED'
@@ -148,6 +148,8 @@ local function on_run_end(name, status)
   if found[1] then
     if status == 'SUCCESS' then
       pass_warnings_up(run, space .. 'task:' .. found[1])
+    elseif status == 'FAILED' then
+      note_called_off(run, space .. 'task:' .. found[1])
     end
     pass_people_up(run, space .. 'task:' .. found[1])
     pass_beginning_up(run, space .. 'task:' .. found[1])

@@ -65,10 +65,10 @@ end
 
 -- Called when a task is retried. Returns whether it is a step, which is then resolved again.
 local function resolve_again(task)
+  withdraw_step_warning(task)
   if redis.call('HEXISTS', task, 'step') == 1 then
     redis.call('HSET', task, 'unresolved', 'values')
     redis.call('HINCRBY', task, 'stepRound', 1)
-    withdraw_skip_warning(task)
     return true
   end
 end

@@ -24,8 +24,8 @@ local function add_warnings(task, lines)
   return true
 end
 
--- Adds the `runWarning` of a skipped step to the warnings of its workflow. The shards of a step add only one line.
-local function warn_of_skip(task)
+-- Adds the `runWarning` of a skipped or failed step to the warnings of its workflow. Equal lines are added once.
+local function warn_of_step(task)
   local line, workflow = unpack(fields(task, 'runWarning', 'workflow'), 1, 2)
   if line then
     add_warnings(space .. 'workflow:' .. workflow, line)
@@ -33,7 +33,7 @@ local function warn_of_skip(task)
 end
 
 -- Takes that line back when the step is retried.
-local function withdraw_skip_warning(task)
+local function withdraw_step_warning(task)
   local line, workflow = unpack(fields(task, 'runWarning', 'workflow'), 1, 2)
   if not line then
     return

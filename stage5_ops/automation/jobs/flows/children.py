@@ -77,7 +77,7 @@ class ChildRuns:
         if status is Status.CANCELLED:
             return End(status)
         if status is Status.FAILED:
-            failed = listed([task.name for task in tasks if task.status is Status.FAILED])
+            failed = listed([task.name for task in tasks if task.fails_run])
             show = RunRef("workflow", child_id).show_command
             return End(status, phrase("nested.failed", "failed in its child run: {}. See `{}`", failed, show))
         # If the step runs again after this, it needs a new child run.

@@ -42,7 +42,7 @@ TITLE_LENGTH = 60
 _OF_STEP_ONLY = ("notify", "lateAfter", "delay", "startAt", "needs")
 _INHERITED = (
     *(StoredTask.workflow_id, StoredTask.traceparent, StoredTask.tracestate, StoredTask.scheduled_by),
-    *(StoredTask.retried_by, StoredTask.vouched, StoredTask.vouched_revision),
+    *(StoredTask.retried_by, StoredTask.vouched, StoredTask.vouched_revision, StoredTask.allows_failure),
 )
 """The fields that items copy from their step."""
 

@@ -101,6 +101,8 @@ def resolve(reference: Reference, read: Read, *, whole: bool = False) -> Source:
         found = _select(reference, read(reference))
     except NoValue as error:
         return instead(error)
+    if whole:
+        found = _without_failures(found, lambda at: instead(_failed_part(reference, at)))
     if not (found.gaps and isinstance(found.gaps, dict) and isinstance(found.value, list)):
         return found
     if SKIPPED in found.gaps.values() and not reference.has_default:
@@ -114,6 +116,30 @@ def with_advice(error: Exception) -> str:
     if isinstance(error, NoValue):
         return phrase("flow.give-default", "{}; give the reference a `default`", str(error))
     return str(error)
+
+
+def _without_failures(source: Source, instead: Callable[[str], Source], at: str = "") -> Source:
+    """Replace the parts that failed steps of a child run should have returned. `instead` gets their pointers."""
+    if source.gaps == FAILED:
+        return instead(at)
+    if not (source.gaps and isinstance(source.gaps, dict) and isinstance(source.value, list | dict)):
+        return source
+    value: Any = source.value.copy()
+    gaps = dict(source.gaps)
+    for key, inner in source.gaps.items():
+        # `resolve` replaces the tasks of the step itself.
+        if (inner and isinstance(inner, dict)) or (inner == FAILED and (at or isinstance(value, dict))):
+            place = int(key) if isinstance(value, list) else key
+            part = _without_failures(
+                Source(None, FAILED) if inner == FAILED else source.part(place), instead, f"{at}/{key}"
+            )
+            value[place], gaps[key] = part.value, part.gaps
+    return Source(value, gaps_of_parts(gaps.items()))
+
+
+def _failed_part(reference: Reference, at: str) -> NoValue:
+    english = "the value of {} lacks {}, because that step failed"
+    return NoValue(phrase("flow.failed-part", english, str(reference), at))
 
 
 def _default(reference: Reference, read: Read, *, whole: bool) -> Source:

@@ -3,16 +3,18 @@
 -- Returns JSON, per task: {id, since when (ms), name, agent, workflow, schedule, job, the job of its workflow,
 --         the step that started its workflow}. The agent of a step of `onEach` with a child run is its machine.
 local key, found, outer = index[ARGV[3]], {}, { [''] = {} }
-for i, id in ipairs(redis.call('ZREVRANGEBYSCORE', key, '+inf', ARGV[4], 'LIMIT', 0, ARGV[5])) do
-  local name, agent, workflow, tags, job, title, item =
-    unpack(fields(space .. 'task:' .. id, 'name', 'agent', 'workflow', 'tags', 'job', 'title', 'itemOf'), 1, 7)
+for _, id in ipairs(redis.call('ZREVRANGEBYSCORE', key, '+inf', ARGV[4], 'LIMIT', 0, ARGV[5])) do
+  local name, agent, workflow, tags, job, title, item, cause =
+    unpack(fields(space .. 'task:' .. id, 'name', 'agent', 'workflow', 'tags', 'job', 'title', 'itemOf', 'cause'), 1, 8)
   if (agent or '') == '' and not item then
     agent = title
   end
   workflow = workflow or ''
   outer[workflow] = outer[workflow] or fields(space .. 'workflow:' .. workflow, 'job', 'parent')
-  found[i] = { id, tonumber(redis.call('ZSCORE', key, id)), name or id, agent or '', workflow,
+  local row = { id, tonumber(redis.call('ZSCORE', key, id)), name or id, agent or '', workflow,
     string.match(tags or '', '[{,] ?"schedule": ?"([%w_.-]+)"') or '', job or '',
     outer[workflow][1] or '', outer[workflow][2] or '' }
+  -- An allowed failure is only a warning of its run.
+  found[#found + 1] = cause ~= 'ok' and row or nil
 end
 return cjson.encode(found)

@@ -19,6 +19,10 @@ local function add_task(run, key, seen, member)
   if approval and status == 'PENDING' and string.find(approval, '"state":"waiting"', 1, true) then
     run.waitsForApproval = true
   end
+  if status == 'FAILED' and not member then
+    -- A step can be a run of another job. Only its workflow can allow it to fail.
+    cause = nil
+  end
   local how, begun = string.match(cause or '', '^%a*'), attempt ~= '0' or (started or '') ~= ''
   local state = status .. how .. tostring(begun)
   if not seen[state] then
@@ -33,7 +37,7 @@ local function add_task(run, key, seen, member)
   elseif finished and finished > (run.finishedAt or '') then
     run.finishedAt = finished
   end
-  if not run.failed and (status == 'FAILED' or key == space .. run.run) then
+  if not run.failed and (status == 'FAILED' and how ~= 'ok' or key == space .. run.run) then
     run.reason, run.exitCode, run.failed = reason or nil, code or nil, status == 'FAILED'
   end
 end

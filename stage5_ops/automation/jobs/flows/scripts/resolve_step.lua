@@ -19,7 +19,7 @@ if ARGV[11] then
   redis.call('HSET', task, unpack(ARGV, 11))
 end
 if final[outcome] then
-  warn_of_skip(task)
+  warn_of_step(task)
   end_step(id, task, outcome, ARGV[9], ARGV[10])
 elseif outcome == 'again' then
   queue_step(id)

@@ -8,10 +8,12 @@ from typing import Any
 import pytest
 from redis import Redis
 
+from common.domain.status import Status
 from stage5_ops.history.archive.moving.mover import Mover
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.needs import NeedsRestorer
 from stage5_ops.history.archive.reading.store import ArchivedStore
+from stage5_ops.history.runs.recent import recent_tasks
 from tests.stage5.access.trust.office import MENDED, PLAIN, SHIP
 from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG, Nesting
 from tests.stage5.automation.notifications.test_causes import LINE, OPS, fail, messages, nested
@@ -137,3 +139,29 @@ def test_a_retry_warns_of_an_archived_step_that_keeps_an_earlier_value(office: N
     office.settle()
     for shown in (office.get(f"workflows/{run}"), *office.get("jobs/load/runs")["runs"]):
         assert [warning["kind"] for warning in shown["warnings"]] == ["stale-value"]
+
+
+def test_an_allowed_failure_stays_a_warning_in_the_archive(office: Nesting) -> None:
+    office.flow("inner", {"lint": {"allowFailure": True}})
+    office.flow("outer", {"go": {"job": "inner"}})
+    office.start("outer")
+    (child,) = office.runs_of("inner")
+    office.finish(f"{child}.lint", ok=False)
+    office.settle()
+    assert not office.store.redis.hexists(f"workflow:{child}", "spec")
+    for job, step in (("inner", "lint"), ("outer", "go: lint")):
+        (run,) = office.get(f"jobs/{job}/runs")["runs"]
+        assert run["status"] == office.get(f"workflows/{run['workflowId']}")["status"] == "SUCCESS"
+        assert run["warnings"][0]["message"].startswith(f"{step} failed")
+    assert not recent_tasks(office.store, Status.FAILED, 0, None, archived=True)
+
+
+def test_a_cancel_in_an_archived_child_run_is_no_allowed_failure(office: Nesting) -> None:
+    office.flow("inner", {"a": {}, "b": {}})
+    office.flow("outer", {"go": {"job": "inner", "allowFailure": True}})
+    run = office.start("outer")
+    (child,) = office.runs_of("inner")
+    office.store.cancel([f"{child}.a"], "ann")
+    office.finish(f"{child}.b", ok=False)
+    office.settle()
+    assert office.get(f"workflows/{run}")["status"] == "FAILED"
