@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from common.domain.batches import batches
 from common.domain.errors import CorruptTask, InvalidWorkflow
 from common.domain.phrases import Phrase, phrase
-from common.domain.stage5.approval import WAITING, decode_approval, expired_text
+from common.domain.stage5.approval import WAITING, decode_approval, decode_decisions, expired_text
 from common.domain.stage5.budget import check_budget, within_budget
 from common.domain.stage5.job_run import JobRun
 from common.domain.stage5.run_warnings import Warnings, task_warnings, workflow_warnings
@@ -81,6 +81,8 @@ class StoredWorkflow(StoredRun):
     had_warnings = mark_field("hadWarnings")
     """Whether one of its tasks has ended with warnings. Internal."""
     lineage_json = text_field("lineage")
+    decisions = Field("decisions", decode_decisions)
+    """Its approvals and rejections, with those of its child runs, oldest first. Internal."""
 
     @property
     def task_ids(self) -> list[str]:

@@ -82,6 +82,19 @@ class TaskApproval(ApiModel):
     written_by: list[str] = Field(default_factory=list)
 
 
+class RunDecision(ApiModel):
+    """An approval or a rejection. `step` is empty for the whole run, and like deploy/install for a step of a child run.
+    `workflowId` is the run that has asked.
+    """
+
+    state: Literal["approved", "rejected"]
+    decided_by: str
+    decided_at: str
+    comment: str | None
+    workflow_id: str | None
+    step: str
+
+
 class JobRun(ApiModel):
     """The job that a task or workflow is a run of. Only the server sets it."""
 

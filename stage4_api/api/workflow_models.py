@@ -7,7 +7,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from common.domain.names import TaskId
 from common.domain.status import Status
 from common.domain.workflows.workflow import WorkflowId
-from stage4_api.api.models import ApprovalState, JobRun, RunWarning
+from stage4_api.api.models import ApprovalState, JobRun, RunDecision, RunWarning
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel
 
@@ -147,6 +147,7 @@ class WorkflowShown(WorkflowSummary):
 
     each: dict[str, EachAgent] | None = None
     """For tasks with `onEach`."""
+    decisions: list[RunDecision] = Field(default_factory=list)
     tasks: list[WorkflowTask]
 
 
@@ -154,6 +155,7 @@ class WorkflowSteps(WorkflowSummary):
     """A workflow with its steps."""
 
     each: dict[str, EachAgent] | None = None
+    decisions: list[RunDecision] = Field(default_factory=list)
     steps: list[WorkflowStep]
 
 

@@ -1,7 +1,7 @@
 """How the approval of a job's task stands, and the texts for it. Internal."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from common.domain.phrases import Phrase, phrase
@@ -24,6 +24,30 @@ def decode_approval(text: str, status: str) -> dict[str, Any]:
     if status != "PENDING" and found["state"] in (LATER, WAITING):
         found["state"] = WITHDRAWN
     return found
+
+
+def decode_decisions(lines: str | None) -> list[dict[str, Any]]:
+    """Read the field `decisions` of a workflow (decide.lua)."""
+    return [{"comment": None, **json.loads(line)} for line in (lines or "").split("\n") if line]
+
+
+def decisions_in(history: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
+    """Return the decisions in the history of a task without a workflow."""
+    states = {"approve": APPROVED, "reject": REJECTED}
+    return [
+        {"state": states[entry["verb"]], "decidedBy": entry["by"], "decidedAt": entry["at"]}
+        | {"comment": entry.get("comment"), "workflowId": None, "step": ""}
+        for entry in history
+        if entry["verb"] in states
+    ]
+
+
+def decision_text(decision: Mapping[str, Any]) -> str:
+    """Return a decision as one line for a terminal."""
+    made = (
+        f"{decision['step'] or 'the run'} was {decision['state']} by {decision['decidedBy']} at {decision['decidedAt']}"
+    )
+    return f"{made}: {decision['comment']}" if decision["comment"] else made
 
 
 def has_open_request(fields: Mapping[str, str]) -> bool:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from common.domain.stage5.approval import decision_text
 from common.domain.timestamps import seconds_between, to_seconds_or_none
 from common.domain.workflows.steps import counts_text, first_failure, visible_tasks, with_steps
 from dts_client.run_names import RunName
@@ -39,6 +40,7 @@ def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> 
     """Print the workflow: in a pipe its tasks; on a terminal its steps, and a page of the `opened` one."""
     if not on_terminal():
         print_table(TREE, ((name, *_task_cells(task, now)) for name, _, task in tree_of(workflow["tasks"])))
+        _print_decisions(workflow)
         print_run_warnings(workflow)
         return
     took, state = _took(workflow, now), state_cell(workflow)
@@ -55,6 +57,7 @@ def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> 
         print_note(", ".join(f"{name} {value}" for name, value in job_details(job)))
     if parent := workflow.get("parent"):
         print_note(f"started by the step {parent}")
+    _print_decisions(workflow)
     steps = (workflow if "steps" in workflow else with_steps(workflow, opened))["steps"]
     rows = _step_rows(steps, opened, now)
     # The tree shows what each task needs; the message has the reason why it did not run.
@@ -64,6 +67,11 @@ def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> 
     _print_next_commands(str(name), steps, opened)
     print_log_command(str(name), steps)
     print_run_warnings(workflow)
+
+
+def _print_decisions(workflow: Mapping[str, Any]) -> None:
+    for decision in workflow.get("decisions", ()):
+        print_note(decision_text(decision))
 
 
 def _step_rows(steps: Sequence[Mapping[str, Any]], opened: str, now: float) -> Iterator[Sequence[Cell | str]]:

@@ -70,6 +70,11 @@ class StoreApprovals(Operations):
             return _without_request(tasks)
         return {"answer": Answer.OK, "request": _for_caller(self._requests.details(tasks[0]), by, admin=admin)}
 
+    @reads(Role.VIEWER, fresh=1.0)
+    def requests_inside(self, workflow_id: str) -> list[str]:
+        """Return the id of one task for each open request in the child runs of a workflow."""
+        return [task.task_id for task in self._requests.waiting_inside(workflow_id)]
+
     @changes(_audited("task.approve"), Role.OPERATOR, f"POST {PATH}/approve", repeatable=_names_request)
     def approve_task(
         self, task_id: str, by: str, comment: str = "", asked_at: str = "", admin: bool = False

@@ -10,6 +10,7 @@ from common.service.operations import Document
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.approvals.covered_tasks import CoveredTasks, approval_of, run_of, step_name
+from stage5_ops.automation.approvals.run_context import run_context
 from stage5_ops.automation.approvals.same_work import earlier_approvers, requesters, work_of
 from stage5_ops.automation.approvals.store import ApprovalStore
 from stage5_ops.base.store.runs import read_workflows
@@ -64,9 +65,9 @@ class RequestReader:
             members = [one for one in members if _group_of(one) == _group_of(task)]
         waiting = {_group_of(one): one for one in reversed(members) if approval_of(one)["state"] == WAITING}
         newest = sorted(members, key=lambda one: approval_of(one)["askedAt"] or "", reverse=True)
-        return list(reversed(waiting.values())) or ([] if task else self._waiting_inside(run_id)) or newest[:1]
+        return list(reversed(waiting.values())) or ([] if task else self.waiting_inside(run_id)) or newest[:1]
 
-    def _waiting_inside(self, workflow_id: str) -> list[Task]:
+    def waiting_inside(self, workflow_id: str) -> list[Task]:
         """Return one task of each open request in the child runs of a workflow, at any depth."""
 
         @cache
@@ -84,7 +85,7 @@ class RequestReader:
         members, undecided = self._sharing(task), approval_of(task)["state"] in (WAITING, LATER)
         # After the decision, today's jobs would not be what the approver has seen.
         tasks = list(CoveredTasks(self._store, with_child_runs=undecided).of(members))
-        return self._summary(task, members) | {"tasks": tasks}
+        return self._summary(task, members) | {"tasks": tasks} | run_context(self._store, members or [task])
 
     def work(self, task: Task) -> dict[str, list[str]]:
         """Return the work of each task in the open request of this one; see `work_of`."""

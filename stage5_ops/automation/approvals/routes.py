@@ -11,7 +11,7 @@ from common.domain.status import Answer
 from common.process.tokens import Role
 from common.service.operations import Document, retry_once
 from stage4_api.api import problems
-from stage4_api.api.models import TaskApproval
+from stage4_api.api.models import RunDecision, RunWarning, TaskApproval
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import Problem
 from stage4_api.api.requests import json_body
@@ -78,10 +78,24 @@ class ApprovedCommand(ApiModel):
     step: dict[str, Any] = Field(default={}, description="job, params, onlyIf and forEach of a step that waits")
 
 
+class NeededOutput(ApiModel):
+    """The end of the output of a task that a request needs. `text` is null if it can't be read now."""
+
+    name: str
+    task_id: str
+    status: str
+    text: str | None
+    truncated: bool
+
+
 class ApprovalRequest(ApprovalSummary):
     """A request for approval, with the tasks that a decision is for."""
 
     tasks: list[ApprovedCommand]
+    warnings: list[RunWarning] = Field(default=[], description="those of its run, and of the runs around it")
+    decisions: list[RunDecision] = Field(default=[], description="all in the outermost run, oldest first")
+    outputs: list[NeededOutput] = Field(default=[], description="failures come first")
+    outputs_not_shown: int = 0
 
 
 class ApprovalPage(ApiModel):

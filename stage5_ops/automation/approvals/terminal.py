@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from common.domain.stage5.approval import with_short_values
+from common.domain.stage5.approval import decision_text, with_short_values
 from dts_client.approvals import Approvals
 from dts_client.errors import NotAllowed
 from dts_client.http import Document, Http
@@ -69,6 +69,11 @@ def print_waiting(requests: Sequence[Document], now: float, *, as_json: bool) ->
 def print_request(request: Mapping[str, Any], now: float) -> None:
     """Print all that a decision is for."""
     print_details(_request_details(request, now))
+    for output in request.get("outputs", ()):
+        print_line("")
+        print_details(_output_details(output))
+    if more := request.get("outputsNotShown"):
+        print_line(f"It needs {more:,} more tasks; `dts workflow show {request['workflowId']}` lists them.")
     for task in request["tasks"]:
         print_line("")
         print_details(_task_details(with_short_values(task, _SHORTENED), request))
@@ -105,6 +110,17 @@ def _request_details(request: Mapping[str, Any], now: float) -> Iterator[tuple[s
         yield "comment", request["comment"]
     if request["state"] == "waiting":
         yield "expires", Cell(f"{request['until']}  ({ago(request['until'], now)})", plain=request["until"])
+    yield from (("decision", decision_text(decision)) for decision in request.get("decisions", ()))
+    if approvers := request.get("approvedBefore"):
+        yield "same work", f"approved before by {', '.join(approvers)}"
+    yield from (("warning", Cell(warning["message"], "yellow")) for warning in request.get("warnings", ()))
+
+
+def _output_details(output: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    yield "needed task", f"{output['name']} ({output['status']})"
+    yield "output", "(it can't be read now)" if output["text"] is None else output["text"].rstrip("\n") or "(none)"
+    if output["truncated"]:
+        yield "all output", f"dts logs {output['taskId']}"
 
 
 def _task_details(task: Mapping[str, Any], request: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

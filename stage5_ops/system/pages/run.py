@@ -8,7 +8,8 @@ from typing import Any
 from flask import Response, request
 from werkzeug.datastructures import MultiDict
 
-from common.domain.errors import CorruptTask, Unavailable
+from common.domain.errors import CorruptTask, Unavailable, UnknownMethod
+from common.domain.stage5.approval import decisions_in
 from common.domain.workflows.expansion import name_of
 from common.domain.workflows.steps import (
     PREVIEW,
@@ -26,6 +27,7 @@ from stage4_api.api.problems import Problem, task_not_found
 from stage4_api.api.requests import parse_path, parse_query
 from stage4_api.api.workflow_models import StepListing
 from stage4_api.api.workflows import read_steps
+from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.jobs.console.last_success import since_last_success
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest
@@ -36,7 +38,7 @@ from stage5_ops.system.pages.task_details import task_details
 
 DECIDED = ("approved", "rejected")
 DECISIONS_READ = 10
-"""Each costs a call. The decision on a later step is shown when that step is chosen."""
+"""How many steps are read for decisions that their run does not list. Each costs a call."""
 
 
 def show_task(visit: PageRequest) -> Response:
@@ -73,7 +75,8 @@ def _page(visit: PageRequest, document: Document, task: Document | None, unread:
         run=document,
         summary=run,
         unread=unread,
-        decisions=_decisions(visit, document.get("steps", ()), task) if task else (),
+        decisions=_decisions(visit, document, task),
+        requests_inside=_requests_inside(visit, document),
         **(task_details(visit, task) if task else {}),
         **(_step_list(visit, document, task) if run.ref.kind == "workflow" else {}),
         since=since_last_success(visit, run, document.get("agent")),
@@ -122,13 +125,23 @@ def _most_relevant(steps: Sequence[Entry]) -> Entry | None:
     return next(active, None) or max(tasks, key=lambda task: task["startedAt"] or "", default=None)
 
 
-def _decisions(visit: PageRequest, steps: Sequence[Entry], chosen: Document) -> list[Mapping[str, Any]]:
-    """Return who approved or rejected the run or its steps. One decision can be for many steps."""
+def _decisions(visit: PageRequest, run: Document, chosen: Document | None) -> list[Mapping[str, Any]]:
+    """Return all decisions on a run, oldest first. Those from before 0.11.0 are only in its tasks."""
+    steps = run.get("steps", ()) if chosen else ()
     decided = [step["taskId"] for step in steps if step.get("approval") in DECIDED][:DECISIONS_READ]
     tasks = [*(_read_task(visit, task_id) for task_id in decided), chosen]
-    approvals = [task["job"].get("approval", {}) for task in tasks if task and task.get("job")]
-    made = [approval for approval in approvals if approval.get("state") in DECIDED]
-    return list({(approval["decidedBy"], approval["decidedAt"]): approval for approval in made}.values())
+    approvals = [task["job"]["approval"] for task in tasks if task and (task.get("job") or {}).get("approval")]
+    made = decisions_in(visit.context.service.history(run["taskId"])) if approvals and "taskId" in run else []
+    made += [*(approval for approval in approvals if approval["state"] in DECIDED), *run.get("decisions", ())]
+    by_time = {(decision["decidedAt"], decision["decidedBy"]): decision for decision in made}
+    return [by_time[key] for key in sorted(by_time)]
+
+
+def _requests_inside(visit: PageRequest, run: Document) -> list[str]:
+    if "steps" in run and not run["finishedAt"]:
+        with suppress(Unavailable, CorruptTask, UnknownMethod):
+            return StoreApprovals.on(visit.context.service).requests_inside(run["workflowId"])
+    return []
 
 
 def _read_task(visit: PageRequest, task_id: str) -> Document | None:

@@ -27,6 +27,7 @@ from common.store.reading import Progress
 from common.store.search import matches_query
 from dts_client.run_names import RunId
 from stage4_api.api.problems import FORBIDDEN, Problem, task_not_found
+from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.jobs.console.operations import JobYear, LastSuccess, StoreJobYear
 from stage5_ops.automation.jobs.documents import JobDocument, JobList, RunList, Started
 from stage5_ops.automation.jobs.operations import StoreJobs
@@ -171,7 +172,7 @@ class RunnerService(ServiceProxy):
 
     def workflow(self, workflow_id: str) -> Document | None:
         workflow = self._service.workflow(workflow_id) if self._owns("workflow", workflow_id) else None
-        return workflow and views.workflow_view(workflow)
+        return workflow and views.workflow_view(workflow, lambda run: run == workflow_id)
 
     def workflow_summaries(self, workflow_ids: Sequence[str]) -> list[Document]:
         own = [workflow_id for workflow_id in workflow_ids if self._owns("workflow", workflow_id)]
@@ -184,6 +185,11 @@ class RunnerService(ServiceProxy):
             return None
         workflow = self._service.workflow_steps(workflow_id, step, page, since, values)
         return workflow and views.workflow_view(workflow, lambda child: self._owns("workflow", child))
+
+    def requests_inside(self, workflow_id: str) -> list[str]:
+        """A runner learns that its run waits, but not in which child run."""
+        waits = self._owns("workflow", workflow_id) and StoreApprovals.on(self._service).requests_inside(workflow_id)
+        return [workflow_id] if waits else []
 
     def cancel_workflow(self, workflow_id: str, by: str, spared: str = "always") -> Answer:
         if not self._owns("workflow", workflow_id):

@@ -124,7 +124,10 @@ def decision_view(decision: Document, task: Task) -> Document:
 def workflow_view(workflow: Document, owns: Callable[[str], bool] = lambda _: False) -> Document:
     """Return a run's workflow, with tasks or steps. It names only the child runs that the runner `owns`."""
     part = "steps" if "steps" in workflow else "tasks"
-    return run_view(_only(workflow, _WORKFLOW)) | {part: [_step_view(step, owns) for step in workflow[part]]}
+    shown = run_view(_only(workflow, _WORKFLOW))
+    if "decisions" in workflow:
+        shown["decisions"] = [decision for decision in workflow["decisions"] if owns(decision["workflowId"])]
+    return shown | {part: [_step_view(step, owns) for step in workflow[part]]}
 
 
 def summary_view(workflow: Document) -> Document:

@@ -65,6 +65,21 @@ local function approve(member)
   end
 end
 
+-- Adds the decision to the task's workflow, and to the runs around it. A task without a workflow has it in its history.
+local function note_decision(scope)
+  local workflow = fields(KEYS[8], 'workflow')[1]
+  local made = { state = decision, decidedBy = by, decidedAt = stamp, comment = comment ~= '' and comment or nil,
+    workflowId = workflow, step = scope ~= 'workflow' and step_name(id, workflow) or '' }
+  while workflow and redis.call('HEXISTS', space .. 'workflow:' .. workflow, 'spec') == 1 do
+    local lines, step = unpack(fields(space .. 'workflow:' .. workflow, 'decisions', 'parent'), 1, 2)
+    redis.call('HSET', space .. 'workflow:' .. workflow, 'decisions', (lines or '') .. cjson.encode(made) .. '\n')
+    local outer, title = unpack(step and fields(space .. 'task:' .. step, 'workflow', 'title') or {}, 1, 2)
+    made.step = outer and step_name(step, outer) .. (title and ' (' .. title .. ')' or '')
+      .. (made.step ~= '' and '/' .. made.step or '')
+    workflow = outer
+  end
+end
+
 local status, unapproved, text = unpack(fields(KEYS[8], 'status', 'unapproved', 'approval'), 1, 3)
 local approval = decoded(text)
 if not status then
@@ -95,6 +110,7 @@ for _, member in ipairs(members) do
   end
 end
 
+note_decision(approval.scope)
 if decision == 'approved' then
   for _, member in ipairs(members) do
     approve(member)

@@ -1,0 +1,79 @@
+"""What an approver sees of the run around a request: its warnings, decisions and output so far. Internal."""
+
+from collections.abc import Iterator, Sequence
+
+from common.domain.errors import CorruptTask, Unavailable
+from common.domain.stage5.approval import decisions_in
+from common.domain.status import Status
+from common.domain.task import Task
+from common.domain.workflows.steps import label
+from common.service.operations import Document
+from common.service.workflows import task_documents
+from common.store.tasks import TaskStore
+from common.store.workflows import StoredWorkflow
+from dts_client.status import warning_documents
+from stage5_ops.history.archive.sql.search.excerpts import plain_text
+
+MOST_OUTPUTS, TAIL = 10, 4000
+"""A request shows the output of so many tasks, and so many bytes from the end of each."""
+MOST_RUNS = 10
+"""How many child runs are read for their output."""
+
+
+def run_context(store: TaskStore, members: Sequence[Task]) -> Document:
+    """Return the `warnings`, `decisions` and `outputs` for the tasks of a request. Raises Unavailable."""
+    runs = list(_runs_around(store, members[0]))
+    if not runs:
+        return {
+            "warnings": [],
+            "decisions": decisions_in(store.history(members[0].task_id)),
+            "outputs": [],
+            "outputsNotShown": 0,
+        }
+    warnings = dict.fromkeys(warning for run in runs for warning in run.warnings(store.members(run)))
+    needed = _needed(
+        store, runs[0], {need for task in members for need in task.spec.needs} - {task.task_id for task in members}
+    )
+    return {
+        "warnings": warning_documents(tuple(warnings)),
+        "decisions": runs[-1].decisions,
+        "outputs": [_output(store, task) for task in needed[:MOST_OUTPUTS]],
+        "outputsNotShown": len(needed[MOST_OUTPUTS:]),
+    }
+
+
+def _runs_around(store: TaskStore, task: Task | None) -> Iterator[StoredWorkflow]:
+    while task and task.workflow and (run := store.workflows([task.workflow])[0]):
+        yield run
+        task = store.get(run.parent) if run.parent else None
+
+
+def _needed(store: TaskStore, run: StoredWorkflow, needs: set[str]) -> list[Document]:
+    """Return the needed tasks that have run, failures first. The output of a step is in its items and child runs."""
+    left = [task for task in _ended(store, run) if {task["taskId"], task["taskId"].rpartition(".")[0]} & needs]
+    found, runs_read = [], 0
+    while left:
+        task = left.pop(0)
+        if "child" in task and runs_read < MOST_RUNS and (child := store.workflows([task["child"]])[0]):
+            left += _ended(store, child, f"{task['name']}/")
+            runs_read += 1
+        elif task["agent"] or "child" in task:
+            found.append(task)
+    return sorted(found, key=lambda task: ("child" in task, task["status"] is Status.SUCCESS))
+
+
+def _ended(store: TaskStore, run: StoredWorkflow, prefix: str = "") -> list[Document]:
+    ended = [task for task in store.members(run) if task.status.final and not task.cause]
+    ended.sort(key=lambda task: task.status is Status.SUCCESS)
+    return [task | {"name": prefix + label(task)} for task in task_documents(run, ended)]
+
+
+def _output(store: TaskStore, task: Document) -> Document:
+    """Agents mask secrets before they store a log, and whoever may read a request may read all logs."""
+    about = {name: task[name] for name in ("name", "taskId", "status")}
+    try:
+        page = store.read_log(task["taskId"], task["attempt"], -TAIL, TAIL).read_as("")
+    except (Unavailable, CorruptTask):
+        # An archive that is away must not prevent a decision.
+        return about | {"text": None, "truncated": False}
+    return about | {"text": plain_text(page.text), "truncated": bool(page.offset or page.lost)}
