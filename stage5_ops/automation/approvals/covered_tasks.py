@@ -9,16 +9,18 @@ from common.domain.errors import Rejected
 from common.domain.formatting import json_object
 from common.domain.stage5.files import nearest_files
 from common.domain.stage5.job_run import JobRun
+from common.domain.stage5.steps import StepPlan
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
-from common.domain.workflows.expansion import AGENT_LABEL, SHARD, SHARDS, name_of
+from common.domain.workflows.expansion import AGENT_LABEL, MACHINE, SHARD, SHARDS, name_of
 from common.domain.workflows.workflow import WorkflowTaskSpec
 from common.service.operations import Document
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.jobs.flows.review import review_step
+from stage5_ops.automation.jobs.machines import Machine
 from stage5_ops.automation.jobs.references.checks import stored_jobs
-from stage5_ops.automation.jobs.references.runs import CHILD_STEP
+from stage5_ops.automation.jobs.references.runs import CHILD_STEP, Lookup
 from stage5_ops.automation.jobs.runs import Revision
 from stage5_ops.automation.jobs.values import variable_of
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
@@ -41,7 +43,7 @@ class CoveredTasks:
 
     def __init__(self, store: TaskStore, *, with_child_runs: bool) -> None:
         self._store, self._lookup, self._with_child_runs = store, stored_jobs(store), with_child_runs
-        self._listed_jobs: set[str] = set()
+        self._listed_jobs: set[tuple[str, int]] = set()
 
     def of(self, tasks: Iterable[Task], prefix: str = "") -> Iterator[Document]:
         """Yield one entry for each step that these tasks belong to, followed by the entries for its child runs."""
@@ -74,11 +76,25 @@ class CoveredTasks:
         left = [self._left_to_run(child) for child in self._store.workflows(existing[:MOST_CHILD_RUNS])]
         may_change = step.for_each is None and step.late_names
         continues = child_ids and all(child_ids) and all(left) and not may_change
-        if not continues and (revision := self._revision(written["job"])):
-            yield from self._new_child_run(entry, step, revision)
+        kept = self._kept_jobs(alike[0])
+        if not continues and (revision := _revision(kept or self._lookup, written["job"])):
+            yield from self._new_child_run(entry, step, revision, kept or self._lookup)
+            if step.on_each:
+                # The machines that continue have these commands, too.
+                return
         else:
             yield entry
         yield from self.of((task for tasks in left for task in tasks), f"{entry['name']}/")
+
+    def _kept_jobs(self, task: Task | None) -> Lookup | None:
+        """Return the revisions that a rollout keeps, if this step or one around it runs a job on each machine."""
+        while task:
+            (step,) = read_tasks(self._store, [task.task_id], StoredTask.plan_json, strict=False)
+            if step.plan_json and (revisions := StepPlan.parse(step.plan_json).revisions):
+                return Machine("", {}, revisions, retried=False).jobs(self._store)
+            (run,) = self._store.workflows([task.workflow])
+            task = self._store.get(run.parent) if run and run.parent else None
+        return None
 
     def _child_ids(self, runs: Sequence[StoredWorkflow], alike: Sequence[Task], *, for_each: bool) -> list[str]:
         """Return the child run of each of these steps, or of each item that will run; '' where there is none yet."""
@@ -99,28 +115,31 @@ class CoveredTasks:
         tasks = self._store.get_many(child.only_steps().task_ids)
         return [task for task in tasks if task and _runs_again(task.status, task.spec.when)]
 
-    def _new_child_run(self, outer: Document, step: WorkflowTaskSpec, revision: Revision) -> Iterator[Document]:
-        """Yield the entry of a step, and the tasks of its job as they are written now."""
+    def _new_child_run(
+        self, outer: Document, step: WorkflowTaskSpec, revision: Revision, lookup: Lookup
+    ) -> Iterator[Document]:
+        """Yield the entry of a step, and the tasks of its job as they are written."""
         yield _with_defaults(outer, step, revision)
-        if revision.job_id in self._listed_jobs or not revision.job.workflow:
+        if (revision.job_id, revision.number) in self._listed_jobs or not revision.job.workflow:
             return
-        self._listed_jobs.add(revision.job_id)
+        self._listed_jobs.add((revision.job_id, revision.number))
         for name, task in revision.job.workflow.tasks.items():
             place = {"name": f"{outer['name']}/{name}", "taskId": outer["taskId"], "step": _plan(task)}
             place |= {"needs": task.needs, "when": task.when, "count": task.shards or 1}
-            named = self._revision(task.job) if task.job else None
+            named = _revision(lookup, task.job) if task.job else None
             if named and named.job.task:
                 yield _with_defaults(_written(named.job.task, named) | place, task, named)
                 continue
             entry = _written(task, revision) | place | ({"content": CHILD_STEP + task.job} if task.job else {})
-            yield from self._new_child_run(entry, task, named) if named else [entry]
+            yield from self._new_child_run(entry, task, named, lookup) if named else [entry]
 
-    def _revision(self, job_id: str) -> Revision | None:
-        """Return None for a job that is missing or damaged. Its step will fail, and say so."""
-        try:
-            return self._lookup(job_id)
-        except Rejected:
-            return None
+
+def _revision(lookup: Lookup, job_id: str) -> Revision | None:
+    """Return None for a job that is missing or damaged. Its step will fail, and say so."""
+    try:
+        return lookup(job_id)
+    except Rejected:
+        return None
 
 
 def run_of(task: Task) -> JobRun:
@@ -169,7 +188,7 @@ def _stored(alike: Sequence[Task]) -> Document:
     """Return what the tasks of one step would run."""
     task, run, count = alike[0], run_of(alike[0]), len(alike)
     agents = list(dict.fromkeys(one.spec.labels[AGENT_LABEL] for one in alike if AGENT_LABEL in one.spec.labels))
-    hidden = {*map(variable_of, run.params), *((SHARD, SHARDS) if count > 1 else ())}
+    hidden = {*map(variable_of, run.params), *((SHARD, SHARDS, MACHINE) if count > 1 else ())}
     return _settings(task.spec) | {
         "taskId": task.task_id,
         "jobId": run.job_id,

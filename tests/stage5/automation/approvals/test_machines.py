@@ -1,0 +1,51 @@
+"""The request of a step that runs a job on each machine."""
+
+from typing import Any
+
+import pytest
+
+from stage5_ops.automation.approvals.terminal import print_request
+from tests.stage5.automation.approvals.test_child_runs import commands, request
+from tests.stage5.automation.approvals.test_two_people import deciders
+from tests.stage5.automation.jobs.rollouts import test_job_on_each
+from tests.stage5.automation.jobs.rollouts.test_job_on_each import Fleet
+from tests.stage5.console.conftest import BOOT
+
+fleet, pytestmark = test_job_on_each.fleet, pytest.mark.long
+
+
+def machines(fleet: Fleet, run: str) -> tuple[int, list[str]]:
+    step = request(fleet, run)["tasks"][0]
+    return step["count"], step["agents"]
+
+
+def test_one_request_names_the_machines_and_shows_the_kept_commands_once(fleet: Fleet) -> None:
+    fleet.flow("deep", {"a": {"content": "./deep"}})
+    fleet.flow("machine", {"a": {"content": "./old"}, "b": {"job": "deep", "needs": ["a"]}})
+    run = fleet.release(atOnce=1, stopAfter=1, approval=True)
+    for job in ("machine", "deep"):
+        fleet.flow(job, {"a": {"content": "./new"}})
+    assert (machines(fleet, run), commands(fleet, run)) == ((3, ["web1", "web2", "web3"]), ["./old", "./deep"])
+    fleet.post("bob", f"tasks/{run}/approve")
+    fleet.work(f"{(child := fleet.child(f'{run}.go.0'))}.a")
+    fleet.work(f"{fleet.child(f'{child}.b')}.a")
+
+    for retrier, approver in (("bob", "ann"), ("ann", "bob"), ("bob", "ann")):
+        fleet.work(f"{fleet.child(f'{run}.go.1')}.a", ok=False)
+        fleet.settle()
+        fleet.post(retrier, f"workflows/{run}/retry")
+        assert (machines(fleet, run), commands(fleet, run)) == ((2, ["web2", "web3"]), ["./old", "./deep"])
+        assert deciders(fleet, run) == [approver]
+        fleet.post(approver, f"tasks/{run}/approve")
+
+
+@pytest.mark.parametrize("in_child", [False, True])
+def test_a_request_warns_of_a_machine_that_is_left_out(fleet: Fleet, capsys: Any, in_child: bool) -> None:
+    fleet.backend.leases.release("web3", BOOT)
+    fleet.flow("machine", {"a": {}}, approval=in_child)
+    run = fleet.release(atOnce=1, approval=not in_child)
+
+    print_request(request(fleet, run), 0)
+
+    assert "web3" in capsys.readouterr().out.partition("warning\t")[2]
+    assert "web3" in fleet.browser("bob").get(f"/approvals/{run}").text
