@@ -55,6 +55,7 @@ from stage5_ops.agents.unreachable.agent.wiring import support_wait
 from stage5_ops.agents.users.task_users import task_users
 from stage5_ops.agents.values.report import ValuesReport
 from stage5_ops.agents.values.wiring import support_values
+from stage5_ops.automation.jobs.flows.run_variables import add_run_variables
 from stage5_ops.base.overview import full_cluster
 from stage5_ops.base.work_watch import WorkWatch
 from stage5_ops.history.archive.handle import archive_of
@@ -168,6 +169,7 @@ def compose_manager(
     exchange = members(resources) if members else None
     keyring = Keyring(store, settings.secret_keys, name, exchange)
     store.secret_gate = SecretGate(store, keyring)
+    store.add_run_variables = partial(add_run_variables, store, settings.console_url)
     state = with_late_runs(cluster.latest, store, resources.used_features)
     vitals = full_cluster(cluster.vitals)
     if archive := archive_of(store):

@@ -1,6 +1,6 @@
 """The data types of a task: its fields (`TaskSpec`), a request to run it (`Submission`), and its state (`Task`)."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Self, TypeVar
 
@@ -159,6 +159,8 @@ class Task:
     """What it has lost, if it succeeded with warnings."""
     secret_values: SecretValues = field(default=NO_SECRETS, kw_only=True, repr=False, compare=False)
     """The values of its secrets, by their names. Only agents get this, with the permission to start."""
+    run_variables: Mapping[str, str] = field(default_factory=dict, kw_only=True, repr=False, compare=False)
+    """Internal. TASK_RUN and the like. Only agents of stage 5 get this, with the permission to start."""
     paths: AttemptPaths = field(default=NO_PATHS, kw_only=True, compare=False, repr=False)
     """Internal. Only its agent sets them, for a task with `sandbox`."""
     trust: Trust = field(default=UNTRUSTED, kw_only=True, compare=False)

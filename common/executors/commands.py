@@ -57,6 +57,7 @@ def attempt_environment(task: Task, base: Mapping[str, str], directory: str) -> 
         "PWD": task.spec.cwd or task.paths.files or directory,
         **({"TRACEPARENT": task.traceparent} if task.traceparent else {}),
         **({"TRACESTATE": task.tracestate} if task.tracestate else {}),
+        **task.run_variables,
         **task.spec.env,
         **({FILES: task.paths.files} if task.paths.files else {}),
         **marker_variables(task),

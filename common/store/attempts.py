@@ -192,6 +192,8 @@ class AttemptOperations(TaskWriter):
 
     Task-managers of stage 5 set it.
     """
+    add_run_variables: Callable[[Sequence[dict[str, str]]], None] | None = None
+    """Internal. A function that adds the names of their runs to granted tasks. Task-managers of stage 5 set it."""
 
     def claim(self, agent: str, boot: str, limit: int, *, wait: float = 0.0) -> list[Task] | None:
         """Take up to `limit` ready tasks for this boot and set them to RUNNING, as the agent of stage 1 does.
@@ -286,6 +288,8 @@ class AttemptOperations(TaskWriter):
         for one, (_, fields) in zip(attempts, granted, strict=True):
             if traceparent := fields.get("traceparent"):
                 remember_trace(one.task_id, trace_id_of(traceparent))
+        if self.add_run_variables:
+            self.add_run_variables([fields for _, fields in granted if fields])
         if self.secret_gate and any("secrets" in fields or "secretFiles" in fields for _, fields in granted):
             return self.secret_gate([Attempt(one.task_id, one.attempt, agent, boot) for one in attempts], granted)
         return granted

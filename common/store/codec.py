@@ -16,7 +16,7 @@ from common.domain.output import as_bytes, is_complete
 from common.domain.phrases import decode_phrases, with_phrases
 from common.domain.result import Reason, Result
 from common.domain.stage5.approval import decode_approval, waiting_text
-from common.domain.stage5.job_run import JobRun
+from common.domain.stage5.job_run import GRANTED_VARIABLES, JobRun
 from common.domain.stage5.run_warnings import task_warnings
 from common.domain.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
 from common.domain.stage5.steps import OPEN, UNRESOLVED, VALUES, step_text
@@ -53,6 +53,10 @@ class StoredRun:
     job_params_json = text_field("jobParams")
     job_started_by = text_field("jobStartedBy")
     job_request = text_field("jobRequest")
+    due_start = text_field("follows")
+    """In a follower: the member of after:due that started it."""
+    followed_name = text_field("followsName")
+    """In a follower: the name of the run that it follows, like release#42. Versions before 0.11.0 did not store it."""
     untrusted_params = text_field("untrustedParams")
     """In a follower or a child run: the parameters whose values come from untrusted tasks, separated by blanks."""
 
@@ -166,6 +170,7 @@ def decode_task(fields: dict[str, str]) -> Task:
             late="late" in fields,
             warnings=task_warnings(fields) if "warnings" in fields else (),
             secret_values=SecretValues(json.loads(fields[GRANTED])) if GRANTED in fields else NO_SECRETS,
+            run_variables=from_json(fields[GRANTED_VARIABLES]) if GRANTED_VARIABLES in fields else {},
             trust=Trust.of(fields),
         )
     except (KeyError, ValueError, TypeError, RecursionError) as error:

@@ -17,7 +17,10 @@ def prepare_attempt(record: Record, needs: Sequence[Record], parent: str) -> dic
     record.artifacts.mkdir()
     for need in needs:
         _write_result(need, folder / "needs" / need.task_id.removeprefix(f"{task['workflow']}."))
+    kind, run_id = ("workflows", task["workflow"]) if task.get("workflow") else ("tasks", record.task_id)
     return {
+        "TASK_RUN": run_id,
+        "TASK_RUN_URL": f"http://dts.invalid/{kind}/{run_id}",
         **task["env"],
         "TASK_ID": record.task_id,
         "TASK_ATTEMPT": str(task["attempt"]),

@@ -8,6 +8,10 @@ from pydantic import BaseModel
 
 from common.domain.stage5.trust import Trust
 
+RUN_VARIABLES = ("TASK_RUN", "TASK_RUN_URL", "TASK_AFTER_RUN", "TASK_AFTER_RUN_URL")
+GRANTED_VARIABLES = "runVariables"
+"""The field of a grant that has their values, as JSON. It is never stored."""
+
 
 @dataclass(frozen=True, slots=True)
 class JobRun:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from common.domain.output import as_bytes
 from common.domain.result import Result
+from common.domain.stage5.job_run import RUN_VARIABLES
 from common.domain.task import Task, TaskSpec
 from common.executors.commands import NEEDS, CommandRunner, inherited_environment
 from common.executors.containment.enclosure import LimitNotEnforceable
@@ -26,7 +27,16 @@ _ADDED_TO_ENV = ("TASK_ARTIFACTS", "TASK_SCHEDULED_AT", "TASK_SHARD")
 """The variables that dts itself adds to `env`, with another value for each attempt, run or shard."""
 WORKER = "TASK_WORKER"
 """The variable that identifies a worker and its descendants."""
-_OF_A_CALL = ("TASK_ID", "TASK_ATTEMPT", "TASK_NAME", "TRACEPARENT", "TRACESTATE", NEEDS, *_ADDED_TO_ENV)
+_OF_A_CALL = (
+    "TASK_ID",
+    "TASK_ATTEMPT",
+    "TASK_NAME",
+    "TRACEPARENT",
+    "TRACESTATE",
+    NEEDS,
+    *_ADDED_TO_ENV,
+    *RUN_VARIABLES,
+)
 
 
 @dataclass(slots=True, eq=False)
@@ -77,6 +87,7 @@ def call_variables(task: Task, needs: str | None) -> dict[bytes, bytes | None]:
         state,
         needs or env.get(NEEDS),
         *map(env.get, _ADDED_TO_ENV),
+        *(env.get(name, task.run_variables.get(name)) for name in RUN_VARIABLES),
     )
     return {name: None if value is None else as_bytes(value) for name, value in zip(_NAMES, values, strict=True)}
 

@@ -15,6 +15,7 @@ from common.domain.attempt import Attempt, FinishedAttempt, LogChunk, encode_log
 from common.domain.messages import Heartbeat
 from common.domain.output import as_text
 from common.domain.result import Reason, Result, TerminationProof
+from common.domain.stage5.job_run import GRANTED_VARIABLES
 from common.domain.stage5.run_warnings import LONGEST
 from common.domain.stage5.trust import TRUSTED, UNTRUSTED
 from common.domain.status import Status
@@ -60,6 +61,7 @@ def task_to_wire(task: Task) -> dict[str, Any]:
         **{alias: spec[name] for alias, name in _SPEC.items()},
         **{alias: value for alias, name in _STATE.items() if (value := getattr(task, name)) != ""},
         "trusted": task.trust.trusted,
+        **({GRANTED_VARIABLES: task.run_variables} if task.run_variables else {}),
     }
 
 
@@ -67,6 +69,7 @@ def task_from_wire(document: Mapping[str, Any], agent: str, boot: str) -> Task:
     """Read the task of a grant. Fields that only a newer server knows are left out."""
     spec = _USUAL | {name: document[alias] for alias, name in _SPEC.items() if alias in document}
     state = {name: document[alias] for alias, name in _STATE.items() if alias in document}
+    state["run_variables"] = document.get(GRANTED_VARIABLES, {})
     state["trust"] = TRUSTED if document.get("trusted") is True else UNTRUSTED
     task = Task(document["taskId"], TaskSpec.trusted(spec), Status.RUNNING, document["attempt"], agent, boot, **state)
     if task.traceparent:

@@ -108,7 +108,8 @@ local function link_run(run, id, from)
     pass_people_up(run, step)
     return wake_step(cause)
   elseif kind == 'follows' then
-    redis.call('HSET', run, 'lineage', decoded(fields(space .. 'after:ends', cause)[1]).lineage or '{}')
+    local ended = decoded(fields(space .. 'after:ends', cause)[1])
+    redis.call('HSET', run, 'lineage', ended.lineage or '{}', 'followsName', ended.name or '')
     drop_due_follower(cause)
   end
   local followers = redis.call('SMEMBERS', space .. 'job:' .. ARGV[from + 1] .. ':followers')
@@ -144,7 +145,7 @@ end
 -- leaves the run's list at the first end that matches, so a retry can't start it again.
 local function on_run_end(name, status)
   local run, left = space .. name, {}
-  local found = fields(run, 'parent', 'followers', 'job', 'jobParams', 'jobStartedBy', 'createdAt')
+  local found = fields(run, 'parent', 'followers', 'job', 'jobParams', 'jobStartedBy', 'createdAt', 'jobNumber')
   if found[1] then
     if status == 'SUCCESS' then
       pass_warnings_up(run, space .. 'task:' .. found[1])
@@ -161,7 +162,7 @@ local function on_run_end(name, status)
       local cause = follower .. ' ' .. name .. ' ' .. found[6]
       redis.call('HSET', space .. 'after:ends', cause,
         cjson.encode({ job = found[3], params = found[4], startedBy = found[5], at = stamp, lineage = lineage_after(run),
-          untrusted = untrusted_params(run) }))
+          untrusted = untrusted_params(run), name = found[7] and found[3] .. '#' .. found[7] or nil }))
       redis.call('ZADD', space .. 'after:due', now_text, cause)
     else
       left[#left + 1] = follower
