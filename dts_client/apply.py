@@ -32,6 +32,7 @@ class Apply:
         a file can't be read, NotAllowed, Unavailable and Unanswered.
         """
         from dts_client.apply_bundles import prepare
+        from dts_client.apply_commits import send_with_commits
         from dts_client.bundles import Bundles
 
         files = files_document([paths] if isinstance(paths, str | os.PathLike) else paths, source)
@@ -42,7 +43,7 @@ class Apply:
             self._send_apply(prepared.body | {"dryRun": True})
             for selected in prepared.bundles.values():
                 bundles.upload(selected)
-        return prepared.completed(self._send_apply(prepared.body), bundles)
+        return prepared.completed(send_with_commits(prepared, self._send_apply), bundles)
 
     def _send_apply(self, body: Document) -> Document:
         return self._http.ask("POST", PATH, body, again=body["dryRun"])

@@ -33,6 +33,8 @@ class Prepared:
     body: Document
     bundles: dict[str, Selected] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
+    selections: dict[str, list[tuple[list[str], Selected]]] = field(default_factory=dict)
+    """By the name of a definition's file: the paths in each of its `files`, and what they have selected."""
 
     def completed(self, result: Document, stored: Bundles) -> Document:
         """Add the warnings about files to a result, and the changed `files` to each field that names a bundle."""
@@ -81,7 +83,9 @@ def prepare(body: Document, send: Callable[[Document], object]) -> Prepared:
             continue
         ids.setdefault(name, []).append({"selection": selection, "bundleId": selected.bundle_id})
         prepared.warnings += [f"{name}:{line}: {doubt}" for doubt in doubts]
-        covered |= _covered(selection, selected)
+        include = selection["include"] if isinstance(selection, dict) else selection
+        prepared.selections.setdefault(name, []).append((include, selected))
+        covered |= _covered(include, selected)
         if selected.bundle_id not in prepared.bundles:
             prepared.bundles[selected.bundle_id] = selected
             prepared.warnings += [f"{name}:{line}: {warning}" for warning in selected.warnings]
@@ -114,9 +118,8 @@ def _selections(body: Document, send: Callable[[Document], object]) -> list[Docu
     return []
 
 
-def _covered(selection: Any, selected: Selected) -> set[Path]:
+def _covered(include: Sequence[str], selected: Selected) -> set[Path]:
     """Return the files of a bundle, and its folders: what git ignores in them is no definition either."""
-    include = selection["include"] if isinstance(selection, dict) else selection
     return {(selected.root / name).resolve() for name in [*include, *(entry.path for entry in selected.entries)]}
 
 

@@ -15,6 +15,11 @@ _OF_ANOTHER_COMMAND = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_COMMON
 """Git sets these for its hooks. They may name another repository."""
 
 
+def git_environment() -> dict[str, str]:
+    """Return the variables with which git finds the repository by its working directory."""
+    return {name: value for name, value in os.environ.items() if name not in _OF_ANOTHER_COMMAND}
+
+
 def work_tree(folder: Path) -> Path | None:
     """Return the top of the git work tree that has this folder."""
     return next((top for top in (folder, *folder.parents) if os.path.lexists(top / ".git")), None)
@@ -69,7 +74,7 @@ class _Git:
         self._top = top
         scratch = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="dts-git-")))
         self._errors = scratch / "errors"
-        env = {name: value for name, value in os.environ.items() if name not in _OF_ANOTHER_COMMAND}
+        env = git_environment()
         try:
             with self._errors.open("wb") as errors:
                 if not work_tree(top):

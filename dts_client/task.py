@@ -49,6 +49,8 @@ class JobRun:
     """If the task needs an approval: its `state`, and `decidedBy`; see docs/approvals.md."""
     number: int = 0
     """The 42 of `release#42`. 0 for runs from before 0.7.0."""
+    commit: str = ""
+    """The git commit of the revision, if it has one; with `-dirty` if the applied files differed from it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,7 +140,13 @@ def task_of(document: Mapping[str, Any]) -> Task:
         state["warnings"] = warnings_of({"warnings": fields.pop("warnings", None)})
         state["trusted"] = bool(fields.pop("trusted", False))
         state["job"] = job and JobRun(
-            job["jobId"], job["revision"], job["params"], job["startedBy"], job.get("approval"), job.get("number") or 0
+            job["jobId"],
+            job["revision"],
+            job["params"],
+            job["startedBy"],
+            job.get("approval"),
+            job.get("number") or 0,
+            job.get("commit") or "",
         )
         result = _result(status, {name: fields.pop(name, None) for name in _RESULT}, whole="result" not in cut)
         return Task(status=status, result=result, spec=SimpleNamespace(**fields), **state)

@@ -115,7 +115,8 @@ def decode_job(fields: Mapping[str, str]) -> JobRun:
     params = dict(json.loads(fields["jobParams"]))
     approval = decode_approval(fields["approval"], fields["status"]) if "approval" in fields else None
     revision, number = int(fields["jobRevision"]), int(fields.get("jobNumber") or 0)
-    return JobRun(fields["job"], revision, params, fields["jobStartedBy"], approval=approval, number=number)
+    started_by, commit = fields["jobStartedBy"], fields.get("jobCommit", "")
+    return JobRun(fields["job"], revision, params, started_by, approval=approval, number=number, commit=commit)
 
 
 def _unusual(values: Sequence[Any]) -> list[str]:

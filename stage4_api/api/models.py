@@ -102,6 +102,8 @@ class JobRun(ApiModel):
     number: int | None = None
     """Counts the runs of the job from 1. Null for runs from before 0.7.0."""
     revision: int
+    commit: str | None = None
+    """The git commit of the revision, with -dirty if the applied files differed from it."""
     params: dict[str, Any]
     started_by: str
     approval: TaskApproval | None = None

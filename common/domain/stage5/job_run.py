@@ -34,12 +34,15 @@ class JobRun:
     """For the admission: the labels that each parameter demands of its agents. Not stored."""
     number: int = field(default=0, compare=False)
     """Counts the job's runs from 1; the store sets it. A step has that of its run. 0 for runs from before 0.7.0."""
+    commit: str = field(default="", compare=False)
+    """The git commit of its revision, if that has one; the store sets it."""
 
     def document(self) -> dict[str, Any]:
         return {
             "jobId": self.job_id,
             "number": self.number or None,
             "revision": self.revision,
+            **({"commit": self.commit} if self.commit else {}),
             "params": dict(self.params),
             "startedBy": self.started_by,
             **({"approval": dict(self.approval)} if self.approval else {}),
@@ -50,7 +53,8 @@ class JobRun:
         """Read what `document` returned."""
         job_id, revision, params = document["jobId"], document["revision"], document["params"]
         approval, number = document.get("approval"), document.get("number") or 0
-        return cls(job_id, revision, params, document["startedBy"], approval=approval, number=number)
+        commit = document.get("commit") or ""
+        return cls(job_id, revision, params, document["startedBy"], approval=approval, number=number, commit=commit)
 
 
 class MayBeRun(BaseModel):

@@ -138,6 +138,11 @@ def import_crontab(
     note_passwords(ctx, plan, passwords, given["secrets"])
     if zones := dict.fromkeys(step.schedule.timezone for step in plan.steps):
         print_note(f"Times are in the time zone {' or '.join(zones)}.")
+    if not dry_run and any(step.action == "create" for step in plan.steps):
+        print_note(
+            "`dts schedule run ID` starts a schedule now. To make jobs for `dts run`, repeat the import with "
+            "`--dry-run --jobs > jobs.yaml`, then run `dts apply jobs.yaml --take-over`."
+        )
     jobs = sum(entry.runs for entry in entries)
     left = jobs - sum(step.action != "refuse" and (dry_run or step.action != "differs") for step in plan.steps)
     if left:

@@ -271,6 +271,8 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
       With several ids, 1 if some are left because the queue is full, 0 if all were retried now or before,
       and otherwise the highest code.
     """
+    from dts_tools.cli.revision_notes import revision_notes
+
     _leave_to_workflow(ctx, task_ids, as_json=as_json)
     reasons, meanings = dict[str, str](), dict(_RETRIED)
 
@@ -278,7 +280,10 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
         answers = place.tasks.retry(task_ids, BY)
         early = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer == "STALE_STATE"]
         reasons.update(_held_back(place, early))
-        _note_rest(place, [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer.done])
+        retried = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer.done]
+        _note_rest(place, retried)
+        for note in revision_notes(place, task_ids=retried):
+            print_note(note)
         if len(task_ids) > 1 and "FULL" not in answers:
             refused = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if not answer.done]
             if harmless := _retried_otherwise(place, refused, set(task_ids)):

@@ -258,6 +258,7 @@ def retry(ctx: click.Context, workflow_id: str, everything: bool, redis_url: str
       5 no server
     """
     from dts_tools.cli.connection import open_tasks
+    from dts_tools.cli.revision_notes import revision_notes
 
     with open_tasks(ctx, redis_url) as place:
         if everything:
@@ -266,6 +267,7 @@ def retry(ctx: click.Context, workflow_id: str, everything: bool, redis_url: str
                 require_workflow(place, workflow_id)
             print_line(new_id)
             return
+        notes = revision_notes(place, workflow_id=workflow_id)
         answer = place.tasks.retry_workflow(workflow_id, BY)
         if answer is Answer.NOT_FOUND:
             require_workflow(place, workflow_id)
@@ -277,6 +279,8 @@ def retry(ctx: click.Context, workflow_id: str, everything: bool, redis_url: str
             f"ready or running. Try again when it has ended: `dts workflow show {workflow_id}`"
         )
     print_note(f"{workflow_id} runs again.")
+    for note in notes:
+        print_note(note)
 
 
 def require_workflow(place: "TaskConnection", workflow_id: str) -> dict[str, Any]:

@@ -7,6 +7,7 @@ from typing import Any
 from common.domain.formatting import shorten_value
 from common.domain.output import EXCERPT_HEAD, EXCERPT_TAIL
 from common.domain.stage5.approval import waits_for_approval
+from common.domain.stage5.revisions import commit_text
 from common.domain.task_limits import UNPLACEABLE
 from common.domain.terminal import render_plain
 from common.domain.timestamps import seconds_between, to_seconds_or_none
@@ -67,6 +68,8 @@ def job_details(job: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     if job.get("number"):
         yield "run", f"{job['jobId']}#{job['number']}"
     yield "revision", str(job["revision"])
+    if job.get("commit"):
+        yield "commit", commit_text(job["commit"])
     if job["params"]:
         yield "params", _text(job["params"])
     yield "startedBy", job["startedBy"]

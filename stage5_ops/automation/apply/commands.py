@@ -89,6 +89,7 @@ def apply(ctx: click.Context, /, paths: Sequence[str], source: str | None, as_js
 def _apply(jobs: "JobApi", body: "Document", *, dry_run: bool, quiet: bool) -> "Document":
     """Print the changes, then make exactly these."""
     from dts_client.apply_bundles import prepare
+    from dts_client.apply_commits import send_with_commits
     from dts_client.bundles import Bundles
     from dts_tools.cli.uploads import upload
     from stage5_ops.automation.apply.views import print_changes, print_summary
@@ -102,7 +103,8 @@ def _apply(jobs: "JobApi", body: "Document", *, dry_run: bool, quiet: bool) -> "
         upload(jobs.place, selected)
     if result["changes"] and not dry_run:
         try:
-            result = prepared.completed(_send(jobs.http, prepared.body | {"planId": result["planId"]}), stored)
+            applied = send_with_commits(prepared, partial(_send, jobs.http), planId=result["planId"])
+            result = prepared.completed(applied, stored)
         except KeyboardInterrupt:
             print_note("The server goes on with the changes. Run the command again to see that they are complete.")
             raise

@@ -62,6 +62,8 @@ class Step(TypedDict):
     definition: Document | None
     rank: int
     """Lower ranks are first. Steps of one rank don't depend on each other."""
+    commit: NotRequired[str]
+    """The git commit of its file."""
 
 
 @dataclass(frozen=True)
@@ -177,7 +179,7 @@ class Jobs(Kind):
             raise Rejected(phrase("in-field", "{}: {}", "hook", why))
 
     def write(self, caller: Caller, step: Step) -> Answer:
-        jobs, writer = JobStore(caller.store), Writer(caller.by, caller.admin, step["revision"])
+        jobs, writer = JobStore(caller.store), Writer(caller.by, caller.admin, step["revision"], step.get("commit", ""))
         if step["definition"] is None:
             return jobs.delete(step["id"], writer)
         return jobs.put(step["id"], Job.of(step["definition"]), writer, step["source"])[0]

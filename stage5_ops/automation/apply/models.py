@@ -28,6 +28,11 @@ class AppliedFile(ApiModel):
     path: _Path | None = Field(None, description="its path in the source, if the request has `paths`; default: name")
     bundles: list[SelectedBundle] = Field(default_factory=list, max_length=50_000)
     bundled: bool = Field(default=False, description="it is also in a bundle, so errors say how to mark it as data")
+    commit: str | None = Field(
+        None,
+        pattern="^[0-9a-f]{40,64}(-dirty)?$",
+        description="its git commit, for new revisions of jobs; with -dirty if it or its `files` differ from that",
+    )
 
     @model_validator(mode="after")
     def _has_content(self) -> Self:

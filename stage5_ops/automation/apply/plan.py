@@ -70,7 +70,8 @@ class Plan:
 
     def digest(self) -> str:
         """Return a hash that is the same as long as the changes and the revisions that they replace are."""
-        return hashlib.blake2b(json.dumps(self.steps).encode(), digest_size=16).hexdigest()
+        steps = [{name: value for name, value in step.items() if name != "commit"} for step in self.steps]
+        return hashlib.blake2b(json.dumps(steps).encode(), digest_size=16).hexdigest()
 
 
 def make_plan(
@@ -137,6 +138,8 @@ def _compare(plan: Plan, definition: Definition, old: Stored | None, mark: str) 
         definition=after,
         rank=kind.ranks(after)[0],
     )
+    if definition.file.commit:
+        step["commit"] = definition.file.commit
     related = _related(definition.id, before, after)
     plan.changes.append(Change(step, "change" if old else "create", fields, related, definition))
 

@@ -129,6 +129,7 @@ class RequestReader:
             "jobId": run.job_id,
             "number": run.number or None,
             "revision": run.revision,
+            **({"commit": run.commit} if run.commit else {}),
             "params": dict(run.params),
             "startedBy": run.started_by,
             **approval,

@@ -38,6 +38,7 @@ class ApprovalSummary(TaskApproval):
     job_id: str
     number: int | None = None
     revision: int
+    commit: str | None = None
     params: dict[str, Any]
     started_by: str
     requested_by: list[str]

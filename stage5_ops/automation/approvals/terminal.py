@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from common.domain.stage5.approval import decision_text, with_short_values
+from common.domain.stage5.revisions import commit_text
 from dts_client.approvals import Approvals
 from dts_client.errors import NotAllowed
 from dts_client.http import Document, Http
@@ -98,6 +99,8 @@ def _row(request: Mapping[str, Any], now: float) -> Sequence[Cell | str]:
 
 def _request_details(request: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell | str]]:
     yield "job", f"{request['jobId']}, revision {request['revision']}"
+    if request.get("commit"):
+        yield "commit", commit_text(request["commit"])
     yield "run", Cell(_name(request) or RunRef.of(request).id, plain=RunRef.of(request).id)
     yield from _parameters(request["params"])
     yield "started by", request["startedBy"]

@@ -133,10 +133,16 @@ class JobRevision(ApiModel):
     updated_by: str
 
 
+class ListedJobRevision(JobRevision):
+    """A revision. If it came from git, it has its `commit`, with -dirty if the applied files differed from that."""
+
+    commit: str | None = None
+
+
 class JobRevisions(ApiModel):
     """The revisions that are kept, newest first."""
 
-    revisions: list[JobRevision]
+    revisions: list[ListedJobRevision]
 
 
 class JobFields(JobRevision):

@@ -21,6 +21,8 @@ class RevisionDocument(TypedDict):
     revision: int
     updatedAt: str
     updatedBy: str
+    commit: NotRequired[str]
+    """Only in the list of revisions: in a job, older versions would take it for a part of the definition."""
 
 
 class Origin(RevisionDocument):

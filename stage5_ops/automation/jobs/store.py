@@ -91,6 +91,8 @@ class Writer:
     admin: bool = False
     seen: str = ""
     """'' for any revision; '0' if the job must not exist."""
+    commit: str = ""
+    """The git commit that a new revision comes from."""
 
 
 class JobStore:
@@ -149,7 +151,7 @@ class JobStore:
         Raises NeedsAdmin, and InvalidJob if another schedule has its id.
         """
         args: list[str | int] = [compact_json(job.document()), job.digest(), "1" if job.needs_admin else ""]
-        args += [int(source is not None), source or "", KEPT_REVISIONS, compact_json(summary_of(job))]
+        args += [int(source is not None), source or "", KEPT_REVISIONS, compact_json(summary_of(job)), writer.commit]
         for _ in range(TRIES):
             schedule = schedule_args(self._store, job_id, self._readable(job_id), job) if job.schedule else []
             answer, created = self._call("put_job", job_id, writer, [*args, *schedule])

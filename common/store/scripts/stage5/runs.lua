@@ -50,8 +50,12 @@ local function watch_lateness(name, late_after, start_at, delay)
   redis.call('ZADD', space .. 'late:watched', at, name)
 end
 
--- Gives a new run the next number of its job, and adds it to the job's runs.
-local function number_run(job, name)
+-- Gives a new run the next number of its job and the commit of its revision, and adds it to the job's runs.
+local function number_run(job, revision, name)
+  local commit = decoded(fields(space .. 'job:' .. job .. ':revisions', revision .. ':about')[1]).commit
+  if commit then
+    redis.call('HSET', space .. name, 'jobCommit', commit)
+  end
   local number = redis.call('HINCRBY', space .. 'jobs:numbers', job, 1)
   redis.call('HSET', space .. name, 'jobNumber', number)
   redis.call('ZADD', space .. 'job:' .. job .. ':numbers', number, name)
@@ -61,15 +65,16 @@ end
 -- Called with a new task, whose fields begin at ARGV[from]. Returns whether it needs an approval.
 local function on_create(task, id, from, asked)
   local job, workflow = ARGV[from] == 'job' and ARGV[from + 1], asked.workflow
-  local whole = job and workflow and fields(space .. 'workflow:' .. workflow, 'job', 'followers', 'parent', 'jobNumber') or {}
+  local whole = job and workflow
+    and fields(space .. 'workflow:' .. workflow, 'job', 'followers', 'parent', 'jobNumber', 'jobCommit') or {}
   if whole[2] or whole[3] or job and not workflow and link_run(task, id, from) then
     redis.call('HSET', task, 'linked', 1, 'followed', 1)
   end
   -- It is one of the job's runs, unless its whole workflow is that run.
   if job and whole[1] ~= job then
-    number_run(job, 'task:' .. id)
+    number_run(job, ARGV[from + 3], 'task:' .. id)
   elseif whole[4] then
-    redis.call('HSET', task, 'jobNumber', whole[4])
+    redis.call('HSET', task, 'jobNumber', whole[4], unpack(whole[5] and { 'jobCommit', whole[5] } or {}))
   end
   if asked.lateAfter then
     watch_lateness('task:' .. id, asked.lateAfter, asked.startAt and instant(asked.startAt), asked.delay)
@@ -101,7 +106,7 @@ local function on_create_workflow(id, from, at)
     watch_lateness('workflow:' .. id, ARGV[at - 1])
   end
   if from < at and ARGV[from] == 'job' then
-    number_run(ARGV[from + 1], 'workflow:' .. id)
+    number_run(ARGV[from + 1], ARGV[from + 3], 'workflow:' .. id)
     link_run(run, id, from)
     if fields(run, 'warnings')[1] then
       mark_job_of(run)

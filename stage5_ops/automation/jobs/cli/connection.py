@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from difflib import get_close_matches
 from itertools import islice
 from typing import cast
@@ -13,7 +13,7 @@ from common.domain.stage5.job_patterns import PATTERN
 from dts_client import errors, http
 from dts_client.http import Document, Http
 from dts_client.jobs import PAGE, PATH, Jobs
-from dts_client.resources import item_path, read_all
+from dts_client.resources import item_path, read_all, read_item
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound
 from stage5_ops.automation.jobs.documents import JobDocument
@@ -27,8 +27,8 @@ COMPARED = 2000
 class JobApi(Jobs):
     """The client's requests for jobs, on the connection of a command."""
 
-    def __init__(self, place: TaskConnection, api: Http) -> None:
-        self.place = place
+    def __init__(self, place: TaskConnection, api: Http, command: str = "") -> None:
+        self.place, self._command = place, command
         self.http = self._http = api
 
     def jobs(self, search: str = "") -> Iterator[Document]:
@@ -50,6 +50,11 @@ class JobApi(Jobs):
             self.require(job_id)
             raise NotFound(f"{job_id} has no revision {revision}. `dts job history {job_id} --revisions` lists them")
         raise self._not_found(job_id)
+
+    def commit_of(self, job: JobDocument) -> str:
+        """Return the git commit of this revision, or ''. A runner gets no `updatedBy`, and may not list revisions."""
+        revisions = self.job_revisions(job["jobId"]) if job.get("updatedBy") else []
+        return next((entry.get("commit", "") for entry in revisions if entry["revision"] == job["revision"]), "")
 
     def runs(self, job_id: str) -> Iterator[Run]:
         """Yield the runs of a job, newest first."""
@@ -76,8 +81,19 @@ class JobApi(Jobs):
                 raise
             raise self._not_found(job_id) from refused
 
+    def _is_schedule(self, name: str) -> bool:
+        """The console lists schedules, like imported cron lines, among the jobs."""
+        with suppress(errors.DtsError):
+            # A runner may not read schedules, and each try would be in the audit log.
+            if is_id(name) and self._http.ask("GET", "/api/v1/me").get("role") != "runner":
+                return read_item(self._http, "/api/v1/schedules", name) is not None
+        return False
+
     def _not_found(self, job_id: str) -> NotFound:
         known = {one["jobId"].lower(): one["jobId"] for one in islice(self.jobs(), COMPARED)}
+        if self._is_schedule(job_id):
+            verb = {"run": "run", "remove": "delete"}.get(self._command, "show")
+            return NotFound(f"{job_id!r} is a schedule, not a job. Use `dts schedule {verb} {job_id}`")
         typed = job_id.lower()
         near = get_close_matches(typed, known, n=1) or [one for one in known if typed and typed in one]
         hint = f" Did you mean {known[near[0]]!r}?" if near else ""
@@ -96,7 +112,7 @@ def open_jobs(ctx: click.Context) -> Iterator[JobApi]:
     try:
         with open_api(ctx, "jobs need the API of a server") as (place, api):
             connected = True
-            yield JobApi(place, api)
+            yield JobApi(place, api, ctx.command.name or "")
     except errors.Unavailable as error:
         if connected:
             raise

@@ -111,10 +111,11 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
         found, now = api.require(job_id, revision), api.place.clock.time()
         if not (as_json or as_yaml) and (stuck := with_stuck(api.place, "jobs", [found])[0].get("stuck")):
             found["stuck"] = stuck
+        commit = "" if as_json or as_yaml else api.commit_of(found)
     if as_json:
         print_json(found)
     elif not as_yaml:
-        _print_job(found, now)
+        _print_job(found, now, commit)
     elif _fields(found, "task", "workflow"):
         text = yaml_text([_fields(found, "jobId", "description", "params") | _definition(found)])
         click.echo(many_lines(text) if on_terminal() else text, nl=False)
@@ -173,7 +174,7 @@ def history(ctx: click.Context, job_id: str, revisions: bool, limit: int, as_jso
     """List the runs of a job, newest first, also after the job was removed.
 
     In a pipe the columns are: id, status, created, run time in seconds, started by, revision, parameters as JSON.
-    With --revisions they are: revision, time, changed by.
+    With --revisions they are: revision, time, changed by, git commit.
 
     \b
     Examples:
@@ -257,13 +258,13 @@ def _definition(found: "JobDocument") -> dict[str, object]:
     return _fields(found, *(name for name in found if name not in others))
 
 
-def _print_job(found: "JobDocument", now: float) -> None:
+def _print_job(found: "JobDocument", now: float, commit: str) -> None:
     from common.domain.yaml_files import yaml_text
     from stage5_ops.automation.jobs.cli.values import parameters_of
     from stage5_ops.automation.jobs.cli.views import job_details, parameter_row, parameter_text
 
     parameters, definition = parameters_of(found), _definition(found)
-    print_details(job_details(found, now))
+    print_details(job_details(found, now, commit))
     if not on_terminal():
         print_table((), (parameter_row(name, one) for name, one in parameters.items()))
         print_details((name, json.dumps(value, ensure_ascii=False)) for name, value in definition.items())

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from common.domain.stage5.parameter_values import as_text
+from common.domain.stage5.revisions import commit_text
 from dts_tools.cli.views.task import state_cell
 from dts_tools.cli.views.times import ago, format_duration
 from dts_tools.output.console import Cell, on_terminal, print_table
@@ -22,7 +23,7 @@ RUN_COLUMNS = ("run", "status", "created", "took", "by", "revision", "parameters
 NARROW_RUN_COLUMNS = ("run", "status", "created", "parameters")
 WIDE = 110
 """A narrower terminal has no room for the parameters beside all other columns."""
-REVISION_COLUMNS = ("revision", "when", "by")
+REVISION_COLUMNS = ("revision", "when", "by", "commit")
 
 
 def job_row(job: Mapping[str, Any], now: float) -> Row:
@@ -40,13 +41,14 @@ def job_row(job: Mapping[str, Any], now: float) -> Row:
     )
 
 
-def job_details(job: JobDocument, now: float) -> Iterator[tuple[str, Cell | str]]:
+def job_details(job: JobDocument, now: float, commit: str = "") -> Iterator[tuple[str, Cell | str]]:
     """Yield the names and values of a job, without empty ones and without its definition."""
     details: dict[str, Cell | str | None] = {
         "jobId": job["jobId"],
         "description": job["description"],
         "kind": job["kind"],
         "revision": str(job["revision"]),
+        "commit": _commit(commit),
         "updatedAt": job.get("updatedAt") and _time(job["updatedAt"], now),
         "updatedBy": job.get("updatedBy"),
         "source": job.get("source"),
@@ -123,7 +125,12 @@ def run_document(run: Run) -> dict[str, object]:
 
 def revision_row(revision: Mapping[str, Any], now: float) -> Row:
     """Return a revision as a row under REVISION_COLUMNS."""
-    return str(revision["revision"]), _time(revision["updatedAt"], now), revision.get("updatedBy") or ""
+    commit = _commit(revision.get("commit") or "")
+    return str(revision["revision"]), _time(revision["updatedAt"], now), revision.get("updatedBy") or "", commit
+
+
+def _commit(commit: str) -> Cell | str:
+    return commit and Cell(commit_text(commit), plain=commit)
 
 
 def _next(job: Mapping[str, Any], now: float) -> Cell | str:

@@ -3,8 +3,8 @@
 --         17 jobs:approvals
 -- ARGV    3 id  4 the revision that the caller saw: '' for any, '0' for none  5 '1' if the caller is an admin
 --         6 spec as JSON  7 its digest  8 '1' if it has secrets, else ''  9 '1' to set the source, and 10 the source
---         11 how many revisions to keep  12 what lists show of it, as JSON
---         from 13 on, if it has a schedule: the arguments of schedule.lua
+--         11 how many revisions to keep  12 what lists show of it, as JSON  13 its git commit, or ''
+--         from 14 on, if it has a schedule: the arguments of schedule.lua
 -- Returns {answer, '1' if the job is new}
 --         OK; SAME: it has this definition and source already; CONFLICT: it has another revision; NOT_FOUND: it was
 --         deleted; FENCED: the old or the new revision has secrets, and the caller is not an admin;
@@ -24,9 +24,9 @@ elseif seen ~= '' and seen ~= (revision or '0') then
   return { revision and 'CONFLICT' or 'NOT_FOUND', '' }
 end
 
-if old_digest ~= digest and ARGV[13] then
+if old_digest ~= digest and ARGV[14] then
   local found, owned = unpack(fields(KEYS[14], 'revision', 'ownedByJob'), 1, 2)
-  if found and not owned or (found or '0') ~= ARGV[14] or write_schedule(12, 13, true)[1] == 'STALE_STATE' then
+  if found and not owned or (found or '0') ~= ARGV[15] or write_schedule(12, 14, true)[1] == 'STALE_STATE' then
     return { 'STALE_STATE', '' }
   end
   redis.call('HSET', KEYS[14], 'ownedByJob', '1')
@@ -53,7 +53,9 @@ index_follower(id, fields(job, 'summary')[1], ARGV[12])
 local text, dropped = string.format('%d', number), string.format('%d', number - tonumber(ARGV[11]))
 redis.call('HSET', job, 'revision', text, 'spec', spec, 'digest', digest, 'secrets', secrets, 'summary', ARGV[12],
   'updatedAt', stamp, 'updatedBy', by)
-redis.call('HSET', revisions, text, spec, text .. ':about', '{"updatedAt":"' .. stamp .. '","updatedBy":' .. by_json .. '}')
+local commit = ARGV[13] ~= '' and ',"commit":' .. cjson.encode(ARGV[13]) or ''
+redis.call('HSET', revisions, text, spec, text .. ':about',
+  '{"updatedAt":"' .. stamp .. '","updatedBy":' .. by_json .. commit .. '}')
 redis.call('HDEL', revisions, dropped, dropped .. ':about')
 if string.find(spec, '"lateAfter"', 1, true) then
   -- stage5_ops/automation/late_runs then checks the schedules that run it.
