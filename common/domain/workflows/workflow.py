@@ -101,11 +101,19 @@ class Workflow(MayBeRun):
         return self
 
     @model_validator(mode="after")
-    def _values_fit(self) -> Self:
+    def _rollbacks_fit(self) -> Self:
         for name, task in self.tasks.items():
             if (source := self.tasks.get(task.reached)) and (source.reached or not source.on_each):
                 english = "{} does not choose machines; name the step that has `onEach: true`, or a list of agents"
                 raise BadField(("tasks", name, "onEach", "reached"), phrase("reference.reached", english, task.reached))
+            if source and source.allow_failure and task.when == "failure" and task.needs == [task.reached]:
+                english = "this step would never run, because {} has allowFailure; remove that, or this step"
+                raise BadField(("tasks", name, "when"), phrase("reference.never-fails", english, repr(task.reached)))
+        return self
+
+    @model_validator(mode="after")
+    def _values_fit(self) -> Self:
+        for name, task in self.tasks.items():
             for place, reference in task.references.items():
                 with checking("tasks", name, *place):
                     if reference.task:

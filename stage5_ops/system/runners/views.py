@@ -48,7 +48,7 @@ _WORKFLOW = (
 )  # fmt: skip
 _WORKFLOW_TASK = (
     "name", "taskId", "status", "needs", "when", "attempt", "agent", "startedAt", "finishedAt", "skipped", "waitsFor",
-    "approval", "warnings", "title", "held", "silent", "value", "counts", "page", "pages",
+    "approval", "warnings", "title", "held", "silent", "failureAllowed", "value", "counts", "page", "pages",
 )  # fmt: skip
 _JOB = frozenset({
     "jobId", "kind", "description", "params", "hasParams", "revision", "createdAt", "updatedAt", "next", "paused",

@@ -141,6 +141,21 @@ def test_only_an_approved_step_may_fail(office: Nesting, decision: str, status: 
     assert office.get(f"workflows/{run}")["status"] == status
 
 
+def test_a_rollback_that_could_never_run_is_refused() -> None:
+    tasks = {"go": {**MAY, "onEach": True}, "back": {"onEach": {"reached": "go"}, "when": "failure"}}
+    with pytest.raises(InvalidWorkflow, match="would never run"):
+        Workflow.of(workflow(tasks))
+
+
+def test_the_console_shows_a_warning_and_no_failure(office: Nesting) -> None:
+    office.flow("outer", {"lint": MAY})
+    run, browser = office.start("outer"), office.browser("ann")
+    office.finish(f"{run}.lint", ok=False)
+    page = browser.get(f"/workflows/{run}").text
+    assert ("lint failed, which" in page, 'id="failure"' in page) == (True, False)
+    assert [run in browser.get(f"/runs?status={status}").text for status in ("SUCCESS", "FAILED")] == [True, False]
+
+
 def test_the_checker_finds_a_failure_that_was_wrongly_allowed(flows: Flows) -> None:
     flows.submit({"lint": {}})
     flows.finish("w.lint", ok=False)
