@@ -63,7 +63,7 @@ def _needed(store: TaskStore, run: StoredWorkflow, needs: set[str]) -> list[Docu
 
 
 def _ended(store: TaskStore, run: StoredWorkflow, prefix: str = "") -> list[Document]:
-    ended = [task for task in store.members(run) if task.status.final and not task.cause]
+    ended = [task for task in store.members(run) if task.status.final and not task.skipped]
     ended.sort(key=lambda task: task.status is Status.SUCCESS)
     return [task | {"name": prefix + label(task)} for task in task_documents(run, ended)]
 

@@ -49,3 +49,20 @@ def test_a_request_warns_of_a_machine_that_is_left_out(fleet: Fleet, capsys: Any
 
     assert "web3" in capsys.readouterr().out.partition("warning\t")[2]
     assert "web3" in fleet.browser("bob").get(f"/approvals/{run}").text
+
+
+@pytest.mark.parametrize("whole", [False, True])
+def test_two_people_repeat_a_release_that_was_rolled_back(fleet: Fleet, whole: bool) -> None:
+    go = test_job_on_each.EACH | {"atOnce": [1, "25%"], "stopAfter": 1, "approval": not whole}
+    fleet.flow("release", {"go": go, "undo": {"onEach": {"reached": "go"}, "when": "failure"}}, approval=whole)
+    run = fleet.start("release")
+
+    for approver in ("bob", "ann", "bob", "ann"):
+        assert (deciders(fleet, run), machines(fleet, run)[0]) == ([approver], 3)
+        fleet.post(approver, f"tasks/{run}/approve")
+        for number in range(2):
+            fleet.work(f"{fleet.child(f'{run}.go.{number}')}.a", ok=not number)
+        for number in range(2):
+            fleet.work(f"{run}.undo.{number}")
+        fleet.settle()
+        fleet.post(approver, f"workflows/{run}/retry")

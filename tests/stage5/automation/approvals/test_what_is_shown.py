@@ -9,7 +9,7 @@ from stage5_ops.automation.approvals.run_context import TAIL
 from stage5_ops.automation.approvals.terminal import print_request
 from stage5_ops.system.runners.service import RunnerService
 from tests.stage5.automation.approvals.test_child_runs import request
-from tests.stage5.automation.approvals.test_two_people import ASKS
+from tests.stage5.automation.approvals.test_two_people import ASKS, VALUE
 from tests.stage5.automation.jobs.flows import test_archived_runs
 from tests.stage5.automation.jobs.flows.nesting import Nesting
 
@@ -90,3 +90,23 @@ def test_the_output_of_items_and_child_runs_is_bounded_and_begins_with_failures(
 
     asked = request(office, run)
     assert (asked["outputs"][0]["name"], len(asked["outputs"]), asked["outputsNotShown"]) == ("test/check", 10, 2)
+
+
+def test_a_request_shows_an_allowed_failure(office: Nesting) -> None:
+    office.flow("outer", {"lint": {"allowFailure": True}, "go": ASKS | {"needs": ["lint"]}})
+    asked = request(office, office.failed("outer", "lint"))
+
+    assert [(output["name"], output["status"]) for output in asked["outputs"]] == [("lint", "FAILED")]
+    assert "lint" in asked["warnings"][0]["message"]
+
+
+def test_a_retry_from_the_archive_is_shown_as_the_same_work(office: Nesting) -> None:
+    office.flow("outer", {"build": {"returns": "json"}, "go": ASKS | VALUE})
+    run = office.start("outer")
+    office.finish(f"{run}.build", "v1")
+    office.finish(decide(office, "bob", "approve", run, ""), ok=False)
+    office.settle()
+
+    office.post("bob", f"workflows/{run}/retry")
+
+    assert request(office, run)["approvedBefore"] == ["api-1/bob"]
