@@ -5,7 +5,7 @@ from typing import Any
 
 from common.domain.stage5.approval import decision_text
 from common.domain.timestamps import seconds_between, to_seconds_or_none
-from common.domain.workflows.steps import counts_text, first_failure, visible_tasks, with_steps
+from common.domain.workflows.steps import counts_text, first_failure, step_name, visible_tasks, with_steps
 from dts_client.run_names import RunName
 from dts_tools.cli.views.task import job_details, state_cell
 from dts_tools.cli.views.times import ago, format_duration
@@ -39,7 +39,8 @@ def progress_of(workflow: Mapping[str, Any]) -> str:
 def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> None:
     """Print the workflow: in a pipe its tasks; on a terminal its steps, and a page of the `opened` one."""
     if not on_terminal():
-        print_table(TREE, ((name, *_task_cells(task, now)) for name, _, task in tree_of(workflow["tasks"])))
+        tasks = [_with_machine(task, workflow) for task in workflow["tasks"]]
+        print_table(TREE, ((name, *_task_cells(task, now)) for name, _, task in tree_of(tasks)))
         _print_decisions(workflow)
         print_run_warnings(workflow)
         return
@@ -72,6 +73,12 @@ def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> 
 def _print_decisions(workflow: Mapping[str, Any]) -> None:
     for decision in workflow.get("decisions", ()):
         print_note(decision_text(decision))
+
+
+def _with_machine(task: Mapping[str, Any], workflow: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Add the machine of a task that has no agent, like one with a child run. On a terminal, that is its name."""
+    of_machine = step_name(task["name"]) in (workflow.get("each") or ()) and not task["agent"]
+    return {**task, "machine": task.get("title")} if of_machine else task
 
 
 def _step_rows(steps: Sequence[Mapping[str, Any]], opened: str, now: float) -> Iterator[Sequence[Cell | str]]:
@@ -155,6 +162,7 @@ def _message(task: Mapping[str, Any]) -> str:
         waits = f"waits for approval: dts approve {task['taskId']}"
     parts = (
         counts_text(task),
+        f"for {task['machine']}" if task.get("machine") else "",
         f"run {task['child']}" if task.get("child") else "",
         str(task["error"] or waits).removeprefix("skipped: "),
         f"returned {task['value']}" if task.get("value") else "",

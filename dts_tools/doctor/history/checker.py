@@ -26,6 +26,7 @@ from dts_tools.doctor.history.job_runs import check_job_runs, job_run_check
 from dts_tools.doctor.history.lateness import check_lateness
 from dts_tools.doctor.history.leftovers import Leftovers, check_leftovers
 from dts_tools.doctor.history.liveness import AvailableAgents, check_liveness
+from dts_tools.doctor.history.machine_runs import MachineRuns
 from dts_tools.doctor.history.outermost_runs import OutermostRuns
 from dts_tools.doctor.history.reader import archived_records
 from dts_tools.doctor.history.records import JournalLine, TaskRecords
@@ -121,6 +122,7 @@ class HistoryChecker:
         self._groups, self._causes = GroupCheck(terms.now), CausedRuns(terms.lookup) if terms.lookup else None
         self._rollbacks = RollbackCheck(terms.now)
         self._waits, self._items = StepWaits(terms.now, terms.quiet), ItemApprovals(terms.now)
+        self._machines = MachineRuns(terms.lookup) if terms.lookup else None
         self._outermost = OutermostRuns(terms.lookup, terms.now) if terms.lookup else None
         have = {RecordKind.STORE} | ({RecordKind.JOURNAL} if journal is not None else set())
         self._have = have | ({RecordKind.CLIENT_LOG} if client_log else set())
@@ -245,6 +247,7 @@ class HistoryChecker:
         yield from check_waiting(life)
         yield from check_approvals(life)
         yield from self._trust.check(life) if self._trust else ()
+        yield from self._machines.check(life) if self._machines else ()
         yield from self._causes.note(life) if self._causes else ()
         yield from check_step(life, terms.read_tasks, terms.now - terms.retention) if terms.read_tasks else ()
         yield from check_refusals(life, terms.agents.refusing)

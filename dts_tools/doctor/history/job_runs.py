@@ -89,7 +89,7 @@ def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Ite
         yield f"the job has only {revision['newest']} revisions"
     if not (job := revision["spec"]):
         return
-    # The run of a machine has the revision with which its rollout began.
+    # The run of a machine has the revision with which its rollout began (I40).
     until = "" if MACHINE in json.loads(task.get("env") or "{}") else revision["until"]
     if not revision["since"] <= task["createdAt"] <= (until or task["createdAt"]):
         yield f"that was not the newest revision at {task['createdAt']}, when the run was created"

@@ -9,7 +9,6 @@ from common.domain.errors import Rejected
 from common.domain.formatting import json_object
 from common.domain.stage5.files import nearest_files
 from common.domain.stage5.job_run import JobRun
-from common.domain.stage5.steps import StepPlan
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from common.domain.workflows.expansion import AGENT_LABEL, MACHINE, SHARD, SHARDS, name_of
@@ -18,8 +17,7 @@ from common.service.operations import Document
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.jobs.flows.review import review_step
-from stage5_ops.automation.jobs.machines import Machine
-from stage5_ops.automation.jobs.references.checks import stored_jobs
+from stage5_ops.automation.jobs.machines import jobs_of_step
 from stage5_ops.automation.jobs.references.runs import CHILD_STEP, Lookup
 from stage5_ops.automation.jobs.runs import Revision
 from stage5_ops.automation.jobs.values import variable_of
@@ -42,7 +40,7 @@ class CoveredTasks:
     """
 
     def __init__(self, store: TaskStore, *, with_child_runs: bool) -> None:
-        self._store, self._lookup, self._with_child_runs = store, stored_jobs(store), with_child_runs
+        self._store, self._with_child_runs = store, with_child_runs
         self._listed_jobs: set[tuple[str, int]] = set()
 
     def of(self, tasks: Iterable[Task], prefix: str = "") -> Iterator[Document]:
@@ -69,16 +67,16 @@ class CoveredTasks:
             return
         step = WorkflowTaskSpec.model_validate(written)
         entry["step"] = entry["step"] or _plan(step)
-        child_ids = self._child_ids(runs, alike, for_each=step.for_each is not None)
+        child_ids = self._child_ids(runs, alike, is_group=step.is_group)
         existing = list(filter(None, child_ids))
         if existing[MOST_CHILD_RUNS:]:
             entry["step"] |= {"childRunsNotShown": len(existing) - MOST_CHILD_RUNS}
         left = [self._left_to_run(child) for child in self._store.workflows(existing[:MOST_CHILD_RUNS])]
         may_change = step.for_each is None and step.late_names
         continues = child_ids and all(child_ids) and all(left) and not may_change
-        kept = self._kept_jobs(alike[0])
-        if not continues and (revision := _revision(kept or self._lookup, written["job"])):
-            yield from self._new_child_run(entry, step, revision, kept or self._lookup)
+        lookup = jobs_of_step(self._store, alike[0].task_id)
+        if not continues and (revision := _revision(lookup, written["job"])):
+            yield from self._new_child_run(entry, step, revision, lookup)
             if step.on_each:
                 # The machines that continue have these commands, too.
                 return
@@ -86,17 +84,7 @@ class CoveredTasks:
             yield entry
         yield from self.of((task for tasks in left for task in tasks), f"{entry['name']}/")
 
-    def _kept_jobs(self, task: Task | None) -> Lookup | None:
-        """Return the revisions that a rollout keeps, if this step or one around it runs a job on each machine."""
-        while task:
-            (step,) = read_tasks(self._store, [task.task_id], StoredTask.plan_json, strict=False)
-            if step.plan_json and (revisions := StepPlan.parse(step.plan_json).revisions):
-                return Machine("", {}, revisions, retried=False).jobs(self._store)
-            (run,) = self._store.workflows([task.workflow])
-            task = self._store.get(run.parent) if run and run.parent else None
-        return None
-
-    def _child_ids(self, runs: Sequence[StoredWorkflow], alike: Sequence[Task], *, for_each: bool) -> list[str]:
+    def _child_ids(self, runs: Sequence[StoredWorkflow], alike: Sequence[Task], *, is_group: bool) -> list[str]:
         """Return the child run of each of these steps, or of each item that will run; '' where there is none yet."""
         ids = {task.task_id for task in alike}
         steps = read_tasks(self._store, sorted(ids), StoredTask.items_made, StoredTask.item_count, strict=False)
@@ -105,7 +93,7 @@ class CoveredTasks:
             for member in self._store.members(run):
                 name, is_item, _ = member.name.partition(".")
                 covered = {f"{run.workflow_id}.{name}", f"{run.workflow_id}.{member.name}"} & ids
-                if covered and bool(is_item) == for_each and _runs_again(member.status, member.when):
+                if covered and bool(is_item) == is_group and _runs_again(member.status, member.when):
                     found.append(member.child)
         return found
 

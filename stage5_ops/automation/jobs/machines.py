@@ -1,21 +1,31 @@
 """`onEach` beside `job`: places the tasks of a machine's run, keeps their revisions, and checks rights. Internal."""
 
+import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.phrases import phrase
-from common.domain.stage5.steps import KeptRevision
+from common.domain.stage5.steps import KeptRevision, StepPlan
 from common.domain.workflows.expansion import AGENT_LABEL, MACHINE, pinned_to
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.store.tasks import TaskStore
+from common.store.workflows import StoredWorkflow
+from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.protection import Protection
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import Lookup, check_labels_known, find
 from stage5_ops.automation.jobs.runs import Revision
 from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.base.store.runs import read_workflows
+from stage5_ops.base.store.tasks import StoredTask, read_tasks
+
+_OF_STEP = (
+    *(StoredTask.workflow_id, StoredTask.plan_json, StoredTask.title),
+    *(StoredTask.machine_labels_json, StoredTask.retried_by),
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,18 +59,49 @@ class Machine:
 
         return lookup
 
-    def place(self, run: Workflow, written: Workflow, lookup: Lookup) -> Workflow:
+    def place(self, store: TaskStore, run: Workflow, written: Workflow, lookup: Lookup) -> Workflow:
         """Return a resolved child run whose tasks stay on this machine, unless they choose others."""
         for step in written.tasks.values():
             if step.job:
                 check_labels_known(find(lookup, step.job), step)
-        return run.model_copy(update={"tasks": {name: self._placed(step) for name, step in run.tasks.items()}})
+        return run.model_copy(update={"tasks": {name: self._placed(store, step) for name, step in run.tasks.items()}})
 
-    def _placed(self, step: WorkflowTaskSpec) -> WorkflowTaskSpec:
-        fits = step.labels.items() <= {**self.labels, AGENT_LABEL: self.agent_id}.items()
+    def _placed(self, store: TaskStore, step: WorkflowTaskSpec) -> WorkflowTaskSpec:
         # Deeper child runs are placed when they start.
-        pin = pinned_to(self.agent_id, step) if fits and not (step.on_each or step.job) else {}
+        pin = pinned_to(self.agent_id, step) if self._has(step.labels) and not (step.on_each or step.job) else {}
+        for name, secret in SecretStore(store).read(step.secret_names).items() if pin and step.secret_names else ():
+            if not self._has(secret.record.labels):
+                english = "{} lacks the labels of the secret {}. Give them to it or to the step {}, and start a new run"
+                raise InvalidWorkflow(phrase("nested.secret-labels", english, self.agent_id, name, step.name))
         return step.model_copy(update={"env": step.env | {MACHINE: self.agent_id}, **pin})
+
+    def _has(self, labels: Mapping[str, str]) -> bool:
+        return labels.items() <= {**self.labels, AGENT_LABEL: self.agent_id}.items()
+
+
+def steps_around(store: TaskStore, step_id: str | None) -> list[StoredTask]:
+    """Return a step, and the steps whose child runs contain it, from the inside. They have only a few fields."""
+    steps = []
+    while step_id and (step := read_tasks(store, [step_id], *_OF_STEP, strict=False)[0]).workflow_id:
+        steps.append(step)
+        step_id = read_workflows(store, [step.workflow_id], StoredWorkflow.parent, strict=False)[0].parent
+    return steps
+
+
+def machine_of(steps: Sequence[StoredTask]) -> Machine | None:
+    """Return the machine of the innermost of these steps that has `onEach`."""
+    for step in steps:
+        if step.machine_labels_json:
+            retried = any(outer.retried_by is not None for outer in steps)
+            revisions = StepPlan.parse(step.plan_json).revisions
+            return Machine(step.title or "", json.loads(step.machine_labels_json), revisions, retried)
+    return None
+
+
+def jobs_of_step(store: TaskStore, step_id: str) -> Lookup:
+    """Return a lookup for the revisions that a new child run of this step would get."""
+    machine = machine_of(steps_around(store, step_id))
+    return machine.jobs(store) if machine else stored_jobs(store)
 
 
 def why_not_on_each(store: TaskStore, job_id: str, *, trusted: bool) -> str:

@@ -164,7 +164,7 @@ class JobStarter:
             lookup = self._jobs(cause)
             run = resolve_workflow(lookup, run, request)
             if cause and cause.machine and revision.job.workflow:
-                run = cause.machine.place(run, revision.job.workflow, lookup)
+                run = cause.machine.place(self._store, run, revision.job.workflow, lookup)
             if cause and cause.untrusted and revision.job.workflow and not revision.job.any_input:
                 run = with_untrusted_params(run, revision.job.workflow, cause.untrusted)
             run = admit(self._store, with_time(run, *cause.scheduled) if cause and cause.scheduled else run, Way.RUN)

@@ -49,7 +49,7 @@ class _TaskFollower:
         self._prefix = prefix.encode()
         if task.get("child", self._child) != self._child:
             self._child = task["child"]
-            print_note(f"{_name(task)} started a run: dts workflow show {self._child}")
+            print_note(*filter(None, (_name(task), _for(task))), f"started a run: dts workflow show {self._child}")
         last_with_output = 0 if self._child else task["attempt"] - (1 if task.get("silent") else 0)
         while self._attempt <= last_with_output:
             over = final or self._attempt < task["attempt"]
@@ -181,13 +181,18 @@ def _name(task: Entry) -> str:
     return one_line(label(task)) if on_terminal() else str(task["name"])
 
 
+def _for(task: Mapping[str, Any]) -> str:
+    """Return the machine or item of a task, unless `_name` has it."""
+    return f"for {one_line(task['title'])}" if task.get("title") and not on_terminal() else ""
+
+
 def _print_end(name: str, ended: Mapping[str, Any]) -> None:
     """Print one line on stderr about the end of a task or workflow."""
     seconds = seconds_between(ended["startedAt"] or "", ended["finishedAt"] or "")
     error = (ended.get("error") or "").removeprefix("skipped: ")
     parts = (
         "" if seconds is None else f"after {format_duration(seconds)}",
-        f"on {ended['agent']}" if ended.get("agent") else "",
+        f"on {ended['agent']}" if ended.get("agent") else _for(ended),
         f"({counts_text(ended)})" if "tasks" in ended else "",
         f"– {error}" if error else "",
     )

@@ -6,9 +6,7 @@ Most cancels don't come here: scripts/take_steps.lua passes them on.
 
 import hashlib
 import json
-from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any
 
 from common.domain.errors import InvalidWorkflow, NeedsAdmin
 from common.domain.formatting import compact_json
@@ -29,7 +27,7 @@ from stage5_ops.automation.jobs.flows.run_values import RunValues, TooLarge, rea
 from stage5_ops.automation.jobs.flows.steps import End, Step, Wait
 from stage5_ops.automation.jobs.flows.usage import drop_value, read_plans
 from stage5_ops.automation.jobs.inputs import listed
-from stage5_ops.automation.jobs.machines import Machine
+from stage5_ops.automation.jobs.machines import machine_of, steps_around
 from stage5_ops.automation.jobs.resolver import SCHEDULED
 from stage5_ops.automation.jobs.starting import Cause, JobStarter, Start
 from stage5_ops.base.runs import RunRef
@@ -39,10 +37,6 @@ from stage5_ops.base.store.tasks import StoredTask, read_tasks
 _OF_PARENT = (
     *(StoredWorkflow.job_id, StoredWorkflow.job_started_by, StoredWorkflow.created_by, StoredWorkflow.created_at),
     *(StoredWorkflow.lineage_json, StoredWorkflow.parent, StoredWorkflow.trusted, StoredWorkflow.untrusted_params),
-)
-_OF_OUTER_STEP = (
-    *(StoredTask.workflow_id, StoredTask.plan_json, StoredTask.title),
-    *(StoredTask.machine_labels_json, StoredTask.retried_by),
 )
 
 
@@ -132,12 +126,11 @@ class ChildRuns:
     def _cause(self, step: Step, parent: StoredWorkflow) -> Cause:
         """`today` is that of the outermost run, so that a backfill reaches the child runs."""
         jobs = [*json.loads(parent.lineage_json or "{}").get("jobs", ()), parent.job_id]
-        root_id, root, steps = step.workflow_id, parent, [step.stored]
-        while root.parent and (outer := self._task(root.parent, *_OF_OUTER_STEP)).workflow_id:
-            root_id, root = outer.workflow_id, self._workflow(outer.workflow_id)
-            steps.append(outer)
+        steps = [step.stored, *steps_around(self._store, parent.parent)]
+        root_id = steps[-1].workflow_id
+        root = self._workflow(root_id) if steps[1:] else parent
         fields = [StoredWorkflow.parent.name, step.task_id, StoredWorkflow.parent_round.name, str(step.round)]
-        if machine := _machine(steps):
+        if machine := machine_of(steps):
             fields += [StoredWorkflow.machine.name, machine.agent_id]
         untrusted = () if self._has_trusted_values(step, parent) else list(step.values)
         cause = Cause(
@@ -163,18 +156,8 @@ class ChildRuns:
     def _workflow(self, workflow_id: str) -> StoredWorkflow:
         return read_workflows(self._store, [workflow_id], *_OF_PARENT, strict=False)[0]
 
-    def _task(self, task_id: str, *fields: Field[Any]) -> StoredTask:
-        return read_tasks(self._store, [task_id], *fields, strict=False)[0]
-
-
-def _machine(steps: Sequence[StoredTask]) -> Machine | None:
-    """Return the machine of the nearest step with `onEach`. `steps` are those around a child run, from the inside."""
-    for step in steps:
-        if step.machine_labels_json:
-            retried = any(outer.retried_by is not None for outer in steps)
-            revisions = StepPlan.parse(step.plan_json).revisions
-            return Machine(step.title or "", json.loads(step.machine_labels_json), revisions, retried)
-    return None
+    def _task(self, task_id: str, field: Field[str]) -> StoredTask:
+        return read_tasks(self._store, [task_id], field, strict=False)[0]
 
 
 def _waiting(child_id: str) -> Wait:

@@ -1,7 +1,7 @@
-"""`onEach` on a step that names a job. After each story, the history checker must find nothing."""
+"""`onEach` on a step that names a job. The history checker runs after each story."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +11,7 @@ from redis import Redis
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.result import Reason, failure
 from common.domain.status import Answer
+from common.domain.versions import FEATURES, RELEASES, STAGE_5_FEATURES
 from common.store.attempts import Assignment
 from common.store.leases import Leases
 from tests.stage5.access.trust.office import MENDED, PLAIN, SHIP
@@ -26,6 +27,9 @@ EACH = {"job": "machine", "onEach": True, "labels": WEB}
 
 
 class Fleet(Nesting):
+    violations: Sequence[str] = ()
+    """What the history checker must find at the end."""
+
     def connect(self, name: str, labels: dict[str, str] = WEB, **lease: str) -> None:
         Leases(self.store.redis, self.store.keys).take(name, BOOT, 600, {"labels": json.dumps(labels), **lease})
 
@@ -44,6 +48,7 @@ class Fleet(Nesting):
         return spec.labels.get("dts.agent"), spec.env.get("TASK_MACHINE")
 
     def work(self, task_id: str, *, ok: bool = True, on: str = "") -> None:
+        self.settle()
         agent = on or str(self.place(task_id)[0])
         assert self.store.assign([Assignment(task_id, agent, BOOT)], "leader", 1)[0][0] is Answer.OK
         attempt = Attempt(task_id, self.backend.task(task_id).attempt, agent, BOOT)
@@ -64,7 +69,7 @@ def fleet(redis: Redis, tmp_path: Path) -> Iterator[Fleet]:
     yield found
     found.api.close()
     assert_consistent(redis, found.backend.keys)
-    assert in_store(found.backend) == []
+    assert sorted(in_store(found.backend)) == list(found.violations)
 
 
 def test_steps_stay_on_their_machine_at_any_depth_unless_they_choose_others(fleet: Fleet) -> None:
@@ -192,3 +197,66 @@ def test_a_job_that_was_removed_and_written_again_fails_the_remaining_machines(f
     fleet.do("root", "DELETE", "jobs/machine")
     fleet.flow("machine", {"b": PLAIN})
     assert "revision 1 of the job 'machine', which is no longer stored" in fleet.now(f"{run}.go.0")["error"]
+
+
+def test_the_approver_sees_the_revision_that_will_run(fleet: Fleet) -> None:
+    run = fleet.release(approval=True)
+    fleet.flow("machine", {"a": {"content": "./new"}})
+    fleet.settle()
+    step, inner = fleet.get(f"tasks/{run}/approval")["tasks"]
+    assert (step["agents"], inner["content"], inner["revision"]) == (["web1", "web2", "web3"], "./plain", 1)
+
+
+def test_the_request_for_a_retry_shows_only_what_is_left(fleet: Fleet) -> None:
+    fleet.flow("machine", {"a": PLAIN, "b": PLAIN})
+    run = fleet.release(onEach=["web2"], approval=True)
+    fleet.settle()
+    fleet.post("bob", f"tasks/{run}/approve")
+    for name in "ab":
+        fleet.work(fleet.child(f"{run}.go.0") + f".{name}", ok=name == "a")
+    fleet.settle()
+    fleet.post("ann", f"workflows/{run}/retry")
+    fleet.settle()
+    assert [task["name"] for task in fleet.get(f"tasks/{run}/approval")["tasks"]] == ["go", "go/b"]
+
+
+def test_a_step_does_not_wait_for_a_secret_that_its_machine_may_not_have(fleet: Fleet) -> None:
+    fleet.put("root", "secrets/key", value="the-new-value", jobs=["ship"], labels={"role": "balancer"})
+    fleet.flow("machine", {"a": {"job": "ship"}})
+    assert "web1 lacks the labels of the secret key" in fleet.now(f"{fleet.release()}.go.0")["error"]
+
+
+@pytest.mark.parametrize("job", ["machine", "ship"])
+def test_it_is_refused_while_an_older_process_runs(fleet: Fleet, job: str) -> None:
+    fleet.store.announce("manager-old", [*FEATURES, *STAGE_5_FEATURES - {RELEASES}], [], 600)
+    flow = workflow({"go": EACH | {"job": job}})
+    assert "manager-old" in fleet.refused("root", "POST", "workflows", **flow)
+    assert "manager-old" in fleet.refused("root", "PUT", "jobs/release", workflow=flow)
+
+
+def test_the_checker_finds_a_task_on_another_machine_or_with_another_revision(fleet: Fleet) -> None:
+    fleet.put("root", "jobs/single", task=PLAIN)
+    fleet.flow("machine", {"a": PLAIN | {"labels": WEB}, "away": PLAIN | {"labels": {"dts.agent": "web3"}}})
+    fleet.flow("outer", {"deep": {"job": "machine"}})
+    step, redis, key = f"{fleet.release(job='outer')}.go.0", fleet.store.redis, fleet.store.keys.task
+    child = fleet.child(fleet.child(step) + ".deep")
+    fleet.work(f"{child}.away")
+    redis.hset(key(f"{child}.a"), "labels", json.dumps(WEB))
+    fleet.work(f"{child}.a", on="web2")
+    fleet.work(f"{fleet.release(job='single')}.go.1", on="web3")
+    redis.hset(key(step), "step", str(redis.hget(key(step), "step")).replace('"number":1', '"number":7'))
+    fleet.violations = [
+        "I40 attempt 1 was given to web2, but its machine is web1",
+        "I40 attempt 1 was given to web3, but its machine is web2",
+        f"I40 it has revision 1, but {step} began with 7",
+    ]
+
+
+def test_a_rollback_with_a_job_stays_on_its_machine_too(fleet: Fleet) -> None:
+    fleet.flow("undo", {"a": PLAIN | {"labels": WEB}})
+    back = {"job": "undo", "onEach": {"reached": "go"}, "when": "failure"}
+    fleet.flow("release", {"go": EACH | {"atOnce": 1, "stopAfter": 1}, "back": back})
+    run = fleet.start("release")
+    fleet.work(fleet.child(f"{run}.go.0") + ".a", ok=False)
+    assert fleet.place(fleet.child(f"{run}.back.0") + ".a") == ("web1", "web1")
+    assert not fleet.child(f"{run}.back.1")
