@@ -140,6 +140,8 @@ class WorkflowSummary(ApiModel):
     counts: dict[Status, int]
     parent: str | None = None
     """The id of the task that started this workflow as a step of another workflow."""
+    machine: str | None = None
+    """The machine for which a step with `onEach` started this child run."""
 
 
 class WorkflowShown(WorkflowSummary):

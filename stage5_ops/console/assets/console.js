@@ -255,6 +255,9 @@ const openOutput = () => {
   if (!log || log === output?.log) return;
   const [list, step] = [".step-list > ol", ".step[aria-current]"].map((selector) => document.querySelector(selector));
   if (step && !list.matches(":hover, :focus-within")) list.scrollTop = step.offsetTop - list.clientHeight / 2;
+  const cell = document.querySelector(".run-grid [aria-current]")?.parentElement;
+  const grid = cell?.closest("div:not(:hover, :focus-within)");
+  if (grid) grid.scrollTo(cell.offsetLeft - grid.clientWidth / 2, cell.offsetTop - grid.clientHeight / 2);
   // After a step was chosen, Tab leads to the next one.
   if (step && !output && location.hash === "#step") addEventListener("load", () => step.focus({ preventScroll: true }));
   output?.closing.abort();

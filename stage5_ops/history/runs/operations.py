@@ -18,6 +18,7 @@ from common.service.workflow_samples import Sampler, many_items
 from common.service.workflows import workflow_document
 from common.store.workflows import StoredWorkflow
 from stage5_ops.base.runs import Kind, RunRef
+from stage5_ops.history.runs.children import ChildSteps, read_child_steps
 from stage5_ops.history.runs.day import Day, DayReader
 from stage5_ops.history.runs.finder import RunFinder
 from stage5_ops.history.runs.reader import RunReader
@@ -58,6 +59,11 @@ class StoreRuns(Operations):
             summary["failedTask"] = next(failed, None)
             summaries.append(summary | {"agents": _machines(stored, tasks)})
         return summaries
+
+    @reads(Role.VIEWER)
+    def child_steps(self, workflow_id: str, child_ids: Sequence[str]) -> ChildSteps:
+        """Return the steps of these child runs of a workflow, and the machines that it has left out."""
+        return read_child_steps(self._store, workflow_id, child_ids)
 
     @cached_property
     def _sampler(self) -> Sampler:

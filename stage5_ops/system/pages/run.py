@@ -34,6 +34,7 @@ from stage5_ops.console.page_request import PageRequest
 from stage5_ops.history.runs.cause import FailureCause, find_cause
 from stage5_ops.system.pages.charts import step_bar
 from stage5_ops.system.pages.graph import HEIGHT, WIDTH, layout_graph
+from stage5_ops.system.pages.grid import read_grids
 from stage5_ops.system.pages.task_details import task_details
 
 DECIDED = ("approved", "rejected")
@@ -69,6 +70,13 @@ def show_workflow(visit: PageRequest) -> Response:
 
 def _page(visit: PageRequest, document: Document, task: Document | None, unread: str = "") -> Response:
     run = Run.of(document)
+    steps = _step_list(visit, document, task) if run.ref.kind == "workflow" else {}
+    shown = task
+    if cell := steps.get("cell"):
+        try:
+            shown = _read_task(visit, cell["taskId"])
+        except (Unavailable, CorruptTask) as error:
+            shown, unread = None, str(error)
     return visit.page(
         "run.html",
         live=True,
@@ -77,8 +85,8 @@ def _page(visit: PageRequest, document: Document, task: Document | None, unread:
         unread=unread,
         decisions=_decisions(visit, document, task),
         requests_inside=_requests_inside(visit, document),
-        **(task_details(visit, task) if task else {}),
-        **(_step_list(visit, document, task) if run.ref.kind == "workflow" else {}),
+        **(task_details(visit, shown) if shown else {}),
+        **steps,
         since=since_last_success(visit, run, document.get("agent")),
     )
 
@@ -87,18 +95,42 @@ def _step_list(visit: PageRequest, workflow: Document, task: Document | None) ->
     steps, listed = workflow["steps"], listed_tasks(workflow["steps"])
     name = name_of(task["taskId"], workflow["workflowId"]) if task else ""
     opened = step_name(name)
+    chosen = next((entry for entry in listed if entry["name"] == name), {"name": name})
+    grids = read_grids(visit.context.service, workflow, opened)
     return {
         "workflow": workflow,
         "opened": opened,
-        "chosen": next((entry for entry in listed if entry["name"] == name), {"name": name}),
+        "chosen": chosen,
+        "outer": _outer_step(visit, workflow),
+        "grids": grids,
+        "cell": _chosen_cell(grids[opened].cells.get(name, {}), chosen) if opened in grids else None,
         "failure": _cause(visit, steps),
-        "step_rows": [(step, _members(step, opened)) for step in steps],
+        "step_rows": [(step, () if step["name"] in grids else _members(step, opened)) for step in steps],
         "tasks": [{**entry, "name": label(entry)} for entry in listed],
         "label": label,
         "bar_of": partial(step_bar, workflow=workflow, now=visit.context.clock.time()),
         "picture": layout_graph(steps),
         "box": (WIDTH, HEIGHT),
     }
+
+
+def _outer_step(visit: PageRequest, workflow: Document) -> Document | None:
+    """Return the step that started a child run. Once that step has ended, a retry must go through it."""
+    with suppress(Unavailable, CorruptTask):
+        return _read_task(visit, workflow["parent"]) if workflow.get("parent") else None
+    return None
+
+
+def _chosen_cell(cells: Mapping[str, Entry], row: Entry) -> Entry | None:
+    """Return the step of a child run that `?cell=NAME` names, or else the one that matters most.
+
+    An empty name chooses the row's own task.
+    """
+    if "cell" in request.args:
+        return cells.get(request.args["cell"])
+    # A row that has failed without a failed cell shows its own error.
+    choose = first_failure if cells and state_of(row) == "failed" else _most_relevant
+    return choose(list(cells.values()))
 
 
 def _cause(visit: PageRequest, steps: Sequence[Entry]) -> FailureCause | None:

@@ -38,6 +38,7 @@ from stage5_ops.history.artifacts.documents import Artifacts, LocatedArtifact, S
 from stage5_ops.history.artifacts.operations import StoreArtifacts
 from stage5_ops.history.log_search.operations import StoreSearch
 from stage5_ops.history.log_search.results import MatchPage
+from stage5_ops.history.runs.children import ChildSteps
 from stage5_ops.history.runs.day import Day
 from stage5_ops.history.runs.operations import StoreRuns
 from stage5_ops.system.runners import views
@@ -190,6 +191,12 @@ class RunnerService(ServiceProxy):
         """A runner learns that its run waits, but not in which child run."""
         waits = self._owns("workflow", workflow_id) and StoreApprovals.on(self._service).requests_inside(workflow_id)
         return [workflow_id] if waits else []
+
+    def child_steps(self, workflow_id: str, child_ids: Sequence[str]) -> ChildSteps:
+        own = [child for child in child_ids if self._owns("workflow", workflow_id) and self._owns("workflow", child)]
+        found = self._runs.child_steps(workflow_id, own)["steps"]
+        shown = {child: views.workflow_view({"steps": steps})["steps"] for child, steps in found.items()}
+        return {"steps": shown, "leftOut": {}}
 
     def cancel_workflow(self, workflow_id: str, by: str, spared: str = "always") -> Answer:
         if not self._owns("workflow", workflow_id):

@@ -165,7 +165,7 @@ def test_a_workflow_says_why_its_tasks_did_not_succeed(browser: Browser, backend
     backend.store.promote("leader")
     page = browser.get("/workflows/release", **CHINESE).text
     assert "退出码 3" in page
-    assert "已跳过：release.build 失败" in page
+    assert "已跳过：build 失败" in page
 
 
 def test_a_schedule_says_why_it_skipped_a_run(browser: Browser, backend: ConsoleBackend) -> None:

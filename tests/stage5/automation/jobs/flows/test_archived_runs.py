@@ -57,7 +57,7 @@ def test_a_retry_goes_on_in_an_archived_child_run_and_followers_start_once(offic
     office.finish(f"{child}.b", ok=False)
     office.settle()
     assert not office.store.redis.hexists(f"workflow:{child}", "spec")
-    assert "子运行" in office.browser("ann").get(f"/tasks/{run}.go.0", **{"Accept-Language": "zh"}).text
+    assert "子运行" in office.browser("ann").get(f"/tasks/{run}.go.0?cell=", **{"Accept-Language": "zh"}).text
 
     assert f"dts workflow retry {run}" in office.refused("ann", "POST", f"workflows/{child}/retry")
     office.post("ann", f"workflows/{run}/retry")

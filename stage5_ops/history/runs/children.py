@@ -1,0 +1,55 @@
+"""Reads the steps of many child runs together, for the table on the page of their outer run. Internal."""
+
+from collections.abc import Sequence
+from typing import TypedDict
+
+from common.domain.formatting import json_object
+from common.domain.stage5.run_warnings import LEFT_OUT
+from common.domain.workflows.steps import first_failure, steps_of
+from common.service.operations import Document
+from common.service.workflows import task_documents
+from common.store.tasks import TaskStore
+from common.store.workflows import StoredWorkflow
+
+MOST_TASKS = 40
+"""A child run with more tasks is not read. Its items don't count."""
+
+
+class ChildSteps(TypedDict):
+    """What the table needs besides the outer run."""
+
+    steps: dict[str, list[Document]]
+    """The steps of each child run, by its id. A fan-out has no `tasks`."""
+    leftOut: dict[str, list[str]]
+    """The machines that each step of the outer run has left out with a warning, and has not got since."""
+
+
+def read_child_steps(store: TaskStore, workflow_id: str, child_ids: Sequence[str]) -> ChildSteps:
+    """Read from Redis and the archive. Raises Unavailable."""
+    outer, *found = store.workflows([workflow_id, *child_ids])
+    own = set(outer.task_ids if outer else ())
+    children = [child.only_steps() for child in found if child and child.parent in own]
+    children = [child for child in children if len(child.names) <= MOST_TASKS]
+    steps = {
+        child.workflow_id: [_without_tasks(step) for step in steps_of(task_documents(child, tasks))]
+        for child, tasks in zip(children, store.members_of_each(children), strict=True)
+    }
+    return {"steps": steps, "leftOut": _left_out(outer) if outer else {}}
+
+
+def _without_tasks(step: Document) -> Document:
+    shown = first_failure([step]) or step
+    return {name: value for name, value in step.items() if name != "tasks"} | {"taskId": shown["taskId"]}
+
+
+def _left_out(run: StoredWorkflow) -> dict[str, list[str]]:
+    # `each` also counts machines with other labels as left out. The warnings name only those that were meant.
+    records = [record for record in map(json_object, run.warnings_json.splitlines()) if record.get("kind") == LEFT_OUT]
+    return {
+        step: [
+            record["agent"]
+            for record in records
+            if step in record.get("steps", ()) and record["agent"] not in each["agents"]
+        ]
+        for step, each in run.each.items()
+    }
