@@ -101,7 +101,8 @@ def machine_of(steps: Sequence[StoredTask]) -> Machine | None:
 def jobs_of_step(store: TaskStore, step_id: str) -> Lookup:
     """Return a lookup for the revisions that a new child run of this step would get."""
     machine = machine_of(steps_around(store, step_id))
-    return machine.jobs(store) if machine else stored_jobs(store)
+    # Also those that a retry may not start: the same request can cover machines that nobody has retried.
+    return replace(machine, retried=False).jobs(store) if machine else stored_jobs(store)
 
 
 def why_not_on_each(store: TaskStore, job_id: str, *, trusted: bool) -> str:

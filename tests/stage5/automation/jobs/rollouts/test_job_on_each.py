@@ -260,3 +260,13 @@ def test_a_rollback_with_a_job_stays_on_its_machine_too(fleet: Fleet) -> None:
     fleet.work(fleet.child(f"{run}.go.0") + ".a", ok=False)
     assert fleet.place(fleet.child(f"{run}.back.0") + ".a") == ("web1", "web1")
     assert not fleet.child(f"{run}.back.1")
+
+
+def test_the_retry_of_one_machine_does_not_hide_the_commands_of_the_others(fleet: Fleet) -> None:
+    fleet.flow("ship", {"a": SHIP})
+    run = fleet.release(job="ship", approval=True)
+    fleet.flow("ship", {"a": MENDED})
+    fleet.do("ann", "DELETE", f"tasks/{run}.go.0")
+    fleet.post("ann", f"tasks/{run}.go.0/retry")
+    fleet.settle()
+    assert fleet.get(f"tasks/{run}/approval")["tasks"][-1]["content"] == "./ship"
