@@ -1,5 +1,8 @@
 """The definition of a job as YAML, its revisions, and what each one changed. Internal."""
 
+from copy import deepcopy
+from typing import Any
+
 from flask import Response, request
 
 from common.domain.notify_urls import hide_urls
@@ -11,6 +14,8 @@ from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.model import RESPONSE_FIELDS
 from stage5_ops.console.page_request import PageRequest
 from stage5_ops.console.text_diff import changes
+
+_DURATIONS = ("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter")
 
 
 def show_definition(visit: PageRequest) -> Response:
@@ -45,5 +50,25 @@ def show_definition(visit: PageRequest) -> Response:
 
 def as_yaml(visit: PageRequest, job: JobDocument) -> str:
     """Return the definition in an answer of the API as a file for `dts apply`, without what the user may not see."""
-    definition = {name: value for name, value in job.items() if value and name not in RESPONSE_FIELDS}
+    # An approval that has only defaults is empty, but must not get lost.
+    written = {name: value for name, value in job.items() if value or (name, value) == ("approval", {})}
+    definition: dict[str, Any] = {
+        name: deepcopy(value) for name, value in written.items() if name not in RESPONSE_FIELDS
+    }
+    parts = [definition, *(definition.get(name, {}) for name in ("task", "workflow", "schedule"))]
+    for part in (*parts, *definition.get("workflow", {}).get("tasks", {}).values()):
+        for name in _DURATIONS:
+            if isinstance(part.get(name), float) and part[name].is_integer():
+                part[name] = duration_text(part[name])
     return yaml_text([definition if visit.may("operator") else hide_urls(definition)])
+
+
+def duration_text(seconds: float) -> str:
+    """Return a duration as people write it, like 1h30m. Nothing is rounded."""
+    if seconds % 1:
+        return str(seconds)
+    text, rest = "", int(seconds)
+    for unit, size in (("d", 86_400), ("h", 3600), ("m", 60), ("s", 1)):
+        count, rest = divmod(rest, size)
+        text += f"{count}{unit}" if count else ""
+    return text or "0s"

@@ -1,8 +1,7 @@
-"""Creates, edits and deletes jobs. A new one comes from a form or from YAML; changes are made in YAML. Internal."""
+"""Creates, edits and deletes jobs, in a form or in YAML. Internal."""
 
 import re
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import Any
 
 from flask import Response, request
@@ -14,8 +13,9 @@ from common.domain.text import with_unix_lines
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.jobs.console.definition import as_yaml
 from stage5_ops.automation.jobs.console.draft import NEW, Draft, Finding, about_id
+from stage5_ops.automation.jobs.console.filled_form import filled_form
 from stage5_ops.automation.jobs.console.lookup import find_job, id_of, jobs_of, unknown
-from stage5_ops.automation.jobs.console.new_job import DEFAULTS, NewJobForm, choices_of
+from stage5_ops.automation.jobs.console.new_job import DEFAULTS, JobForm, choices_of
 from stage5_ops.automation.jobs.console.preview import preview_job
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.errors import NeedsAdmin
@@ -43,14 +43,17 @@ _STAND_INS = {"name": "job-without-a-name-yet", "command": "true"}
 
 def new(visit: PageRequest) -> Response:
     """Show the form for a new job."""
-    return _previewed(visit, NewJobForm(DEFAULTS, visit.words))
+    return _previewed(visit, JobForm(DEFAULTS, visit.words))
 
 
 def edit(visit: PageRequest) -> Response:
-    """Show the editor with a job."""
+    """Show a job in the form or, if that would lose something, in YAML."""
     job = find_job(visit)
     refuse_if_from_git(visit, job)
-    return _previewed(visit, Draft(as_yaml(visit, job), job["jobId"], str(job["revision"])))
+    form = filled_form(job, visit.words)
+    if isinstance(form, JobForm):
+        return _previewed(visit, form)
+    return _previewed(visit, Draft(as_yaml(visit, job), job["jobId"], str(job["revision"])), why_yaml=form)
 
 
 def preview(visit: PageRequest) -> Response:
@@ -66,12 +69,12 @@ def save(visit: PageRequest) -> Response:
     if sent.errors:
         return _page(visit, sent, (), 422)
     if "yaml" in request.form:
-        untouched = sent.draft == NewJobForm(DEFAULTS, visit.words).draft
+        untouched = sent.draft == JobForm(DEFAULTS, visit.words).draft
         return _previewed(visit, Draft(EXAMPLE) if untouched else sent.draft)
     return _store(visit, sent, sent.draft)
 
 
-def _store(visit: PageRequest, sent: Draft | NewJobForm, draft: Draft) -> Response:
+def _store(visit: PageRequest, sent: Draft | JobForm, draft: Draft) -> Response:
     jobs = jobs_of(visit)
     try:
         job_id, job = draft.parse(visit.words)
@@ -83,7 +86,7 @@ def _store(visit: PageRequest, sent: Draft | NewJobForm, draft: Draft) -> Respon
         return _page(visit, sent, [*draft.errors(str(error))], status)
     if not saved.answer.done:
         if draft.job_id:
-            return _conflict(visit, draft, job_id, jobs.job(job_id))
+            return _conflict(visit, sent, draft, jobs.job(job_id))
         return _page(visit, sent, [*draft.errors(about_id(visit.words("jobs.exists", id=job_id)))], 409)
     line = draft.text.partition("notify")[0].count("\n") + 1
     refused = [Finding(text, line, is_warning=True) for text in visit.context.receiver_warnings(job.document())]
@@ -120,50 +123,54 @@ def _sent_revision() -> str:
     return sent if re.fullmatch("[0-9]{1,15}", sent) else NEW
 
 
-def _sent(visit: PageRequest) -> Draft | NewJobForm:
-    text = with_unix_lines(request.form.get("text", ""))
-    if "job_id" in visit.path:
-        return Draft(text, id_of(visit), _sent_revision())
-    return Draft(text) if "text" in request.form else NewJobForm(request.form.to_dict(), visit.words)
+def _sent(visit: PageRequest) -> Draft | JobForm:
+    job_id, revision = (id_of(visit), _sent_revision()) if "job_id" in visit.path else ("", NEW)
+    if "text" in request.form:
+        return Draft(with_unix_lines(request.form["text"]), job_id, revision)
+    return JobForm(request.form.to_dict(), visit.words, job_id, revision)
 
 
-def _conflict(visit: PageRequest, draft: Draft, job_id: str, current: JobDocument | None) -> Response:
+def _conflict(visit: PageRequest, sent: Draft | JobForm, draft: Draft, current: JobDocument | None) -> Response:
     """Show what somebody else did. The user has then seen it, so the next save replaces it."""
     if current is None:
-        return _page(visit, replace(draft, revision=NEW), (), 412, conflict=visit.words("jobs.deleted-meanwhile"))
-    opened = jobs_of(visit).job(job_id, int(draft.revision)) if int(draft.revision) else None
+        return _page(visit, sent, (), 412, revision=NEW, conflict=visit.words("jobs.deleted-meanwhile"))
+    opened = jobs_of(visit).job(draft.job_id, int(draft.revision)) if int(draft.revision) else None
     return _page(
         visit,
-        replace(draft, revision=str(current["revision"])),
+        sent,
         (),
         412,
+        revision=str(current["revision"]),
         conflict=visit.words("jobs.conflict", n=current["revision"]),
         changes=list(changes(as_yaml(visit, opened) if opened else draft.text, as_yaml(visit, current))),
     )
 
 
-def _previewed(visit: PageRequest, sent: Draft | NewJobForm) -> Response:
+def _previewed(visit: PageRequest, sent: Draft | JobForm, why_yaml: str = "") -> Response:
     if isinstance(sent, Draft):
         draft = sent
     elif sent.errors:
         return _page(visit, sent, ())
     else:
-        draft = NewJobForm(_STAND_INS | {name: text for name, text in sent.sent.items() if text}, visit.words).draft
+        filled = _STAND_INS | {name: text for name, text in sent.sent.items() if text}
+        draft = JobForm(filled, visit.words, sent.draft.job_id).draft
     try:
         found = preview_job(visit, draft)
     except Rejected as error:
-        return _page(visit, sent, [*draft.errors(str(error))])
+        return _page(visit, sent, [*draft.errors(str(error))], why_yaml=why_yaml)
     except DtsError:
         # The task-managers are away, or too old to check a draft.
-        return _page(visit, sent, [Finding(visit.words("editor.unchecked"), is_warning=True)])
-    return _page(visit, sent, found.warnings, preview=found)
+        return _page(visit, sent, [Finding(visit.words("editor.unchecked"), is_warning=True)], why_yaml=why_yaml)
+    return _page(visit, sent, found.warnings, preview=found, why_yaml=why_yaml)
 
 
 def _page(
-    visit: PageRequest, sent: Draft | NewJobForm, findings: Sequence[Finding], status: int = 200, **values: Any
+    visit: PageRequest, sent: Draft | JobForm, findings: Sequence[Finding], status: int = 200, **values: Any
 ) -> Response:
     values |= {"live": False, "refused": status != 200, "days": RELATIVE_DAYS}
     if isinstance(sent, Draft):
         return visit.page("job-editor.html", status, draft=sent, findings=findings, **values)
     values |= choices_of(visit, sent)
-    return visit.page("new-job.html", status, sent=sent.sent, findings=sent.by_section(findings), **values)
+    return visit.page(
+        "new-job.html", status, draft=sent.draft, sent=sent.sent, findings=sent.by_section(findings), **values
+    )

@@ -1,4 +1,4 @@
-"""The form for a new job. It only writes YAML, which is then checked and saved like that of the editor. Internal."""
+"""The form for a job. It only writes YAML, which is then checked and saved like that of the editor. Internal."""
 
 import re
 from collections.abc import Iterable, Mapping
@@ -17,7 +17,7 @@ from common.domain.workflows.expansion import AGENT_LABEL
 from common.domain.yaml_files import yaml_text
 from stage5_ops.agents.enrollment.documents import EnrolledAgent
 from stage5_ops.agents.enrollment.operations import Enrollment
-from stage5_ops.automation.jobs.console.draft import Draft, Finding
+from stage5_ops.automation.jobs.console.draft import NEW, Draft, Finding
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.page_request import PageRequest
 
@@ -25,19 +25,20 @@ PARAMETER_ROWS = 10
 TYPES = ("text", "integer", "number", "boolean", "choice", "date", "agent")
 DEFAULTS = {"time": "02:30", "every": "15m", "monthday": "1"}
 _STEP = "run"
-_TICKED = "machine-"
+TICKED = "machine-"
 """Each box has its own name, because a form that is kept over a login has one value for each."""
 
 
-class NewJobForm:
+class JobForm:
     """What a browser sent, as a draft. `errors` has, by section, the input that the draft can't express."""
 
-    def __init__(self, sent: Mapping[str, str], words: Catalogue) -> None:
-        self.sent, self._words = sent, words
+    def __init__(self, sent: Mapping[str, str], words: Catalogue, job_id: str = "", revision: str = NEW) -> None:
+        self.sent, self._words = {**sent, "name": job_id} if job_id else sent, words
         self.errors: dict[str, str] = {}
-        self.machines = [name.removeprefix(_TICKED) for name in sent if name.startswith(_TICKED)]
+        self.machines = [name.removeprefix(TICKED) for name in sent if name.startswith(TICKED)]
         self._sections = {"jobId": "name", "description": "description", "params": "params", "schedule": "times"}
-        self.draft = Draft(yaml_text([self._document()]))
+        self.document = self._document()
+        self.draft = Draft(yaml_text([self.document]), job_id, revision)
 
     def by_section(self, findings: Iterable[Finding]) -> dict[str, list[Finding]]:
         """Return its errors and the findings in its draft, by the section that they are about, or ''."""
@@ -55,12 +56,17 @@ class NewJobForm:
 
     def _document(self) -> dict[str, Any]:
         task = {"content": with_unix_lines(self.sent.get("command", "")), **self._placement()}
-        kind, path = ("workflow", f"workflow.tasks.{_STEP}") if "onEach" in task else ("task", "task")
+        step = self._text("step") or _STEP
+        kind, path = ("workflow", f"workflow.tasks.{step}") if "onEach" in task else ("task", "task")
         self._sections |= {kind: "command"} | {f"{path}.{name}": "machines" for name in task if name != "content"}
+        retries = self._text("retries") and typed_value({"type": "integer"}, self._text("retries"))
+        for name, value in (("timeout", self._text("timeout")), ("retries", retries), ("secrets", self._secrets())):
+            if value:
+                task[name], self._sections[f"{path}.{name}"] = value, name
         job: dict[str, Any] = {
             "description": self._text("description"),
             "params": self._parameters(),
-            kind: task if kind == "task" else {"tasks": {_STEP: task}},
+            kind: task if kind == "task" else {"tasks": {step: task}},
             "schedule": self._schedule(),
         }
         if urls := self._text("notify").split():
@@ -71,6 +77,15 @@ class NewJobForm:
         elif self._text("successes"):
             self.errors["messages"] = self._words("editor.no-receiver")
         return {"jobId": self._text("name")} | {name: value for name, value in job.items() if value}
+
+    def _secrets(self) -> dict[str, str]:
+        secrets: dict[str, str] = {}
+        for line in filter(str.strip, self._text("secrets").splitlines()):
+            variable, _, secret = map(str.strip, line.partition("="))
+            if not (variable and secret) or variable in secrets:
+                self.errors["secrets"] = self._words("editor.no-secret")
+            secrets[variable] = secret
+        return secrets
 
     def _placement(self) -> dict[str, Any]:
         how, _, label = self.sent.get("where", "").partition(":")
@@ -125,7 +140,7 @@ class NewJobForm:
         return parameters
 
 
-def choices_of(visit: PageRequest, form: NewJobForm) -> dict[str, Iterable[object]]:
+def choices_of(visit: PageRequest, form: JobForm) -> dict[str, Iterable[object]]:
     """Return what the form offers. A machine or label that was chosen stays, even if it is unknown by now."""
     machines, labels = set(form.machines), {form.sent.get("where", "").partition(":")[2]}
     agents: list[Agent | EnrolledAgent] = []
@@ -137,7 +152,12 @@ def choices_of(visit: PageRequest, form: NewJobForm) -> dict[str, Iterable[objec
         machines.add(agent["agent"])
         labels.update(f"{name}={value}" for name, value in (agent["labels"] or {}).items() if name != AGENT_LABEL)
     fixed = {"zones": _zones(), "types": TYPES, "rows": range(PARAMETER_ROWS)}
-    return {"machines": sorted(machines), "labels": sorted(labels - {""}), **fixed}
+    # A browser sends the ticked machines in the order of the page, which is the order of a rollout.
+    return {
+        "machines": [*form.machines, *sorted(machines - set(form.machines))],
+        "labels": sorted(labels - {""}),
+        **fixed,
+    }
 
 
 @cache

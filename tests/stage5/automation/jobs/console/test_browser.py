@@ -65,6 +65,7 @@ def test_a_job_is_made_with_the_keyboard(page: Page) -> None:
 def test_the_editor_marks_errors_while_one_types(page: Page, backend: ConsoleBackend) -> None:
     put(backend, "daily", {"task": {"content": "echo <b>"}})
     page.open("/jobs/daily/edit")
+    page.click("[name=yaml]")
     page.type(".editor textarea", Keys.CONTROL, Keys.END, Keys.NULL, "params:", Keys.ENTER, "day: {type: dat}")
     page.shows(".editor .marked", "day: {type: dat}")
     page.press(Keys.ARROW_LEFT, "e")
@@ -97,3 +98,11 @@ def test_a_job_without_a_schedule_takes_the_day_of_the_browser(page: Page, backe
     page.shows(".days", "2020-02-29")
     page.click("#start")
     page.shows(".run-of", "2020-02-29")
+
+
+def test_a_browser_sends_an_untouched_form_back_unchanged(page: Page, backend: ConsoleBackend) -> None:
+    task = {"content": "\n echo '<b>' &amp;\n\n", "timeout": 90, "onEach": ["web3", "web1"]}
+    put(backend, "daily", {"workflow": {"tasks": {"ship": task}}, "schedule": {"cron": "5 4 * * 0"}})
+    page.open("/jobs/daily/edit")
+    page.click(".new-job #save")
+    page.shows(".messages", "No changes.")

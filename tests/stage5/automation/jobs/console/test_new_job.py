@@ -30,6 +30,8 @@ def test_each_option_is_stored_and_hidden_fields_are_not(browser: Browser, backe
             {"where": "named", "machine-a": "on", "machine-b": "on"},
             {"workflow": {"tasks": {"run": TASK | {"onEach": ["a", "b"]}}}},
         ),
+        ({"timeout": "30m", "retries": "2"}, {"task": TASK | {"timeout": 1800, "retries": 2}}),
+        ({"secrets": "A=db\r\n\r\n B = key"}, {"task": TASK | {"secrets": {"A": "db", "B": "key"}}}),
         ({"repeat": "every"}, {"schedule": {"every": "15m"}}),
         ({"repeat": "weekly"}, {"schedule": {"cron": "5 14 * * 0"}}),
         (
@@ -63,6 +65,11 @@ def test_an_error_is_shown_at_its_field(browser: Browser, backend: ConsoleBacken
         ("params", {"name-0": "a", "repeat": "daily"}),
         ("params", {"name-0": "a", "type-0": "date", "default-0": "soon"}),
         ("messages", {"notify": "chat", "repeat": "daily"}),
+        ("timeout", {"timeout": "soon", "retries": "1"}),
+        ("retries", {"timeout": "5m", "retries": "-1", "where": "each"}),
+        ("secrets", {"secrets": "db"}),
+        ("secrets", {"secrets": "A=db\nA=other"}),
+        ("secrets", {"secrets": "A=no name"}),
         ("messages", {"successes": "on"}),
     ):
         for path in ("/new-job/preview", "/new-job"):

@@ -1,0 +1,83 @@
+"""Edit offers the form for each job that it can hold, and YAML for the others."""
+
+import html
+import re
+from typing import Any, get_args
+
+import pytest
+
+from common.domain.notify import Event
+from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, put
+from tests.stage5.automation.jobs.console.test_editor import HOOK, stored, text_of
+from tests.stage5.console.conftest import Browser, ConsoleBackend
+
+EDIT = "/jobs/one/edit"
+TASK = {"content": "true"}
+
+
+def sent_by(page: str) -> dict[str, Any]:
+    """Return what a browser sends for the untouched form."""
+    (form,) = re.findall(r'class="card new-job".*?</form>', page, re.DOTALL)
+    fields = re.findall(r'<input[^>]* name="([^"]+)" value="([^"]*)"', form)
+    fields += [(name, "on") for name in re.findall(r'name="([^"]+)" checked', form)]
+    fields += re.findall(r'<textarea name="(\w+)"[^>]*>\n([^<]*)', form)
+    for name, options in re.findall(r'<select name="([^"]+)"(.*?)</select>', form, re.DOTALL):
+        fields.append(
+            (name, (re.findall('value="([^"]*)" selected', options) or re.findall('value="([^"]*)"', options))[0])
+        )
+    return {name: html.unescape(text).replace("\n", "\r\n") for name, text in fields}
+
+
+@pytest.mark.parametrize(
+    "job",
+    [
+        {"task": {"content": "\n a: `<b>`\n", "timeout": 5430, "retries": 2, "secrets": {"A": "db", "B": "key"}}},
+        {"task": TASK | {"timeout": 0.25, "labels": {"dts.agent": "off"}, "notify": HOOK["url"]}},
+        {"task": TASK | {"labels": {"role": "db"}}, "schedule": {"cron": "5 4 * * 0", "timezone": "Asia/Tokyo"}},
+        {"workflow": {"tasks": {"ship": TASK | {"onEach": ["b", "a"]}}}, "schedule": {"cron": "05 4 * * 7"}},
+        {"workflow": {"tasks": {"run": TASK | {"onEach": True}}}, "schedule": {"cron": "0 0 15 * *"}},
+        PLAIN | {"schedule": {"every": "2h", "notify": {"url": HOOK["url"], "on": list(get_args(Event))}}},
+        PLAIN
+        | {"params": {"b": {"type": "boolean", "default": False}, "a": {"type": "choice", "choices": ["1", "no"]}}},
+    ],
+)
+def test_an_untouched_form_changes_nothing(browser: Browser, backend: ConsoleBackend, job: dict[str, Any]) -> None:
+    put(backend, "one", job)
+    assert browser.post(EDIT, **sent_by(browser.get(EDIT).text)).status == 303
+    assert stored(backend, "one")["revision"] == 1
+
+
+@pytest.mark.parametrize(
+    ("job", "reason"),
+    [
+        (RELEASE, "several steps"),
+        (
+            {"task": TASK | {"retryDelay": 90, "delay": 5, "maxRetryDelay": 600, "startWithin": 60}, "lateAfter": 90},
+            "task.retryDelay",
+        ),
+        ({"task": {"content": ["ls", "-l"]}}, ": task.content."),
+        ({"task": TASK | {"notify": HOOK}}, ": task.notify.headers."),
+        (PLAIN | {"description": "two\nlines", "approval": {"role": "operator"}}, ": description, approval."),
+        (PLAIN | {"params": {"a": {"type": "choice", "choices": ["x,y", "z"]}}}, ": params.a.choices."),
+        (PLAIN | {"params": {"a": {}}, "schedule": {"every": "1h", "params": {"a": "b"}}}, ": schedule.params."),
+    ],
+)
+def test_other_jobs_open_in_yaml_with_the_reason(
+    browser: Browser, backend: ConsoleBackend, job: dict[str, Any], reason: str
+) -> None:
+    put(backend, "one", job)
+    page = browser.get(EDIT).text
+    assert reason in re.findall('id="why-yaml">([^<]*)', page)[0]
+    assert browser.post(EDIT, text=text_of(page), revision="1").status == 303
+    assert stored(backend, "one")["revision"] == 1
+
+
+def test_the_form_does_not_overwrite_a_change_unseen(browser: Browser, backend: ConsoleBackend) -> None:
+    put(backend, "one", PLAIN)
+    mine = sent_by(browser.get(EDIT).text) | {"retries": "3"}
+    put(backend, "one", {"task": TASK | {"timeout": 1800}})
+    assert 'name="revision" value="1"' in browser.post(EDIT, **mine, yaml="1").text
+    refused = browser.post(EDIT, **mine)
+    assert (refused.status, "timeout: 30m" in refused.text, stored(backend, "one")["revision"]) == (412, True, 2)
+    browser.post(EDIT, **sent_by(refused.text) | {"timeout": "30m"})
+    assert stored(backend, "one")["task"] == TASK | {"timeout": 1800, "retries": 3}
