@@ -5,6 +5,7 @@ from functools import cache
 
 from werkzeug.datastructures import LanguageAccept
 
+from common.domain.phrases import Phrase
 from common.process.catalogue import LANGUAGES, read_catalogue
 from common.process.plugins import plugin_modules
 
@@ -19,11 +20,14 @@ class Catalogue:
 
     def __call__(self, text_id: str, **values: object) -> str:
         """Return the text with its values. An unknown id, from an API with another version, is returned itself."""
-        return self.texts.get(text_id, text_id).format_map(values)
+        text = self.texts.get(text_id, text_id).format_map(values)
+        # With the values, a page can tell our backticks from those of users.
+        return Phrase(text, text_id, *values.values()) if "`" in text else text
 
     def get(self, text_id: str, otherwise: str = "") -> str:
         """Return the text, or `otherwise` if there is none."""
-        return self.texts.get(text_id, otherwise)
+        text = self.texts.get(text_id, otherwise)
+        return Phrase(text, text_id) if text_id in self.texts and "`" in text else text
 
     def part(self, *groups: str) -> Mapping[str, str]:
         """Return the texts of groups by the last part of their ids, for the script."""

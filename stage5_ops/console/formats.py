@@ -2,11 +2,14 @@
 
 import json
 import re
+from collections.abc import Iterator
 from datetime import UTC, datetime
+from itertools import pairwise
 
 from markupsafe import Markup, escape
 
 from common.domain.formatting import format_size
+from common.domain.phrases import Phrase, values_of
 from common.domain.timestamps import to_seconds_or_none
 from stage5_ops.console.catalogue import Catalogue
 
@@ -105,7 +108,39 @@ def format_json(value: object) -> str:
     return json.dumps(value, ensure_ascii=False)
 
 
+def format_output(value: object) -> object:
+    """Prepare each value that a template prints. Only messages of dts have `code`. Internal."""
+    return format_code(value) if isinstance(value, Phrase) and "`" in value else show_invisible(value)
+
+
 def format_code(text: str) -> Markup:
     """Return a message as HTML, with its `commands` as code. Internal."""
-    escaped = str(escape(show_invisible(text)))
-    return Markup(re.sub("`([^`]+)`", r"<code>\1</code>", escaped))  # noqa: S704
+    parts = enumerate(map(show_invisible, _split_at_code(text)))
+    return Markup().join(Markup("<code>{}</code>").format(part) if place % 2 else escape(part) for place, part in parts)
+
+
+def quote_code(text: str) -> str:
+    """Return a message with its `commands` in quotes, for a place without HTML, like a tooltip. Internal."""
+    if not isinstance(text, Phrase):
+        return text
+    return "".join(f"“{part}”" if place % 2 else part for place, part in enumerate(_split_at_code(text)))
+
+
+def _split_at_code(text: str) -> list[str]:
+    """Return prose and code in turns. Backticks in the message's values come from users, and stay."""
+    masked = text
+    for value in sorted(_values_with_backticks(text), key=len, reverse=True):
+        if value not in text:
+            # The message has shortened or escaped it, so any backtick may be a part of it.
+            return [text]
+        masked = masked.replace(value, " " * len(value))
+    cuts = [place for found in re.finditer("`[^`]+`", masked) for place in (found.start(), found.end() - 1)]
+    return [text[start + 1 : end] for start, end in pairwise([-1, *cuts, len(text)])]
+
+
+def _values_with_backticks(text: str) -> Iterator[str]:
+    for value in values_of(text):
+        if isinstance(value, Phrase):
+            yield from _values_with_backticks(value)
+        elif "`" in str(value):
+            yield str(value)

@@ -9,7 +9,7 @@ from common.domain.terminal import LineRenderer
 from common.domain.timestamps import seconds_between, to_seconds_or_none
 from stage5_ops.base.runs import shown_state
 from stage5_ops.console.catalogue import Catalogue
-from stage5_ops.console.formats import escape_character, format_duration, format_elapsed, show_invisible
+from stage5_ops.console.formats import escape_character, format_duration, format_elapsed, format_output
 from stage5_ops.console.translation import translated
 
 
@@ -18,7 +18,7 @@ def headline(task: Mapping[str, Any], attempts: Sequence[Mapping[str, Any]], now
 
     def say(text_id: str, **values: object) -> Markup:
         text = Markup(words.get(text_id, text_id))  # noqa: S704  it is one of our texts; its values are escaped
-        return text.format_map({name: show_invisible(one) for name, one in values.items()})
+        return text.format_map({name: format_output(one) for name, one in values.items()})
 
     last = attempts[-1] if attempts else {}
     shown = "PENDING" if task["status"] == "PENDING" else shown_state(task)
@@ -79,7 +79,7 @@ def event(entry: Mapping[str, Any], words: Catalogue) -> str:
     verb, after = entry.get("verb"), entry.get("to")
     if verb == "cancel" and entry.get("from") == after:
         verb = "cancelling"
-    ends = f".{after}" if verb in ("report", "requeue", "judge") else ""
+    ends = f".{after}" if verb in ("report", "requeue", "judge", "resolve") else ""
     # A scheduler ends a task whose workflow was rejected while it waited for others.
     by = entry.get("decidedBy") or entry.get("by")
     values = {"by": by or "–", "agent": entry.get("agent") or "–", "reason": reason(entry, words)}

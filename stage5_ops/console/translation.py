@@ -14,7 +14,8 @@ if TYPE_CHECKING:
 
 def translated(text: str, words: "Catalogue") -> str:
     """Return a message in the user's language. Plain text, and messages with an unknown id, stay as they are."""
-    return in_language(text, words.language)
+    shown = in_language(text, words.language)
+    return Phrase(shown, text.id, *text.values) if isinstance(text, Phrase) else shown
 
 
 def in_language(text: str, language: str) -> str:

@@ -15,6 +15,7 @@ from stage5_ops.access.secrets.models import SecretChange, check_name
 from stage5_ops.access.secrets.operations import StoreSecrets
 from stage5_ops.access.secrets.store import SecretError
 from stage5_ops.access.secrets.transport import is_confidential
+from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.translation import translated
 
@@ -51,7 +52,7 @@ def put_secret(visit: PageRequest) -> Response:
     if not (stored["jobs"] or stored["anyTask"]):
         messages.append(FlashMessage("secrets.unusable", "note"))
     for warning in stored.get("warnings", ()):
-        text = translated(warning["message"], visit.words)
+        text = quote_code(translated(warning["message"], visit.words))
         # It must fit into a cookie. The command at its end would take the secret from jobs if it were cut.
         text = text if len(text) < 1000 else f"{text.partition('dts secret')[0][:500]}…"
         messages.append(FlashMessage("secrets.warning", "note", {"text": text}))

@@ -15,6 +15,7 @@ from stage4_api.api.problems import BAD_REQUEST, INVALID_BODY, Problem, task_not
 from stage4_api.api.requests import parse_path
 from stage5_ops.automation.approvals.operations import LONGEST_COMMENT, StoreApprovals
 from stage5_ops.automation.approvals.routes import request_of
+from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.translation import translated
 
@@ -63,7 +64,9 @@ def _decide(visit: PageRequest, decide: Callable[..., Document]) -> Response:
     if "request" in done:
         message = FlashMessage(f"approvals.done.{done['request']['state']}")
     elif "refusal" in done:
-        message = FlashMessage("approvals.refused", "note", {"why": translated(done["refusal"]["detail"], visit.words)})
+        message = FlashMessage(
+            "approvals.refused", "note", {"why": quote_code(translated(done["refusal"]["detail"], visit.words))}
+        )
     else:
         raise task_not_found(task_id)
     return visit.then(f"/approvals/{task_id}", message)

@@ -137,7 +137,7 @@ class Parameter(BaseModel):
             if self.type not in kinds and (actual := getattr(self, field)) not in kinds:
                 wanted = " / ".join(f"`{field}: {kind}`" for kind in kinds)
                 english = f"{name} is only for {wanted}, and this is `{field}: {actual}`"
-                raise ValueError(Phrase(english, "job.option", name, wanted))
+                raise ValueError(Phrase(english, "job.option", name, Phrase(wanted, "")))
         if self.kind == "integer" and float in (type(self.min), type(self.max)):
             raise ValueError(phrase("job.whole-range", "min and max must be whole numbers; or use the type `number`"))
         if self.optional and (self.type == "boolean" or self.allow_empty is False):

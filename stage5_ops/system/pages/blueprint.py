@@ -49,9 +49,10 @@ from stage5_ops.console.formats import (
     format_elapsed,
     format_json,
     format_number,
+    format_output,
     format_relative_time,
     format_time_of_day,
-    show_invisible,
+    quote_code,
 )
 from stage5_ops.console.live import LOOK, SINCE, follow
 from stage5_ops.console.menu import Menu
@@ -69,6 +70,7 @@ from stage5_ops.console.security import (
     submitted_fields,
 )
 from stage5_ops.console.sessions import LINK_PATH, Signer, new_session
+from stage5_ops.console.setting_rows import setting_row
 from stage5_ops.console.task_summary import reason
 from stage5_ops.console.translation import translated
 from stage5_ops.system.pages import (
@@ -184,7 +186,7 @@ def _templates() -> Environment:
         autoescape=select_autoescape(default=True),
         # Fields may be missing in answers of a task-manager with another version.
         undefined=ChainableUndefined,
-        finalize=show_invisible,
+        finalize=format_output,
         trim_blocks=True,
         lstrip_blocks=True,
     )
@@ -199,6 +201,7 @@ def _templates() -> Environment:
         "shown_state": shown_state,
         "size": format_bytes,
         "span": format_duration,
+        "quote_code": quote_code,
         "with_code": format_code,
     }
     pages.filters |= {
@@ -216,7 +219,7 @@ def _templates() -> Environment:
         "lost": is_lost,
         "took": seconds_between,
     }
-    pages.globals |= {"command_of": command_of, "reason": reason}
+    pages.globals |= {"setting_row": setting_row, "command_of": command_of, "reason": reason}
     pages.globals |= {"layout_graph": layout_graph, "graph_box": (WIDTH, HEIGHT)}
     for module in plugin_modules("pages"):
         pages.globals |= getattr(module, "TEMPLATE_GLOBALS", {})

@@ -19,7 +19,7 @@ from common.domain.syntax.values import BadSyntax, DuplicateKey
 from common.domain.task import CALL, Submission, TaskSpec
 from common.domain.text import trimmed, with_unix_lines
 from stage5_ops.console.catalogue import Catalogue
-from stage5_ops.console.formats import format_bytes, format_duration
+from stage5_ops.console.setting_rows import setting_row
 from stage5_ops.system.pages.pairs import parse_pairs
 
 
@@ -220,11 +220,15 @@ def form_values(task: Mapping[str, Any]) -> dict[str, str]:
 
 
 def settings_of(task: Mapping[str, Any], words: Catalogue) -> list[tuple[str, str]]:
-    """Return labels and values of the settings that differ from their defaults, except for the command."""
+    """Return labels and values of the settings that differ from their defaults, except for command and files."""
     # For all roles, because they share rendered pages.
     known = hide_urls(_changed(task))
-    shown = [one for one in FIELDS if one.name in known and one.name not in ("content", "name")]
-    return [(label_of(one, words), _display_value(one, known[one.name], words)) for one in shown]
+    shown = [one for one in FIELDS if one.name in known and one.name not in ("content", "name", "files")]
+    if "needs" in known and task.get("workflow"):
+        known["needs"] = [need.removeprefix(f"{task['workflow']}.") for need in known["needs"]]
+    if "kwargs" in known:
+        known["kwargs"] = shorten_value(_as_json(known["kwargs"]))
+    return [setting_row(one.name, known[one.name], words) for one in shown]
 
 
 def label_of(field: Field, words: Catalogue) -> str:
@@ -278,13 +282,3 @@ def _error(values: Mapping[str, Any]) -> str:
 
 def _changed(task: Mapping[str, Any]) -> dict[str, Any]:
     return {name: task[name] for name, usual in _USUAL.items() if name in task and task[name] not in (usual, None)}
-
-
-def _display_value(field: Field, value: Any, words: Catalogue) -> str:
-    if field.seconds:
-        return format_duration(value, words)
-    if value is True and field.choices:
-        return words.get(f"choice.{field.choices[1]}", field.choices[1])
-    if field.name == "kwargs":
-        return shorten_value(field.write(value))
-    return format_bytes(value) if field.name in ("memory", "outputLimit") else field.write(value)

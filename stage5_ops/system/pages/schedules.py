@@ -16,6 +16,7 @@ from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.base.runs import Run, RunRef
+from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.sources import refuse_if_from_git
 from stage5_ops.console.translation import translated
@@ -64,7 +65,7 @@ def backfill(visit: PageRequest) -> Response:
         first, last = (to_utc(f"{request.form.get(name, '')}Z") for name in ("from", "until"))
         changed = retry_once(lambda: visit.context.service.backfill_schedule(schedule_id, first, last, visit.by))
     except InvalidSchedule as error:
-        why = translated(str(error), visit.words)
+        why = quote_code(translated(str(error), visit.words))
         return visit.then(f"/schedules/{schedule_id}", FlashMessage("backfill.wrong", "note", {"why": why}))
     if changed.answer is Answer.NOT_FOUND:
         raise unknown(schedule_id)

@@ -13,6 +13,7 @@ from common.service.store_service import StoreService
 from stage4_api.api.problems import REFUSED, task_not_found
 from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
+from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.translation import translated
 from stage5_ops.system.pages.fields import FIELDS, GROUPS, form_values, label_of, submission_of
@@ -54,7 +55,7 @@ def submit(visit: PageRequest) -> Response:
     if warning:
         return visit.then(
             f"/tasks/{submitted.task_id}",
-            FlashMessage("submit.unplaced", "note", {"why": translated(warning, visit.words)}),
+            FlashMessage("submit.unplaced", "note", {"why": quote_code(translated(warning, visit.words))}),
             *notes,
         )
     return visit.then(f"/tasks/{submitted.task_id}", FlashMessage(f"submit.{submitted.answer}"), *notes)

@@ -39,6 +39,7 @@ MADE = (
     "event.",
     "field.",
     *("editor.repeat.", "editor.type."),
+    *("runs-on.", "setting."),
     "group.",
     "choice.",
     "agents.policy.",

@@ -13,9 +13,8 @@ from stage5_ops.automation.jobs.console.lookup import find_job, is_editable, job
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.model import RESPONSE_FIELDS
 from stage5_ops.console.page_request import PageRequest
+from stage5_ops.console.setting_rows import DURATIONS
 from stage5_ops.console.text_diff import changes
-
-_DURATIONS = ("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter")
 
 
 def show_definition(visit: PageRequest) -> Response:
@@ -57,7 +56,9 @@ def as_yaml(visit: PageRequest, job: JobDocument) -> str:
     }
     parts = [definition, *(definition.get(name, {}) for name in ("task", "workflow", "schedule"))]
     for part in (*parts, *definition.get("workflow", {}).get("tasks", {}).values()):
-        for name in _DURATIONS:
+        if part.get("approval") == {}:
+            part["approval"] = True
+        for name in DURATIONS:
             if isinstance(part.get(name), float) and part[name].is_integer():
                 part[name] = duration_text(part[name])
     return yaml_text([definition if visit.may("operator") else hide_urls(definition)])

@@ -19,6 +19,7 @@ from stage5_ops.automation.jobs.console.new_job import DEFAULTS, JobForm, choice
 from stage5_ops.automation.jobs.console.preview import preview_job
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.errors import NeedsAdmin
+from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 from stage5_ops.console.sources import refuse_if_from_git
 from stage5_ops.console.text_diff import changes
@@ -91,7 +92,11 @@ def _store(visit: PageRequest, sent: Draft | JobForm, draft: Draft) -> Response:
     line = draft.text.partition("notify")[0].count("\n") + 1
     refused = [Finding(text, line, is_warning=True) for text in visit.context.receiver_warnings(job.document())]
     warnings = [
-        FlashMessage("jobs.mistake", "note", {"line": found.line, "why": translated(found.message, visit.words)[:300]})
+        FlashMessage(
+            "jobs.mistake",
+            "note",
+            {"line": found.line, "why": quote_code(translated(found.message, visit.words))[:300]},
+        )
         for found in [*refused, *draft.warnings(job)][:WARNINGS]
     ]
     if saved.answer is Answer.SAME:
@@ -108,7 +113,9 @@ def delete(visit: PageRequest) -> Response:
     try:
         answer = retry_once(lambda: jobs_of(visit).delete_job(job_id, visit.by, revision, visit.may("admin")))
     except Rejected as error:
-        refused = FlashMessage("jobs.delete-refused", "note", {"why": translated(str(error), visit.words)[:1000]})
+        refused = FlashMessage(
+            "jobs.delete-refused", "note", {"why": quote_code(translated(str(error), visit.words))[:1000]}
+        )
         return visit.then(f"/jobs/{job_id}/definition", refused)
     if answer is Answer.NOT_FOUND:
         raise unknown(job_id)

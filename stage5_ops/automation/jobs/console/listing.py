@@ -14,7 +14,7 @@ from common.store.scheduling import StoredSchedule
 from stage5_ops.automation.jobs.documents import BriefJobDocument
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
-from stage5_ops.base.machines import machines_of
+from stage5_ops.base.machines import Placement, machines_of, placements_of
 from stage5_ops.base.runs import BriefRunDocument, Kind, Run
 from stage5_ops.history.runs.reader import RUNS_SHOWN, RunReader
 from stage5_ops.history.runs.store import read_json
@@ -48,6 +48,7 @@ class Plan(TypedDict, total=False):
     schedule: TimingFields | None
     after: Mapping[str, object] | None
     machines: list[str]
+    placements: list[Placement]
     lastResult: MissedRun
 
 
@@ -67,6 +68,7 @@ class ScheduleRow(TypedDict):
     kind: Kind
     schedule: TimingFields
     machines: list[str]
+    placements: list[Placement]
     next: dict[str, str] | None
     runs: list[BriefRunDocument]
 
@@ -143,6 +145,7 @@ def _schedule_row(schedule: Document, runs: list[BriefRunDocument]) -> ScheduleR
         "kind": "workflow" if schedule.get("workflow") else "task",
         "schedule": _timing_of(schedule),
         "machines": machines_of(schedule),
+        "placements": placements_of(schedule),
         "next": next(iter(schedule["next"]), None),
         "runs": runs,
     }
@@ -164,5 +167,10 @@ def _plan_of(job: StoredJob) -> Plan:
         spec = json.loads(job.spec_json)
         own = spec.get("schedule")
         timing = own and _timing_of(own) | {"timezone": job.timezone}
-        return {"schedule": timing, "after": spec.get("after"), "machines": machines_of(spec)}
+        return {
+            "schedule": timing,
+            "after": spec.get("after"),
+            "machines": machines_of(spec),
+            "placements": placements_of(spec),
+        }
     return {}

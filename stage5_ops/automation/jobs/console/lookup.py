@@ -12,6 +12,7 @@ from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.jobs.references.runs import CHILD_STEP
 from stage5_ops.automation.jobs.run_routes import numbered_run
 from stage5_ops.console.page_request import PageRequest, redirect_to
 
@@ -53,3 +54,9 @@ def is_editable(visit: PageRequest, job: JobDocument) -> bool:
     with suppress(InvalidJob):
         return visit.may("admin") or not Job.of_document(job).needs_admin
     return False
+
+
+def child_job(content: object) -> str:
+    """Return the job that a step starts, if this is the stand-in for its command. Otherwise, return ''."""
+    found = isinstance(content, str) and re.fullmatch(f"{CHILD_STEP}({ID})", content)
+    return found[1] if found else ""

@@ -6,14 +6,14 @@ from stage5_ops.automation.jobs.console import editor
 from stage5_ops.automation.jobs.console.definition import show_definition
 from stage5_ops.automation.jobs.console.job import run_job, show_job
 from stage5_ops.automation.jobs.console.job_list import list_jobs
-from stage5_ops.automation.jobs.console.lookup import open_run
+from stage5_ops.automation.jobs.console.lookup import child_job, open_run
 from stage5_ops.automation.jobs.console.revisions import commits_of, retry_notes
 from stage5_ops.automation.jobs.console.year import slowness
 from stage5_ops.automation.jobs.operations import StoreJobs
-from stage5_ops.base.machines import machines_of
+from stage5_ops.base.machines import placements_of
 from stage5_ops.console.page_request import PageRoute
 
-TEMPLATE_GLOBALS = {"machines_of": machines_of, "slowness": slowness}
+TEMPLATE_GLOBALS = {"child_job": child_job, "placements_of": placements_of, "slowness": slowness}
 TEMPLATE_GLOBALS |= {"commit_text": commit_text, "commits_of": commits_of, "retry_notes": retry_notes}
 PAGES = [
     PageRoute("GET", "/jobs", role_of(StoreJobs.jobs), list_jobs),
