@@ -172,7 +172,7 @@ def member_fields(workflow_id: str, name: str, step: WorkflowTaskSpec, titles: S
     """Return the fields and values that make a task one of the many of a step (stage5/groups.lua). Internal."""
     own = {"title": titles[number], **turn_fields(step.at_once, len(titles)), "stopAfter": step.stop_after}
     if step.reached:
-        own |= {"reached": task_id_of(workflow_id, f"{step.reached}.{number}"), "stage5": 1}
+        own["reached"] = task_id_of(workflow_id, f"{step.reached}.{number}")
     if step.at_once or step.stop_after:
         own |= {"group": task_id_of(workflow_id, name), "linked": 1, "stage5": 1}
     return [text for key, value in own.items() if value for text in (key, str(value))]

@@ -107,6 +107,8 @@ class StoredTask(StoredRun):
     """Until the list is pinned: its digest and round, how many items were checked, and their size."""
     items_made = number_field("itemsMade")
     has_items = mark_field("itemsMade")
+    reached = text_field("reached")
+    """With `onEach: {reached: STEP}`: the task of STEP for the same machine."""
     item_of = text_field("itemOf")
     is_item = mark_field("itemOf")
     title = optional_field("title")

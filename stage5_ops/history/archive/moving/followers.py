@@ -16,6 +16,7 @@ from stage5_ops.history.archive.store.tasks import MarkedTask, read_with_depende
 _FIELDS = (
     *(MarkedTask.status, MarkedTask.created_at, MarkedTask.workflow_id, MarkedTask.needs_json, MarkedTask.when),
     *(MarkedTask.reason, MarkedTask.waits_for, MarkedTask.item_of, MarkedTask.is_stub, MarkedTask.result_left),
+    MarkedTask.reached,
 )
 
 
@@ -85,11 +86,18 @@ class TaskGraph:
             again |= {task.task_id: task for task in level}
             self.find(other for task in level for other in (*task.needed_by, *self._new_members(task)))
             followers = {one.task_id: one for task in level for one in self._dependents.get(task.task_id, ())}
+            # After a rollback, the retry also repeats the rollout and the steps after it.
+            if redone := {task.stored.workflow_id for task in level if task.stored.reached}:
+                known = filter(None, self._known.values())
+                followers |= {task.task_id: task for task in known if task.stored.workflow_id in redone}
             level = [task for task_id, task in followers.items() if task_id not in again]
         # A stub says how a task ended, but one that is missing would make those that need it skip.
         needed = self.find(need for task in again.values() for need in task.needs)
         # A step also needs the values of the items that don't run again.
         again |= {task.task_id: task for task in self._known.values() if task and task.stored.item_of in again}
+        # The script checks whether the steps that it does not repeat have used a value that may change.
+        steps = (task for task in self._known.values() if task and task.stored.workflow_id and task.stored.result_left)
+        again |= {task.task_id: task for task in steps if not again.keys().isdisjoint(task.needs)}
         return [*again.values(), *(task for task in needed if not task.in_redis)]
 
     def _new_members(self, task: Found) -> list[str]:

@@ -63,6 +63,19 @@ def test_a_workflow_comes_back_whole(world: World, timing: Timing) -> None:
     assert_consistent(world.redis, world.keys)
 
 
+@STATES
+@pytest.mark.parametrize(("each", "expected"), [({"reached": "a"}, "PENDING"), (True, "SUCCESS")])
+def test_the_steps_around_a_rollback_come_back(world: World, timing: Timing, each: object, expected: str) -> None:
+    world.plain.announce("manager", STAGE_5_FEATURES, [], 600)
+    undo = {"onEach": each, "needs": ["c"], "when": "failure"}
+    world.workflow("w", a={"onEach": True}, b={"needs": ["a"]}, c={"needs": ["b"]}, undo=undo, last={"needs": ["undo"]})
+    for name in ("a.0", "b", "c", "undo.0", "last"):
+        world.run(f"w.{name}", LONG, fails=name == "c")
+    world.settle(timing)
+    assert world.store.retry(["w.c"], "ann") == [Answer.OK]
+    assert {world.status(f"w.{name}") for name in ("a.0", "b", "last")} == {expected}
+
+
 def test_a_task_that_began_to_need_a_stub_follows_it(world: World) -> None:
     world.ended("a", fails=True)
     world.settle(HASH_LEAVES)
