@@ -165,6 +165,7 @@ class WorkflowOperations(TaskWriter):
         check_budget(len(members), self.run_budget)
         names = [name for group in expanded_names(workflow, each).values() for name in group]
         placement = {name: {"agents": one.agents, "leftOut": one.left_out} for name, one in each.items()}
+        placement |= {name: placement[name] | {"reached": to} for name in each if (to := workflow.tasks[name].reached)}
         args: list[Any] = [workflow_id, workflow.digest(), json.dumps(workflow.document(), ensure_ascii=False)]
         args += [json.dumps(placement) if placement else "", " ".join(names), len(members)]
         own = encode_job(run) if (run := workflow.job_run) else []

@@ -61,6 +61,8 @@ class EachAgent(ApiModel):
 
     agents: list[str]
     left_out: dict[str, str]
+    reached: str = ""
+    """With `onEach: {reached: STEP}`: that step. The agents on which it never begins are skipped."""
 
 
 class WorkflowSubmitted(ApiModel):

@@ -345,6 +345,9 @@ def _preview(workflow_id: str | None, wanted: "Workflow", *, as_json: bool) -> N
 def print_agents(each: dict[str, dict[str, Any]]) -> None:
     """Print which agents got a task of their own, and which did not."""
     for name, one in each.items():
+        if step := one.get("reached"):
+            print_note(f"{name} runs only on agents that {step} reaches")
+            continue
         print_note(f"{name} runs on {len(one['agents'])} agents: {', '.join(one['agents'])}")
         for agent, why in one["leftOut"].items():
             print_note(f"{name} does not run on {agent}: {why}")

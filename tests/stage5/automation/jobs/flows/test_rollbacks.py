@@ -6,6 +6,7 @@ import pytest
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.status import Answer
+from dts_tools.cli.commands.workflow import print_agents
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows
 
 MACHINES = ["web3", "web1", "web2"]
@@ -78,6 +79,13 @@ def test_the_rollback_waits_for_the_machines_that_still_run(flows: Flows) -> Non
     assert play(flows, "deploy.0") == "deploy.0"
     flows.backend.ends(running)
     assert play(flows) == "undo.0 undo.1"
+
+
+def test_the_command_names_no_machines_for_a_rollback(flows: Flows, capsys: pytest.CaptureFixture[str]) -> None:
+    (run,) = flows.store.workflows([flows.submit({"deploy": DEPLOY, "undo": UNDO})])
+    assert run
+    print_agents(run.each)
+    assert capsys.readouterr().err.splitlines()[-1] == "undo runs only on agents that deploy reaches"
 
 
 def test_nothing_is_rolled_back_after_a_failed_build(flows: Flows) -> None:
