@@ -98,9 +98,9 @@ class Flows:
     def finish(self, task_id: str, returned: Any = None, *, ok: bool = True, settle: bool = True) -> None:
         """Run a ready task to its end."""
         assert task_id in self.ready()
-        good = returning(returned)
+        good, agent = returning(returned), self.task(task_id).spec.labels.get("dts.agent", "agent-1")
         self.backend.ends(
-            self.backend.run(task_id), good if ok else failure(Reason.EXIT_CODE, "exit code 1", exit_code=1)
+            self.backend.run(task_id, agent), good if ok else failure(Reason.EXIT_CODE, "exit code 1", exit_code=1)
         )
         if settle:
             self.settle()

@@ -75,7 +75,7 @@ def test_a_machine_is_reached_when_a_task_at_any_depth_starts(flows: Flows, star
 def test_the_rollback_waits_for_the_machines_that_still_run(flows: Flows) -> None:
     flows.submit({"deploy": DEPLOY | {"atOnce": 2}, "undo": UNDO})
     flows.settle()
-    running = flows.backend.run("w.deploy.1")
+    running = flows.backend.run("w.deploy.1", "web1")
     assert play(flows, "deploy.0") == "deploy.0"
     flows.backend.ends(running)
     assert play(flows) == "undo.0 undo.1"
