@@ -10,6 +10,8 @@ from common.domain.phrases import phrase
 from stage5_ops.base.machines import placements_of
 from stage5_ops.console.catalogue import LANGUAGES, load_catalogue
 from stage5_ops.console.formats import format_output, quote_code
+from stage5_ops.console.task_summary import event
+from stage5_ops.system.pages.fields import settings_of
 from tests.stage5.automation.jobs.console.sample_jobs import put, start
 from tests.stage5.automation.jobs.references.test_agents import enroll
 from tests.stage5.console.conftest import Browser, ConsoleBackend
@@ -100,3 +102,9 @@ def test_a_job_says_which_step_runs_where(browser: Browser, backend: ConsoleBack
 def test_each_way_to_choose_machines_is_told_apart(step: dict[str, Any], expected: tuple[object, ...]) -> None:
     (place,) = placements_of({"workflow": {"tasks": {"a": step, "b": step}}})
     assert (place["how"], place["names"], place["job"]) == expected
+
+
+def test_the_details_of_a_step_have_no_hashes_or_internal_names() -> None:
+    words, task = load_catalogue("en"), {"files": "sha256:" + "a" * 64, "workflow": "01M", "needs": ["01M.build"]}
+    assert [(label, visible(str(value))) for label, value in settings_of(task, words)] == [("Needs", "build")]
+    assert event({"verb": "resolve", "from": "PENDING", "to": "PENDING"}, words) == "The step was prepared."
