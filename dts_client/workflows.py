@@ -88,6 +88,13 @@ class Workflows:
         """Run again what failed or was cancelled, and what was skipped because of that. Never sent twice."""
         self._http.ask("POST", f"{item_path(PATH, workflow_id)}/retry", again=False)
 
+    def retry_on_machine(self, workflow_id: str, machine: str) -> Document:
+        """Run the `onEach` steps of a successful run on a machine that it left out (stage 5). Safe to repeat.
+
+        The answer has `existed` if the machine was added before, and `warnings` if a newer run has succeeded.
+        """
+        return self._http.ask("POST", f"{item_path(PATH, workflow_id)}/machines", {"machine": machine})
+
     def repeat_workflow(self, workflow_id: str) -> str:
         """Submit the same workflow again, and return its new id. Never sent twice."""
         repeated = self._http.ask("POST", f"{item_path(PATH, workflow_id)}/retry", {"all": True}, again=False)

@@ -70,6 +70,9 @@ class Stage5Operations(Protocol):
     def job_run(self, job_id: str, number: int) -> "RunId | None":
         """Return the run of a job with this number, or None if there is none."""
 
+    def retry_on_machine(self, workflow_id: str, machine: str, by: str) -> dict[str, Any] | None:
+        """Add a machine to a run that has left it out. Returns None if the run does not exist."""
+
     def receiver_warnings(self, urls: list[str]) -> list[str]:
         """Return a warning for each of these receivers that the task-managers will refuse."""
 

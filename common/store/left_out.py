@@ -27,7 +27,9 @@ SEEN_WITHIN = 10.0
 """A direct agent that was seen at most so many seconds before an outage counts as alive at its beginning."""
 
 
-def left_out_warnings(redis: Redis, keys: Keys, workflow: Workflow, each: Mapping[str, AgentSelection]) -> str:
+def left_out_warnings(
+    redis: Redis, keys: Keys, workflow_id: str, workflow: Workflow, each: Mapping[str, AgentSelection]
+) -> str:
     """Return the field `warnings` of a new workflow. Raises Unavailable."""
     away = {name: why for one in each.values() for name, why in one.left_out.items() if why in ("gone", "quarantined")}
     # Ignore tasks with `when: failure`, because a run that succeeds skips them on all machines.
@@ -37,7 +39,9 @@ def left_out_warnings(redis: Redis, keys: Keys, workflow: Workflow, each: Mappin
         steps = [name for name, task in tasks.items() if not agent.refuses(task, task.trust or trust)]
         if steps:
             records.append({"kind": LEFT_OUT, "agent": agent.agent_id, "why": away[agent.agent_id], "steps": steps})
-    return encode_warnings(records)
+    # With `run`, the message names the command that adds the machine. A child run can't get one.
+    is_child = workflow.job_run and workflow.job_run.cause[:1] == ("parent",)
+    return encode_warnings(record if is_child else record | {"run": workflow_id} for record in records)
 
 
 def returning_agents(redis: Redis, keys: Keys, names: Sequence[str]) -> dict[str, Agent]:

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 from common.domain.batches import batches
 from common.domain.errors import CorruptTask, InvalidWorkflow
+from common.domain.formatting import json_object
 from common.domain.phrases import Phrase, phrase
 from common.domain.stage5.approval import WAITING, decode_approval, decode_decisions, expired_text
 from common.domain.stage5.budget import check_budget, within_budget
@@ -83,6 +84,8 @@ class StoredWorkflow(StoredRun):
     lineage_json = text_field("lineage")
     decisions = Field("decisions", decode_decisions)
     """Its approvals and rejections, with those of its child runs, oldest first. Internal."""
+    added_machines = Field("addedMachines", lambda text: list[str](json.loads(text or "[]")))
+    """The machines that it had left out, and that got their tasks later. Internal."""
 
     @property
     def task_ids(self) -> list[str]:
@@ -121,6 +124,11 @@ class StoredWorkflow(StoredRun):
         The steps alone determine the workflow's status, because a step ends after its items, and fails with them.
         """
         return StoredWorkflow(self.fields | {"tasks": self.fields["steps"]}) if "steps" in self.fields else self
+
+    def missed_steps(self, machine: str) -> list[str]:
+        """Return the steps that its warning about a left-out machine names. Internal."""
+        records = map(json_object, self.warnings_json.splitlines())
+        return [step for record in records if record.get("agent") == machine for step in record.get("steps", ())]
 
     def warnings(self, tasks: Sequence[WorkflowTaskState]) -> Warnings:
         """Return the workflow's own warnings, and the warnings of its tasks. Internal."""
@@ -170,7 +178,7 @@ class WorkflowOperations(TaskWriter):
         args += [json.dumps(placement) if placement else "", " ".join(names), len(members)]
         own = encode_job(run) if (run := workflow.job_run) else []
         own += trust.workflow_fields()
-        if warnings := left_out_warnings(self._redis, self.keys, workflow, each):
+        if warnings := left_out_warnings(self._redis, self.keys, workflow_id, workflow, each):
             own += ["warnings", warnings]
         own += ["lateAfter", str(workflow.late_after)] if workflow.late_after else []
         args += [len(own), *own]
@@ -308,6 +316,10 @@ class WorkflowOperations(TaskWriter):
             *([str(step_round)] if step_round else []),
         ]
         return self._retried(task_ids, lambda _: self._scripts.call("retry", by, keys, args))
+
+    def bring_back(self, task_ids: Sequence[str]) -> bool:
+        """Copy those of these tasks into Redis that only an archive has. False if their ids are taken. Internal."""
+        return True
 
     def note_cancelled(self, workflow_id: str, *, cancelled: bool) -> None:
         """Remember whether somebody cancelled the workflow: cancelling it again ends more of its tasks."""

@@ -16,6 +16,7 @@ from common.domain.status import Answer
 from common.domain.workflows.workflow import Workflow
 from common.service.client import Client as FullClient
 from dts_client import Client, Query, Rejected
+from dts_client.http import Refused
 from dts_client.query import AuditQuery
 from tests.client.backend import ApiBackend
 from tests.stage5.access.secrets.conftest import add_keyring, key_file
@@ -31,6 +32,13 @@ TASKS = {
 HOOK = "https://example.com/hook"
 Dumps = list[tuple[str, int, bytes]]
 """The arguments of RESTORE for each key of a store."""
+
+
+def add_too_early(dts: Any) -> str:
+    with pytest.raises(Refused, match="has not ended") as refused:
+        dts.retry_on_machine("w", "web4")
+    return refused.value.code
+
 
 CALLS: dict[str, Callable[[Any], Any]] = {
     "submit": lambda dts: (
@@ -87,6 +95,7 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "wait_for_workflow": lambda dts: dts.wait_for_workflow("w", NO_TIME)["status"],
     "cancel_workflow": lambda dts: dts.cancel_workflow("w", always=True),
     "retry_workflow": lambda dts: (dts.cancel_workflow("w", always=True), dts.retry_workflow("w")),
+    "retry_on_machine": add_too_early,
     "repeat_workflow": lambda dts: dts.cancel_workflow("w", always=True) and dts.repeat_workflow("w"),
     "put_job": lambda dts: dts.put_job("j", if_revision=1, task=TASKS["a"])["revision"],
     "job": lambda dts: (dts.job("j", 1)["params"], dts.job("none")),

@@ -15,6 +15,7 @@ from stage5_ops.agents.unreachable.store import unreachable_agents
 from stage5_ops.automation.admission import Admission
 from stage5_ops.automation.calendars.operations import StoreCalendars
 from stage5_ops.automation.calendars.working_days import expiring_calendars, read_calendar
+from stage5_ops.automation.jobs.flows.operations import LeftOutMachines
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.resolver import Resolver
 from stage5_ops.automation.notifications.operations import StoreReceivers
@@ -53,7 +54,7 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
     assert checked == {entry.load() for entry in installed_entry_points().select(group="dts.hooks")}
 
 
-class _Plugins(StoreReceivers, StoreJobs, StoreCalendars, stage5.Stage5Operations):
+class _Plugins(LeftOutMachines, StoreReceivers, StoreJobs, StoreCalendars, stage5.Stage5Operations):
     """mypy compares the methods of these groups with those of the protocol."""
 
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from common.domain.phrases import phrase
+from common.domain.phrases import id_of, phrase, values_of
 from dts_client.status import RunWarning
 
 LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "restarted"
@@ -71,6 +71,11 @@ def clean_up_skipped(step: str, when: str) -> str:
     return phrase("run-warning.clean-up", english, step, when)
 
 
+def without_advice(message: str) -> str:
+    """Return the part of a message about a left-out machine that is the same in each run."""
+    return str(values_of(message)[0]) if id_of(message) == "later.advice" else message
+
+
 def _message(record: Mapping[str, Any]) -> str:
     if record.get("inner"):
         # It comes from this task of a child run.
@@ -102,6 +107,9 @@ def _about_agent(record: Mapping[str, Any]) -> str:
     if record["kind"] == RESTARTED:
         english = "it was started again after its agent {} was lost or stopped, so some work may have been done twice"
         return phrase("run-warning.restarted", english, agent)
+    if record.get("run"):
+        english = "{}. When it is back, run `dts workflow retry {} --machine {}`"
+        return phrase("later.advice", english, _about_agent({**record, "run": ""}), record["run"], agent)
     steps = ", ".join(record["steps"])
     if record["why"] == "quarantined":
         return phrase(

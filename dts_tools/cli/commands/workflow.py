@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import TYPE_CHECKING, Any, BinaryIO, cast
 
 import click
 
@@ -237,10 +237,13 @@ def cancel(ctx: click.Context, workflow_id: str, always: bool, redis_url: str | 
 @workflow.command(short_help="Run again what failed.")
 @click.argument("workflow_id", metavar="ID")
 @click.option("--all", "everything", is_flag=True, help="Submit the same workflow again, under a new id.")
+@click.option("--machine", metavar="AGENT", help="Run its onEach steps on this machine, which it left out (stage 5).")
 @tasks_option
 @takes_runs("workflow_id", workflow=True)
 @click.pass_context
-def retry(ctx: click.Context, workflow_id: str, everything: bool, redis_url: str | None) -> None:
+def retry(
+    ctx: click.Context, workflow_id: str, everything: bool, redis_url: str | None, machine: str | None = None
+) -> None:
     """Run again what failed or was cancelled, and what was skipped because of that.
 
     Tasks that need these with `when: always` run again too, and those with `when: failure` if there is a failure again.
@@ -248,29 +251,41 @@ def retry(ctx: click.Context, workflow_id: str, everything: bool, redis_url: str
 
     With --all the whole workflow is submitted again; its new id, like nightly-2, is printed.
 
+    With --machine, a machine that a successful run left out gets the same release. No other task runs again.
+
     \b
     Examples:
       dts workflow retry nightly
+      dts workflow retry release#42 --machine web4
       dts workflow retry --all nightly
 
     \b
-    Exit codes: 0 it runs again · 3 there is none of that id · 4 nothing has failed, or a clean-up has not ended
-      5 no server
+    Exit codes: 0 it runs again · 3 there is none of that id · 4 nothing has failed, a clean-up has not ended,
+      or the machine can't be added · 5 no server
     """
     from dts_tools.cli.connection import open_tasks
-    from dts_tools.cli.revision_notes import revision_notes
 
+    if machine is not None and (everything or not machine):
+        raise click.UsageError("--machine takes the name of an agent, and can't be combined with --all")
     with open_tasks(ctx, redis_url) as place:
-        if everything:
+        if machine:
+            _retry_on_machine(place, workflow_id, machine)
+        elif everything:
             new_id = place.tasks.repeat_workflow(workflow_id, BY)
             if not new_id:
                 require_workflow(place, workflow_id)
             print_line(new_id)
-            return
-        notes = revision_notes(place, workflow_id=workflow_id)
-        answer = place.tasks.retry_workflow(workflow_id, BY)
-        if answer is Answer.NOT_FOUND:
-            require_workflow(place, workflow_id)
+        else:
+            _retry_failed(place, workflow_id)
+
+
+def _retry_failed(place: "TaskConnection", workflow_id: str) -> None:
+    from dts_tools.cli.revision_notes import revision_notes
+
+    notes = revision_notes(place, workflow_id=workflow_id)
+    answer = place.tasks.retry_workflow(workflow_id, BY)
+    if answer is Answer.NOT_FOUND:
+        require_workflow(place, workflow_id)
     if answer is Answer.TERMINAL:
         raise Refused(f"{workflow_id} succeeded; `dts workflow retry --all {workflow_id}` submits it again")
     if not answer.done:
@@ -281,6 +296,34 @@ def retry(ctx: click.Context, workflow_id: str, everything: bool, redis_url: str
     print_note(f"{workflow_id} runs again.")
     for note in notes:
         print_note(note)
+
+
+def _retry_on_machine(place: "TaskConnection", workflow_id: str, machine: str) -> None:
+    from common.domain.errors import InvalidWorkflow
+    from common.service import stage5
+    from dts_client import http
+    from dts_client.workflows import Workflows
+    from dts_tools.cli.revision_notes import revision_notes
+    from dts_tools.cli.steps import no_workflow
+
+    require_workflow(place, workflow_id)
+    notes = revision_notes(place, workflow_id=workflow_id)
+    try:
+        added = (
+            cast(Workflows, place.tasks).retry_on_machine(workflow_id, machine)
+            if place.api
+            else stage5.operations(place.service).retry_on_machine(workflow_id, machine, BY)
+        )
+    except (InvalidWorkflow, http.Refused) as error:
+        if isinstance(error, http.Refused) and error.code != "INVALID_WORKFLOW":
+            raise
+        raise Refused(str(error)) from None
+    if added is None:
+        raise no_workflow(workflow_id)
+    for note in (*notes, *(f"Warning: {warning}." for warning in added["warnings"])):
+        print_note(note)
+    done = "was added to this run before" if added["existed"] else "is added to the run"
+    print_note(f"{machine} {done}. See `dts workflow show {workflow_id}`.")
 
 
 def require_workflow(place: "TaskConnection", workflow_id: str) -> dict[str, Any]:

@@ -28,7 +28,7 @@ def check_approvals(life: TaskRecords) -> Iterator[Violation]:
     people_since = retries[-1] if retries and life.stored.workflow else 0
     for at, entry in enumerate(life.entries[first:], first):
         since_retry.add(entry.verb)
-        if entry.verb is Verb.RETRY:
+        if _asks_again(entry):
             retried, asked, approved, since_retry = entry, None, False, set()
         elif _passed_on(entry, life.stored):
             asked, approved = None, True
@@ -106,6 +106,11 @@ def _approval_at(entries: Sequence[Entry], at: float) -> Entry | None:
 def open_until(entries: Sequence[Entry]) -> float:
     """Return when the request for an approval expires that a task waits for; 0 if it waits for none."""
     return to_seconds_or_zero(entries[-1].more.get("until")) if entries and entries[-1].verb is Verb.ASK else 0.0
+
+
+def _asks_again(entry: Entry) -> bool:
+    """Adding a left-out machine to a run has the rules of a retry."""
+    return entry.verb is Verb.RETRY or bool(entry.more.get("addedLater"))
 
 
 def _asks_alone(retried: Entry, starter: str, entries: Sequence[Entry]) -> bool:

@@ -13,7 +13,7 @@ from typing import Any
 from common.domain.errors import CorruptTask, InvalidSchedule
 from common.domain.ids import IdGenerator
 from common.domain.notify import Notify, NotifyValue, secret_of
-from common.domain.stage5.run_warnings import ALLOWED_FAILURE, LEFT_OUT, Warnings, task_warnings
+from common.domain.stage5.run_warnings import ALLOWED_FAILURE, LEFT_OUT, Warnings, task_warnings, without_advice
 from common.domain.status import Answer, Status
 from common.domain.timestamps import to_seconds
 from common.domain.workflows.dependencies import workflow_status
@@ -298,7 +298,9 @@ def _update_row(row: str | None, warnings: Warnings) -> tuple[str, bool]:
     """
     known = set((row or "").split())
     named = LEFT_OUT, ALLOWED_FAILURE
-    losses = {_digest(warning.message if warning.kind in named else warning.kind) for warning in warnings}
+    losses = {
+        _digest(without_advice(warning.message) if warning.kind in named else warning.kind) for warning in warnings
+    }
     return " ".join(sorted(known | losses)) if losses else "", not losses <= known
 
 

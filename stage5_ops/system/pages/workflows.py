@@ -1,7 +1,8 @@
 """The addresses of workflows: their pages, cancel, retry and repeat."""
 
-from flask import Response
+from flask import Response, request
 
+from common.domain.errors import InvalidWorkflow
 from common.domain.phrases import phrase
 from common.domain.status import Answer
 from common.service.operations import role_of
@@ -11,6 +12,7 @@ from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
 from stage4_api.api.workflow_models import StepListing
 from stage4_api.api.workflows import read_steps
+from stage5_ops.automation.jobs.flows.operations import LeftOutMachines
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.system.pages.run import show_workflow as show
 from stage5_ops.system.pages.tasks import list_tasks as list_workflows
@@ -32,6 +34,19 @@ def retry(visit: PageRequest) -> Response:
         raise _unknown(workflow_id)
     message = FlashMessage("workflow.retried") if answer.done else FlashMessage("workflow.nothing-failed", "note")
     return visit.then(f"/workflows/{workflow_id}", message)
+
+
+def retry_on_machine(visit: PageRequest) -> Response:
+    """Add a machine that the run has left out."""
+    workflow_id, machine = _id(visit), request.form.get("machine", "")
+    try:
+        added = LeftOutMachines.on(visit.context.service).retry_on_machine(workflow_id, machine, visit.by)
+    except InvalidWorkflow as error:
+        return visit.then(f"/workflows/{workflow_id}", *visit.warnings([str(error)]))
+    if added is None:
+        raise _unknown(workflow_id)
+    message = FlashMessage("workflow.machine-added", values={"machine": machine})
+    return visit.then(f"/workflows/{workflow_id}", message, *visit.warnings(added["warnings"]))
 
 
 def repeat(visit: PageRequest) -> Response:
@@ -56,5 +71,6 @@ PAGES = [
     PageRoute("GET", "/workflows/<workflow_id>", role_of(StoreService.workflow), show),
     PageRoute("POST", "/workflows/<workflow_id>/cancel", role_of(StoreService.cancel_workflow), cancel),
     PageRoute("POST", "/workflows/<workflow_id>/retry", role_of(StoreService.retry_workflow), retry),
+    PageRoute("POST", "/workflows/<workflow_id>/machines", role_of(LeftOutMachines.retry_on_machine), retry_on_machine),
     PageRoute("POST", "/workflows/<workflow_id>/repeat", role_of(StoreService.repeat_workflow), repeat),
 ]

@@ -49,6 +49,27 @@ local function withdraw_step_warning(task)
   end
 end
 
+-- Called when a run has succeeded. Removes the warnings about the machines that were left out and added later.
+local function withdraw_left_out(run)
+  local added, known = unpack(fields(run, 'addedMachines', 'warnings'), 1, 2)
+  if not (added and known) then
+    return
+  end
+  local machines, kept = {}, {}
+  for _, machine in ipairs(decoded(added)) do
+    machines[machine] = true
+  end
+  for line in string.gmatch(known, '[^\n]+\n') do
+    local warning = decoded(line)
+    kept[#kept + 1] = not (warning.kind == 'agent-left-out' and machines[warning.agent]) and line or nil
+  end
+  if kept[1] then
+    redis.call('HSET', run, 'warnings', table.concat(kept))
+  else
+    redis.call('HDEL', run, 'warnings')
+  end
+end
+
 -- Warns of those `kept` tasks that have used the value of a step that runs again. The keys of `reopened` are task ids.
 local function warn_of_stale_values(kept, reopened)
   local again = {}

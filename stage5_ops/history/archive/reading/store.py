@@ -167,6 +167,9 @@ class ArchivedStore(ReadingStore):
             for task_id, answer in zip(task_ids, answers, strict=True)
         ]
 
+    def bring_back(self, task_ids: Sequence[str]) -> bool:
+        return self._restorer.bring_back(task_ids)
+
     def note_cancelled(self, workflow_id: str, *, cancelled: bool) -> None:
         # Of a workflow that is only in the archive, it would create a hash with nothing else.
         if self._live.has_workflow(workflow_id):

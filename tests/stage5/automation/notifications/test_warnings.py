@@ -36,6 +36,7 @@ from tests.stage5.history.archive.moving.world import HASH_LEAVES, STUB_LEAVES
 OPS, TEAM = "https://example.com/ops", "https://example.com/team"
 DROPPED = success().warn(ARTIFACT_DROPPED, "<dump>.sql was not kept")
 LEFT_OUT = "deploy did not run on web2, because that agent was not connected"
+ADVISED = LEFT_OUT + ". When it is back, run `dts workflow retry {} --machine web2`"
 IDS = IdGenerator(SystemClock())
 
 
@@ -89,7 +90,8 @@ def test_only_machines_that_should_have_run_it_are_named(company: Company) -> No
         )
     each = {"onEach": True, "labels": {"role": "db"}}
     company.put("release", workflow=steps(deploy=each, undo=each | {"needs": ["deploy"], "when": "failure"}))
-    assert company.messages(company.start("release")) == [LEFT_OUT.replace("web2", name) for name in ("joined", "off")]
+    run = company.start("release")
+    assert company.messages(run) == [ADVISED.format(run).replace("web2", name) for name in ("joined", "off")]
 
 
 def test_a_task_that_was_started_again_has_a_warning_when_it_succeeds(company: Company) -> None:
@@ -147,10 +149,10 @@ def test_each_receiver_gets_one_message_for_a_workflow(company: Company) -> None
 
 def test_the_receiver_of_a_step_learns_of_the_machine_that_it_left_out(company: Company) -> None:
     company.switched_off("web2")
-    company.start(company.put("release", workflow=steps(deploy={"onEach": True, "notify": TEAM})))
+    run = company.start(company.put("release", workflow=steps(deploy={"onEach": True, "notify": TEAM})))
     company.work()
     assert company.sent() == [("task.warning", TEAM)]
-    assert company.body["data"]["warnings"] == [{"kind": "agent-left-out", "message": LEFT_OUT}]
+    assert company.body["data"]["warnings"] == [{"kind": "agent-left-out", "message": ADVISED.format(run)}]
 
 
 def test_a_rejected_workflow_is_reported_once(company: Company) -> None:
@@ -196,7 +198,7 @@ def test_all_pages_show_it_and_runners_see_no_names(company: Company, tmp_path: 
 LOSSES = [
     (DROPPED, {"task": {"content": "./dump"}}, "<dump>.sql was not kept"),
     (DROPPED, {"workflow": steps(dump={})}, "dump: <dump>.sql was not kept"),
-    (success(), {"workflow": steps(deploy={"onEach": True})}, LEFT_OUT),
+    (success(), {"workflow": steps(deploy={"onEach": True})}, ADVISED),
 ]
 
 
@@ -207,7 +209,7 @@ def test_the_archive_keeps_it(company: Company, local_archive: Archive, result: 
     for timing in (HASH_LEAVES, STUB_LEAVES):
         Mover(store, local_archive, "m1", timing).settle()
         ((listed,),) = RunReader(store).newest(["release"], whole=False)
-        assert [warning.message for warning in listed.warnings] == [message]
+        assert [warning.message for warning in listed.warnings] == [message.format(run)]
         assert store.run_states([run])[run].warnings == listed.warnings
     assert not company.redis.keys("task:*")
 

@@ -16,7 +16,7 @@ if created_at ~= ARGV[4] or not step_is(step, 'open', ARGV[5]) or tonumber(curso
 elseif ARGV[9] and not spend_budget(step_id, tonumber(fields(step, 'itemCount')[1]), tonumber(ARGV[8])) then
   return { 'OVER_BUDGET', made, 1 }
 end
-local approval, created_ms = decoded(approval_text), instant(created_at)
+local approval = decoded(approval_text)
 approval.scope = approval.scope == 'workflow' and 'workflow' or 'shards'
 
 -- The approval of the step was given for its whole list.
@@ -41,12 +41,7 @@ end
 local function create_item(id, from, to)
   local task = space .. 'task:' .. id
   create(task, task .. ':history', id, digest, '', from, to)
-  -- The archive finds the tasks of a workflow by its time of creation.
-  redis.call('HSET', task, 'createdAt', created_at)
-  redis.call('ZADD', KEYS[8], created_ms, id)
-  if ARGV[from] == 'job' then
-    redis.call('ZADD', space .. 'job:' .. ARGV[from + 1] .. ':runs', 'XX', created_ms, 'task:' .. id)
-  end
+  backdate(task, id, ARGV[from] == 'job' and ARGV[from + 1], created_at)
   -- Only for their results: the step has waited for these tasks.
   if needs then
     redis.call('HSET', task, 'needs', needs)

@@ -1,0 +1,138 @@
+"""Gives a machine the steps of a run that has left it out."""
+
+from dataclasses import replace
+
+from common.domain.errors import InvalidWorkflow, NeedsAdmin, Unavailable
+from common.domain.phrases import phrase
+from common.domain.status import Answer, Status
+from common.domain.task import Task
+from common.domain.versions import RELEASES
+from common.domain.work import Way
+from common.domain.workflows.dependencies import workflow_status
+from common.domain.workflows.expansion import Agent, task_id_of
+from common.process.tokens import Role
+from common.service.admission import admit
+from common.service.audit import Audited
+from common.service.operations import Document, Operations, changes
+from common.service.workflows import PATH
+from common.store.left_out import agent_of
+from common.store.workflows import StoredWorkflow
+from stage5_ops.automation.jobs.flows.machine_store import MachineTasks
+from stage5_ops.history.runs.reader import RunReader
+
+TRIES = 5
+_AWAY = ("gone", "quarantined", "drained")
+_AUDITED = Audited("workflow.retry", changed=lambda run_id, done: [run_id] if done and not done["existed"] else [])
+
+
+class LeftOutMachines(Operations):
+    """The machine's tasks become a part of the same run, so they get its values and artifacts like the others."""
+
+    @changes(_AUDITED, Role.OPERATOR, f"POST {PATH}/machines")
+    def retry_on_machine(self, workflow_id: str, machine: str, by: str) -> Document | None:
+        """Run the `onEach` steps of a successful run on a machine that it left out.
+
+        No other task runs again. Repeating the request changes nothing.
+        """
+        # A repeated call writes nothing.
+        self._store.await_replicas()
+        for _ in range(TRIES):
+            (run,) = self._store.workflows([workflow_id])
+            if run is None:
+                return None
+            existed = machine in run.added_machines
+            self._check_run(run, existed=existed)
+            warnings = self._newer_success(run)
+            if existed or self._add(run, machine, by):
+                return {"workflowId": workflow_id, "machine": machine, "existed": existed, "warnings": warnings}
+        raise Unavailable(f"{workflow_id} kept changing while the machine was added; try again")
+
+    def _check_run(self, run: StoredWorkflow, *, existed: bool) -> None:
+        if run.parent:
+            english = "{} is a child run, which can't get another machine; start a new run"
+            raise InvalidWorkflow(phrase("later.child", english, run.workflow_id))
+        tasks = self._store.members(run.only_steps())
+        if len(tasks) < len(run.only_steps().names):
+            raise _incomplete(run)
+        status = workflow_status(tasks)
+        if not (status.final or existed):
+            english = "{} has not ended; try again when it has succeeded"
+            raise InvalidWorkflow(phrase("later.unfinished", english, run.workflow_id))
+        if status.final and status is not Status.SUCCESS:
+            english = "{0} has failed or was cancelled; retry it first: `dts workflow retry {0}`"
+            raise InvalidWorkflow(phrase("later.failed", english, run.workflow_id))
+
+    def _add(self, run: StoredWorkflow, machine: str, by: str) -> bool:
+        """Return False if the run has changed since it was read."""
+        lease = self._store.leases([machine])[machine] if machine in self._store.agents() else {}
+        agent = agent_of(machine, lease, self._store.shut().get(machine, "") if lease else "gone")
+        new = MachineTasks(self._store, run, agent, self._missed(run, agent))
+        try:
+            admit(self._store, new.tasks, Way.RETRY)
+        except NeedsAdmin:
+            english = "its job has secrets, and was changed or removed since this run; ask an admin, or start a new run"
+            raise NeedsAdmin(phrase("later.admin", english)) from None
+        self._store.require([RELEASES], InvalidWorkflow)
+        if not self._store.bring_back(run.only_steps().task_ids) or (answer := new.create(by)) is Answer.CONFLICT:
+            raise _incomplete(run)
+        return answer is Answer.OK
+
+    def _missed(self, run: StoredWorkflow, agent: Agent) -> dict[str, Task]:
+        """Return the first task of each step that the machine has missed and can run, and of their rollbacks."""
+        workflow, each, machine = run.workflow, run.each, agent.agent_id
+        away = [
+            name
+            for name in each
+            if workflow.tasks[name].on_each is True and each[name]["leftOut"].get(machine) in _AWAY
+        ]
+        wanted = [name for name in away if workflow.tasks[name].when != "failure"]
+        if not wanted:
+            english = "{} is not a machine that {} left out because it was off, drained or in quarantine"
+            raise InvalidWorkflow(phrase("later.not-left-out", english, repr(machine[:100]), run.workflow_id))
+        if agent.shut == "gone":
+            english = "{} is still not connected; start its agent, and try again"
+            raise InvalidWorkflow(phrase("later.off", english, machine))
+        found: dict[str, Task] = {}
+        refusals: dict[str, str] = {}
+        for name in workflow.in_order():
+            step = workflow.tasks[name]
+            if name in away or step.reached in found:
+                if not (task := self._store.get(task_id_of(run.workflow_id, f"{name}.0"))):
+                    raise _incomplete(run)
+                # The stored definition does not have the types of the tasks in a child run.
+                if why := (replace(agent, types=()) if step.job else agent).refuses(step, task.trust):
+                    refusals[name] = why
+                else:
+                    found[name] = task
+        # A machine that was off is also listed for the steps of other roles. The warning has those that were for it.
+        required = run.missed_steps(machine) or ([] if found.keys() & set(wanted) else wanted)
+        required += [name for name in refusals if workflow.tasks[name].reached]
+        if refused := next((name for name in required if name in refusals), ""):
+            raise InvalidWorkflow(
+                phrase("later.refuses", "{} can't run {} now ({})", machine, refused, refusals[refused])
+            )
+        return found
+
+    def _newer_success(self, run: StoredWorkflow) -> list[str]:
+        cursor = ""
+        while run.job_id:
+            page = RunReader(self._store).page(run.job_id, 50, cursor)
+            for other in page.runs:
+                if other.ref.id == run.workflow_id:
+                    return []
+                if other.status is Status.SUCCESS:
+                    english = "the newer run {} has succeeded since, so this machine gets an older release"
+                    return [
+                        phrase("later.newer", english, f"{run.job_id}#{other.number}" if other.number else other.ref.id)
+                    ]
+            if not (cursor := page.cursor):
+                break
+        return []
+
+
+def _incomplete(run: StoredWorkflow) -> InvalidWorkflow:
+    english = "some tasks of {} were deleted, or other tasks have their ids; start a new run"
+    return InvalidWorkflow(phrase("later.incomplete", english, run.workflow_id))
+
+
+OPERATIONS = [LeftOutMachines]

@@ -1,0 +1,9 @@
+-- Gives a task that is added to a workflow the workflow's time of creation, by which the archive finds its tasks.
+local function backdate(task, id, job, created_at)
+  local created_ms = instant(created_at)
+  redis.call('HSET', task, 'createdAt', created_at)
+  redis.call('ZADD', space .. 'tasks:all', created_ms, id)
+  if job then
+    redis.call('ZADD', space .. 'job:' .. job .. ':runs', 'XX', created_ms, 'task:' .. id)
+  end
+end

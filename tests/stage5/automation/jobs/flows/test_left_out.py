@@ -1,0 +1,246 @@
+"""A machine that a run has left out gets the same release later."""
+
+import json
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+from redis import Redis
+
+from common.clock import SystemClock
+from common.domain.audit import AuditQuery
+from common.domain.errors import InvalidWorkflow
+from common.domain.ids import IdGenerator
+from common.domain.status import Answer, Status
+from common.service.store_service import StoreService
+from stage5_ops.automation.jobs.flows.operations import LeftOutMachines
+from stage5_ops.history.archive.moving.mover import Mover
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.reading.needs import NeedsRestorer
+from stage5_ops.history.archive.reading.store import ArchivedStore
+from tests.stage5.access.trust.office import MENDED, SHIP
+from tests.stage5.agents.joined.servers import Site
+from tests.stage5.automation.approvals.conftest import Store, Team
+from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows, workflow
+from tests.stage5.automation.jobs.rollouts.test_job_on_each import Fleet
+from tests.stage5.console.conftest import BOOT
+from tests.stage5.history.archive.moving.world import HASH_LEAVES, STUB_LEAVES
+
+WEB: dict[str, Any] = {"onEach": True, "labels": {"role": "web"}}
+RELEASE: dict[str, dict[str, Any]] = {
+    "build": {"returns": "json"},
+    "install": WEB | {"params": {"version": {"task": "build"}}, "atOnce": 1, "stopAfter": 1},
+    "migrate": {"needs": ["install"]},
+    "restart": WEB | {"needs": ["migrate"]},
+    "undo": {"onEach": {"reached": "install"}, "when": "failure"},
+}
+
+
+def switch_on(flows: Flows, name: str, role: str = "web") -> None:
+    assert flows.backend.leases.take(name, BOOT, 600, {"labels": json.dumps({"role": role})})
+
+
+def start(flows: Flows, tasks: dict[str, dict[str, Any]] = RELEASE) -> str:
+    """Start a run while web2 and web3 are off."""
+    for name in ("web1", "web2", "web3"):
+        switch_on(flows, name)
+    for name in ("web2", "web3"):
+        flows.backend.leases.release(name, BOOT)
+    flows.put_flow("release", tasks)
+    return flows.run("release")
+
+
+def released(flows: Flows, tasks: dict[str, dict[str, Any]] = RELEASE) -> str:
+    run = start(flows, tasks)
+    flows.finish_all("1.4")
+    switch_on(flows, "web2")
+    return run
+
+
+def add(flows: Flows, run: str, machine: str = "web2", by: str = ANN) -> dict[str, Any]:
+    added = LeftOutMachines.on(flows.service).retry_on_machine(run, machine, by)
+    assert added
+    return added
+
+
+def warned_of(flows: Flows, run: str) -> list[str]:
+    warnings = flows.store.run_states([run])[run].warnings
+    return [warning.message.partition(f"`dts workflow retry {run} --machine ")[2][:-1] for warning in warnings]
+
+
+def test_each_machine_gets_the_old_steps_in_order_and_only_once(flows: Flows) -> None:
+    run = released(flows)
+    flows.put_flow("release", {"other": {}})
+    for number, machine in enumerate(("web2", "web3"), 1):
+        switch_on(flows, machine)
+        assert [add(flows, run, machine)["existed"] for _ in range(2)] == [False, True]
+        for step in ("install", "restart"):
+            task_id = f"{run}.{step}.{number}"
+            assert flows.ready() == [task_id]
+            assert flows.task(task_id).spec.labels["dts.agent"] == warned_of(flows, run)[0] == machine
+            flows.finish(task_id)
+        assert flows.task(f"{run}.install.{number}").spec.env["PARAM_VERSION"] == "1.4"
+    assert add(flows, run)["existed"]
+    assert flows.ready() == warned_of(flows, run) == flows.violations() == []
+    assert flows.store.workflow_status(run) is Status.SUCCESS
+
+
+def test_a_failure_rolls_back_only_that_machine_and_starts_no_follower(flows: Flows) -> None:
+    flows.put_flow("release", RELEASE)
+    for when in ("success", "failure"):
+        flows.put_job({"jobId": when, "task": {"content": "x"}, "after": {"job": "release", "when": when}})
+    run = released(flows)
+    assert flows.redis.delete("after:due", "after:ends")
+    add(flows, run)
+    flows.finish(f"{run}.install.1", ok=False)
+    assert flows.ready() == [f"{run}.undo.1"]
+    flows.finish_all()
+    assert warned_of(flows, run) == ["web2", "web3"]
+    with pytest.raises(InvalidWorkflow, match="retry it first"):
+        add(flows, run)
+    assert flows.service.retry_workflow(run, ANN) is Answer.OK
+    assert flows.ready() == [f"{run}.install.1"]
+    flows.finish_all()
+    assert warned_of(flows, run) == ["web3"]
+    assert not flows.redis.exists("after:due")
+    assert not flows.violations()
+
+
+@pytest.mark.parametrize("job", [{"workflow": workflow({"a": {}})}, {"task": {"content": "./a"}}], ids=["flow", "task"])
+def test_a_named_job_keeps_its_revision(flows: Flows, job: dict[str, Any]) -> None:
+    flows.put_job({"jobId": "machine", **job})
+    run = released(flows, {"deploy": WEB | {"job": "machine"}})
+    flows.put_flow("machine", {"newer": {}})
+    add(flows, run)
+    (spec,) = (flows.task(task_id).spec for task_id in flows.ready())
+    assert (spec.content, spec.labels["dts.agent"], spec.env["TASK_MACHINE"]) == ("./a", "web2", "web2")
+    flows.finish_all()
+    assert warned_of(flows, run) == ["web3"]
+    assert not flows.violations()
+
+
+@pytest.mark.parametrize(("asker", "approver"), [(ANN, BOB), (BOB, ANN)])
+@pytest.mark.parametrize("more", [{}, {"needs": ["build"], "atOnce": 1}, {"job": "machine"}], ids=str)
+def test_the_other_person_approves_again(flows: Flows, asker: str, approver: str, more: dict[str, Any]) -> None:
+    flows.put_flow("machine", {"a": {}})
+    run = start(flows, {"build": {}, "deploy": WEB | {"approval": {}, **more}})
+    flows.finish_all()
+    flows.approvals.approve_task(f"{run}.deploy.0", BOB)
+    flows.finish_all()
+    switch_on(flows, "web2")
+    add(flows, run, by=asker)
+    assert not flows.ready()
+    assert "refusal" in flows.approvals.approve_task(f"{run}.deploy.1", asker)
+    assert "refusal" not in flows.approvals.approve_task(f"{run}.deploy.1", approver)
+    flows.finish_all()
+    assert warned_of(flows, run) == ["web3"]
+    assert not flows.violations()
+
+
+def test_refusals_name_their_reason(flows: Flows) -> None:
+    run = start(flows)
+    with pytest.raises(InvalidWorkflow, match="has not ended"):
+        add(flows, run)
+    flows.finish_all("1.4")
+    switch_on(flows, "web3", role="db")
+    reasons = dict.fromkeys(("web1", "agent-1", "web1:tasks"), "not a machine that")
+    for machine, why in (reasons | {"web2": "still not connected", "web3": "has no label role=web"}).items():
+        with pytest.raises(InvalidWorkflow, match=why):
+            add(flows, run, machine)
+    assert not flows.ready()
+
+
+def test_a_child_run_neither_offers_nor_takes_a_machine(flows: Flows) -> None:
+    flows.put_flow("inner", {"deploy": WEB})
+    run = released(flows, {"all": {"job": "inner"}})
+    assert warned_of(flows, run) == ["", ""]
+    with pytest.raises(InvalidWorkflow, match="is a child run"):
+        add(flows, str(flows.redis.hget(f"task:{run}.all", "child")))
+
+
+def test_a_child_run_that_could_not_start_leaves_the_run_successful(flows: Flows) -> None:
+    flows.put_flow("machine", {"a": {}})
+    run = released(flows, {"deploy": WEB | {"job": "machine"}})
+    flows.put_flow("machine", {"newer": {}})
+    flows.redis.hdel("job:machine:revisions", "1", "1:about")
+    with pytest.raises(InvalidWorkflow, match="no longer stored"):
+        add(flows, run)
+    assert flows.store.workflow_status(run) is Status.SUCCESS
+
+
+def test_a_newer_success_is_named(flows: Flows) -> None:
+    old, new = released(flows), released(flows)
+    assert "release#2 has succeeded" in add(flows, old)["warnings"][0]
+    assert not add(flows, new)["warnings"]
+
+
+@pytest.mark.parametrize("stubs_leave", [False, True])
+def test_the_run_comes_back_from_the_archive(flows: Flows, local_archive: Archive, stubs_leave: bool) -> None:
+    run = released(flows)
+    flows.store = store = ArchivedStore(flows.redis, archive=local_archive)
+    flows.service = StoreService(store, IdGenerator(SystemClock()))
+    mover = Mover(store, local_archive, "m1", STUB_LEAVES if stubs_leave else HASH_LEAVES)
+    mover.settle()
+    assert not flows.redis.hexists(f"task:{run}.build", "content")
+    add(flows, run)
+    for _ in range(4):
+        mover.settle()
+        NeedsRestorer(store, local_archive).step()
+        flows.let_time_pass()
+        flows.finish_all()
+    Mover(store, local_archive, "m1", STUB_LEAVES).settle()
+    assert not flows.redis.hexists(f"task:{run}.install.1", "content")
+    assert flows.task(f"{run}.install.1").spec.env["PARAM_VERSION"] == "1.4"
+    assert warned_of(flows, run) == ["web3"]
+
+
+@pytest.mark.long
+def test_the_button_and_the_route_need_an_operator_and_are_audited(flows: Flows, redis: Redis, tmp_path: Path) -> None:
+    run, team = released(flows), Team(Store(redis), tmp_path)
+    with closing(team.api):
+        path = f"workflows/{run}/machines"
+        assert "Run on web2" not in team.browser("vera").get(f"/workflows/{run}").text
+        assert team.call("vera", "POST", path, {"machine": "web2"})[0] == 403
+        browser = team.browser("bob")
+        assert "Run on web2" in browser.get(f"/workflows/{run}").text
+        for machine, text in {"web3": "web3 is still not connected", "web2": "web2 is added"}.items():
+            browser.post(f"/{path}", machine=machine)
+            assert text in browser.get(f"/workflows/{run}").text
+        assert team.call("bob", "POST", path, {"machine": "web2"})[1]["existed"]
+        assert team.call("bob", "POST", "workflows/none/machines", {"machine": "web2"})[0] == 404
+    assert json.dumps(flows.store.audit_page(AuditQuery())[0]).count("workflow.retry") == 1
+
+
+@pytest.mark.long
+def test_only_an_admin_brings_back_an_old_revision_with_secrets(redis: Redis, tmp_path: Path) -> None:
+    fleet = Fleet(redis, tmp_path)
+    with closing(fleet.api):
+        fleet.connect("web1")
+        fleet.connect("web2")
+        redis.delete("agent:web2")
+        fleet.flow("ship", {"go": SHIP | WEB})
+        run = fleet.start("ship")
+        fleet.work(f"{run}.go.0")
+        fleet.flow("ship", {"go": MENDED | WEB})
+        fleet.connect("web2")
+        assert "ask an admin" in fleet.refused("ann", "POST", f"workflows/{run}/machines", machine="web2")
+        fleet.post("root", f"workflows/{run}/machines", machine="web2")
+        assert redis.hget(f"task:{run}.go.1", "vouched") == "1"
+
+
+@pytest.mark.long
+def test_the_command_in_the_warning_delivers_the_old_artifact(tmp_path: Path) -> None:
+    build = {"content": 'echo "package $$" | tee "$TASK_ARTIFACTS/package"'}
+    install = WEB | {"content": 'find -L "$TASK_NEEDS" -name package | xargs cat', "needs": ["build"]}
+    with Site(tmp_path) as site, site.start().client() as client:
+        site.join("web1", "role=web")
+        (late := site.join("web2", "role=web")).stop()
+        site.request("POST", "/api/v1/workflows", {"workflowId": "w", "tasks": {"build": build, "install": install}})
+        command = client.wait_for_workflow("w", 60)["warnings"][0]["message"].split("`")[1].split()[1:]
+        assert site.dts(*command).returncode == 4
+        site.wait_for(late.run())
+        site.dts(*command).check_returncode()
+        assert not client.wait_for_workflow("w", 60)["warnings"]
+        assert site.dts("logs", "w.install.1").stdout == site.dts("logs", "w.build").stdout != ""
+        assert client.retry_on_machine("w", "web2")["existed"]
