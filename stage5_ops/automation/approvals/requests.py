@@ -131,7 +131,7 @@ class RequestReader:
             "revision": run.revision,
             **({"commit": run.commit} if run.commit else {}),
             "params": dict(run.params),
-            "startedBy": run.started_by,
+            "startedBy": run_of(task).started_by,
             **approval,
             "writtenBy": list(dict.fromkeys(who for one in (task, *members) for who in approval_of(one)["writtenBy"])),
             "requestedBy": list(dict.fromkeys(who for one in (task, *members) for who in requesters(one, approvers))),

@@ -66,3 +66,29 @@ def test_two_people_repeat_a_release_that_was_rolled_back(fleet: Fleet, whole: b
             fleet.work(f"{run}.undo.{number}")
         fleet.settle()
         fleet.post(approver, f"workflows/{run}/retry")
+
+
+@pytest.mark.parametrize("whole", [False, True])
+@pytest.mark.parametrize(("adder", "other"), [("ann", "bob"), ("bob", "ann")])
+def test_two_people_add_and_retry_a_machine_that_was_left_out(
+    fleet: Fleet, whole: bool, adder: str, other: str
+) -> None:
+    fleet.backend.leases.release("web3", BOOT)
+    fleet.flow("release", {"go": test_job_on_each.EACH | {"approval": not whole}}, approval=whole)
+    run = fleet.start("release")
+    fleet.settle()
+    fleet.post("bob", f"tasks/{run}/approve")
+    for number in range(2):
+        fleet.work(f"{fleet.child(f'{run}.go.{number}')}.a")
+    fleet.settle()
+    fleet.connect("web3")
+
+    fleet.post(adder, f"workflows/{run}/machines", machine="web3")
+
+    assert (request(fleet, run)["startedBy"], request(fleet, run)["approvedBefore"]) == (f"api-1/{adder}", [])
+    for approver in (other, adder, other):
+        assert (deciders(fleet, run), machines(fleet, run)) == ([approver], (1, ["web3"]))
+        fleet.post(approver, f"tasks/{run}/approve")
+        fleet.work(f"{fleet.child(f'{run}.go.2')}.a", ok=False)
+        fleet.settle()
+        fleet.post(approver, f"workflows/{run}/retry")
