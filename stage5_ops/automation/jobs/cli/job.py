@@ -247,7 +247,8 @@ def _bundle_id(found: "JobDocument", step: str) -> str:
 
 
 def _fields(found: Mapping[str, object], *names: str) -> dict[str, object]:
-    return {name: found[name] for name in names if found.get(name)}
+    # An approval that has only defaults is empty, but must not get lost.
+    return {name: found[name] for name in names if found.get(name) or (name, found.get(name)) == ("approval", {})}
 
 
 def _definition(found: "JobDocument") -> dict[str, object]:

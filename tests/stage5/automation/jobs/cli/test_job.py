@@ -71,3 +71,8 @@ def test_text_that_is_no_id_names_no_job(dts: Dts, text: str) -> None:
 def test_the_log_of_a_workflow_run_points_to_its_tasks(dts: Dts, client: Client) -> None:
     run = client.run_job("release")
     assert f"`dts logs {run.run_id}.build`" in dts("logs", run.run_id).stderr
+
+
+def test_the_file_of_a_job_keeps_an_approval_that_has_only_defaults(dts: Dts, client: Client) -> None:
+    client.put_job("report", task={"content": "true"}, approval=True)
+    assert yaml.safe_load(dts("job", "show", "report", "--yaml").stdout)["approval"] == {}
