@@ -1,5 +1,6 @@
 """Gives a machine the steps of a run that has left it out."""
 
+from collections.abc import Iterator
 from dataclasses import replace
 
 from common.domain.errors import InvalidWorkflow, NeedsAdmin, Unavailable
@@ -18,6 +19,7 @@ from common.service.workflows import PATH
 from common.store.left_out import agent_of
 from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.jobs.flows.machine_store import MachineTasks
+from stage5_ops.base.runs import Run
 from stage5_ops.history.runs.reader import RunReader
 
 TRIES = 5
@@ -42,7 +44,7 @@ class LeftOutMachines(Operations):
                 return None
             existed = machine in run.added_machines
             self._check_run(run, existed=existed)
-            warnings = self._newer_success(run)
+            warnings = [] if existed else self._newer_success(run, machine)
             if existed or self._add(run, machine, by):
                 return {"workflowId": workflow_id, "machine": machine, "existed": existed, "warnings": warnings}
         raise Unavailable(f"{workflow_id} kept changing while the machine was added; try again")
@@ -113,21 +115,29 @@ class LeftOutMachines(Operations):
             )
         return found
 
-    def _newer_success(self, run: StoredWorkflow) -> list[str]:
+    def _newer_success(self, run: StoredWorkflow, machine: str) -> list[str]:
+        """Return a warning if a newer run has succeeded. Raises InvalidWorkflow if that one has had the machine."""
+        names = []
+        for newer in self._newer_runs(run):
+            if newer.status is Status.SUCCESS:
+                names.append(f"{run.job_id}#{newer.number}" if newer.number else newer.ref.id)
+                (stored,) = self._store.workflows([newer.ref.id])
+                if stored and any(machine in step["agents"] for step in stored.each.values()):
+                    english = "{} has got the newer run {} since. To give it the older release, start a new run"
+                    raise InvalidWorkflow(phrase("later.has-newer", english, machine, names[-1]))
+        english = "the newer run {} has succeeded since, so this machine gets an older release"
+        return [phrase("later.newer", english, name) for name in names[:1]]
+
+    def _newer_runs(self, run: StoredWorkflow) -> Iterator[Run]:
         cursor = ""
         while run.job_id:
             page = RunReader(self._store).page(run.job_id, 50, cursor)
             for other in page.runs:
                 if other.ref.id == run.workflow_id:
-                    return []
-                if other.status is Status.SUCCESS:
-                    english = "the newer run {} has succeeded since, so this machine gets an older release"
-                    return [
-                        phrase("later.newer", english, f"{run.job_id}#{other.number}" if other.number else other.ref.id)
-                    ]
+                    return
+                yield other
             if not (cursor := page.cursor):
-                break
-        return []
+                return
 
 
 def _incomplete(run: StoredWorkflow) -> InvalidWorkflow:

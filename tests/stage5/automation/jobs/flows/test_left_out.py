@@ -169,6 +169,14 @@ def test_a_child_run_that_could_not_start_leaves_the_run_successful(flows: Flows
     assert flows.store.workflow_status(run) is Status.SUCCESS
 
 
+def test_a_machine_that_has_a_newer_release_does_not_get_the_older_one(flows: Flows) -> None:
+    old, new = released(flows), released(flows)
+    add(flows, new)
+    flows.finish_all()
+    with pytest.raises(InvalidWorkflow, match="has got the newer run release#2"):
+        add(flows, old)
+
+
 def test_a_newer_success_is_named(flows: Flows) -> None:
     old, new = released(flows), released(flows)
     assert "release#2 has succeeded" in add(flows, old)["warnings"][0]
