@@ -7,12 +7,13 @@ from functools import cached_property
 from common.domain.errors import InvalidWorkflow, QueueFull
 from common.domain.notify import NotifyValue, is_hidden, list_receivers
 from common.domain.notify_headers import HIDDEN_URL
-from common.domain.phrases import Phrase
+from common.domain.phrases import Phrase, id_of
 from common.domain.stage5.approval import WAITING
 from common.domain.status import Answer, Status
 from common.domain.work import Way
 from common.domain.workflows.dependencies import RETRIED, WorkflowTaskState, without_items, workflow_status
 from common.domain.workflows.expansion import task_id_of
+from common.domain.workflows.rollouts import NOT_REACHED
 from common.domain.workflows.steps import label, listed_tasks, with_steps
 from common.domain.workflows.workflow import Workflow, check_id
 from common.process.tokens import Role
@@ -258,7 +259,14 @@ def _with_named_causes(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState])
         for task in failed
         if "title" in task
     }
-    return [replace(task, error=errors[task.cause]) if task.cause in errors else task for task in tasks]
+
+    def named(task: WorkflowTaskState) -> WorkflowTaskState:
+        if id_of(task.error) == "skipped.unreached":
+            rollout = f"{task.cause.split('.')[-2]} ({task.title})"
+            return replace(task, error=Phrase(NOT_REACHED.format(rollout), "skipped.unreached", rollout))
+        return replace(task, error=errors[task.cause]) if task.cause in errors else task
+
+    return [named(task) for task in tasks]
 
 
 def _ids(workflow_id: str, tasks: Sequence[WorkflowTaskState]) -> list[str]:

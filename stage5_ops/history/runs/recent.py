@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple, TypedDict
 
+from common.domain.errors import CorruptTask
 from common.domain.query import Query
 from common.domain.schedules.runs import TAG
 from common.domain.stage5.job_patterns import matches
@@ -139,8 +140,13 @@ def recovered_owners(store: TaskStore, failed: Mapping[Owner, Sequence[RecentTas
 
     def has_recovered(task: RecentTask) -> bool:
         # The next child run may be that of another machine, so the outer run decides.
+        if task.parent in tasks:
+            return has_recovered(tasks[task.parent])
         if task.parent:
-            return task.parent in tasks and has_recovered(tasks[task.parent])
+            # After a rollback, a retry gives the step a new child run, and this one stays FAILED.
+            with suppress(ArchiveUnavailable, CorruptTask):
+                return bool((step := store.get(task.parent)) and step.status is Status.SUCCESS)
+            return False
         last = results.get(task.owner)
         return bool(last and last.status is Status.SUCCESS and to_ms_or_zero(last.finished_at) >= task.at_ms)
 

@@ -62,6 +62,21 @@ def test_a_failure_in_a_child_run_is_shown_with_its_own_machine(browser: Browser
     assert "Recovered" not in page
 
 
+def test_a_machine_that_was_rolled_back_and_redone_has_recovered(browser: Browser, backend: ConsoleBackend) -> None:
+    flows, machines = Flows(backend.redis), ["web1", "web2"]
+    for machine in machines:
+        flows.backend.agent(machine)
+    flows.put_flow("one", {"install": {}})
+    undo = {"onEach": {"reached": "deploy"}, "when": "failure"}
+    flows.submit({"deploy": {"job": "one", "onEach": machines, "atOnce": 1, "stopAfter": 1}, "undo": undo})
+    flows.finish(flows.ready()[0], ok=False)
+    flows.finish_all()
+    assert "deploy (web2) never began" in browser.get("/workflows/w").text
+    flows.service.retry_workflow("w", "cli")
+    flows.finish_all()
+    assert "one #1 Recovered" in card(browser.get("/").text, "failures")
+
+
 def test_a_job_that_has_recovered_is_marked_and_listed_last(browser: Browser, backend: ConsoleBackend) -> None:
     for job_id, results in ("backup", "+->"), ("sync", "-+>"):
         put(backend, job_id, PLAIN)
