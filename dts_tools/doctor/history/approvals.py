@@ -109,8 +109,12 @@ def open_until(entries: Sequence[Entry]) -> float:
 
 
 def _asks_again(entry: Entry) -> bool:
-    """Adding a left-out machine to a run has the rules of a retry."""
-    return entry.verb is Verb.RETRY or bool(entry.more.get("addedLater"))
+    """Adding a left-out machine to a run has the rules of a retry, and so has a machine's new child run."""
+    return entry.verb is Verb.RETRY or bool(entry.more.get("addedLater")) or "retriedBy" in entry.more
+
+
+def _retrier(retried: Entry) -> str:
+    return str(retried.more.get("retriedBy", retried.more.get("by", "")))
 
 
 def _asks_alone(retried: Entry, starter: str, entries: Sequence[Entry]) -> bool:
@@ -118,11 +122,11 @@ def _asks_alone(retried: Entry, starter: str, entries: Sequence[Entry]) -> bool:
 
     That caller must be the starter, or somebody else must have approved the same work since the last rejection.
     """
-    retrier, work = _identity(str(retried.more.get("by", ""))), set(entries[-1].more.get("work", ()))
+    retrier, work = _identity(_retrier(retried)), set(entries[-1].more.get("work", ()))
     approved = False
     for entry in entries[:-1]:
-        # The first retry in a child run records the work that was approved for the step around it.
-        by_another = entry.verb is Verb.RETRY or _identity(str(entry.more.get("by", ""))) != _identity(starter)
+        # The first retry in a child run records the work that was approved for the step around it, or in its rollout.
+        by_another = _asks_again(entry) or _identity(str(entry.more.get("by", ""))) != _identity(starter)
         same = bool(work) and work <= set(entry.more.get("work", ()))
         approved = entry.verb is not Verb.REJECT and (approved or (by_another and same))
     return bool(retrier) and (approved or retrier == _identity(starter))
@@ -133,7 +137,7 @@ def _wrong_person(approve: Entry, rule: StoredApproval, started_by: str, retried
     if "/" not in approver:
         yield f"it was approved by {approver!r}, a caller without a token"
     requesters = {"started it": [started_by], "scheduled it": rule.scheduled_by}
-    requesters["retried it"] = [str(retried.more.get("by", ""))] if retried else []
+    requesters["retried it"] = [_retrier(retried)] if retried else []
     requesters["wrote a part of it"] = rule.written_by if approve.more.get("byOperator") else []
     for did, callers in requesters.items():
         if _identity(approver) in map(_identity, callers):

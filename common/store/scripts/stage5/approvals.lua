@@ -219,6 +219,40 @@ local function inherit_role(task, workflow)
   end
 end
 
+-- For a task in the child run of a machine, returns the key and field where the rollout keeps its approved work. All
+-- machines with the same values and starter share that field. Also returns who has retried the nearest step around it.
+local function rollout_work(id)
+  local workflow, starter = unpack(fields(space .. 'task:' .. id, 'workflow', 'jobStartedBy'), 1, 2)
+  local step, values = unpack(workflow and fields(space .. 'workflow:' .. workflow, 'parent', 'jobRequest') or {}, 1, 2)
+  local path, retrier, seen = step_name(id, workflow), nil, {}
+  while step and values and not seen[step] do
+    local outer, machine, retried = unpack(fields(space .. 'task:' .. step, 'workflow', 'machineLabels', 'retriedBy'), 1, 3)
+    if not outer then
+      return
+    end
+    path, retrier, seen[step] = step_name(step, outer) .. '/' .. path, retrier or retried, true
+    if machine then
+      return space .. 'workflow:' .. outer, 'work:' .. path .. ' ' .. values .. ' ' .. (identity(starter or '') or ''), retrier
+    end
+    step = fields(space .. 'workflow:' .. outer, 'parent')[1]
+  end
+end
+
+-- Called with a new task that has its own approval. If a retry has given its machine a new child run, the task counts
+-- as a retry of the work that was approved in that rollout. Its first entry says so, for the history checker.
+local function inherit_work(task, id)
+  local rollout, field, retrier = rollout_work(id)
+  local work = decoded(retrier and not fields(task, 'itemOf')[1] and fields(rollout, field)[1])
+  if work.parts then
+    local approval = decoded(fields(task, 'approval')[1])
+    approval.work, approval.retriedBy = work, retrier
+    redis.call('HSET', task, 'approval', cjson.encode(approval))
+    redis.call('DEL', task .. ':history')
+    redis.call('RPUSH', task .. ':history', entry('submit', '', 'PENDING', '0',
+      ',"retriedBy":' .. cjson.encode(retrier) .. ',"work":' .. cjson.encode(work.parts)))
+  end
+end
+
 -- Returns the strictest of the rule that a task had (`text`), those that its jobs have now, and the one that its run
 -- inherits; nil if it needs no approval. The approval of a step covers its child run, except for a task that was
 -- `retried_alone`, without that step.

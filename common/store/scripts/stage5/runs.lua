@@ -90,6 +90,7 @@ local function on_create(task, id, from, asked)
   if asked.unapproved then
     note_people(task)
     inherit_role(task, workflow)
+    inherit_work(task, id)
   end
   return asked.unapproved
 end

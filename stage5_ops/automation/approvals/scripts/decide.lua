@@ -44,10 +44,20 @@ local function forget_work_of_step(item)
   end
 end
 
+-- Keeps the work for the later child runs of a rollout; none after a rejection. That is final, because the approval of
+-- another machine must not bring back the rejected one.
+local function share_work(member, approved)
+  local rollout, field = rollout_work(member.id)
+  if rollout and fields(rollout, field)[1] ~= '{}' then
+    redis.call('HSET', rollout, field, approved and cjson.encode(approved) or '{}')
+  end
+end
+
 local function approve(member)
   local approval, task, parts = member.approval, member.task, work[member.id]
   if not was_approved(member) then
     approval.work = parts and { by = by, parts = parts }
+    share_work(member, approval.work)
   end
   approval.state, approval.askedAt, approval.decidedBy, approval.decidedAt = 'approved', seen, by, stamp
   approval.comment = comment ~= '' and comment or nil
@@ -118,6 +128,7 @@ if decision == 'approved' then
 else
   for _, member in ipairs(members) do
     forget_work_of_step(member)
+    share_work(member)
   end
   close_request(members, { state = 'rejected', askedAt = seen, decidedBy = by, decidedAt = stamp,
     comment = comment ~= '' and comment or nil })

@@ -6,12 +6,19 @@ import pytest
 
 from stage5_ops.automation.approvals.terminal import print_request
 from tests.stage5.automation.approvals.test_child_runs import commands, request
-from tests.stage5.automation.approvals.test_two_people import deciders
+from tests.stage5.automation.approvals.test_two_people import VALUE, deciders
+from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG
 from tests.stage5.automation.jobs.rollouts import test_job_on_each
 from tests.stage5.automation.jobs.rollouts.test_job_on_each import Fleet
 from tests.stage5.console.conftest import BOOT
+from tests.tools.doctor.history.test_team_features import in_store
 
 fleet, pytestmark = test_job_on_each.fleet, pytest.mark.long
+STEPS: dict[str, Any] = {"a": {}, "b": {"needs": ["a"]}}
+RELEASE: dict[str, Any] = {
+    "go": test_job_on_each.EACH | {"atOnce": 1, "stopAfter": 1},
+    "undo": {"onEach": {"reached": "go"}, "when": "failure"},
+}
 
 
 def machines(fleet: Fleet, run: str) -> tuple[int, list[str]]:
@@ -92,3 +99,68 @@ def test_two_people_add_and_retry_a_machine_that_was_left_out(
         fleet.work(f"{fleet.child(f'{run}.go.2')}.a", ok=False)
         fleet.settle()
         fleet.post(approver, f"workflows/{run}/retry")
+
+
+def roll_back(fleet: Fleet, run: str, approver: str, *, reached: int = 2, deep: bool = False) -> None:
+    """Approve each machine by itself. The last one fails, and all are rolled back."""
+    for number in range(reached):
+        assert deciders(fleet, run) == [approver]
+        fleet.post(approver, f"tasks/{run}/approve")
+        child = fleet.child(f"{run}.go.{number}")
+        child = fleet.child(f"{child}.in") if deep else child
+        fleet.work(f"{child}.a")
+        fleet.work(f"{child}.b", ok=number < reached - 1)
+    for number in range(reached):
+        fleet.work(f"{run}.undo.{number}")
+    fleet.settle()
+
+
+@pytest.mark.parametrize("where", ["job", "step", "deep"])
+def test_two_people_repeat_a_release_whose_machines_ask_by_themselves(fleet: Fleet, where: str) -> None:
+    steps = STEPS | {"a": {"approval": where == "step"}}
+    fleet.flow("deep" if where == "deep" else "machine", steps, approval=where != "step")
+    if where == "deep":
+        fleet.flow("machine", {"in": {"job": "deep"}})
+    fleet.flow("release", RELEASE)
+    run = fleet.start("release")
+
+    for approver, reached in (("bob", 2), ("ann", 3), ("bob", 3), ("ann", 3)):
+        roll_back(fleet, run, approver, reached=reached, deep=where == "deep")
+        fleet.post(approver, f"workflows/{run}/retry")
+
+
+@pytest.mark.parametrize("change", ["", "value", "rejected", "unknown retrier"])
+def test_a_new_child_run_of_a_machine_is_not_always_the_same_work(fleet: Fleet, change: str) -> None:
+    fleet.flow("machine", STEPS, params=TAG, approval=True)
+    build = RETURNS | {"needs": ["first"], "when": "always"}
+    undo = RELEASE["undo"] | {"needs": ["go"]}
+    fleet.flow("release", {"first": {}, "build": build, "go": RELEASE["go"] | VALUE, "undo": undo})
+    run = fleet.failed("release", "first")
+    fleet.finish(f"{run}.build", "v1")
+    roll_back(fleet, run, "bob")
+    if change == "unknown retrier":
+        fleet.backend.service.retry([f"{run}.first", f"{run}.go.1"], "cli")
+    else:
+        fleet.post("bob", f"workflows/{run}/retry")
+    fleet.finish(f"{run}.first")
+    fleet.finish(f"{run}.build", "v2" if change == "value" else "v1")
+    if change == "rejected":
+        fleet.settle()
+        fleet.post("boss", f"tasks/{run}/reject")
+
+    assert deciders(fleet, run) == {"": ["ann"], "unknown retrier": ["bob"]}.get(change, [])
+
+
+@pytest.mark.parametrize(("old", "new"), [("machine@", "other@"), ("bob", "ann")])
+def test_the_checker_finds_a_wrong_approval_in_a_new_child_run(fleet: Fleet, old: str, new: str) -> None:
+    fleet.flow("machine", STEPS, approval=True)
+    fleet.flow("release", RELEASE)
+    roll_back(fleet, run := fleet.start("release"), "bob")
+    fleet.post("bob", f"workflows/{run}/retry")
+    redis, key = fleet.store.redis, fleet.store.keys.history(f"{fleet.child(f'{run}.go.0')}.a")
+    fleet.post("ann", f"tasks/{run}/approve")
+    entry = str(redis.lindex(key, 0))
+
+    redis.lset(key, 0, entry.replace(old, new))
+    assert "approved by api-1/ann" in str(in_store(fleet.backend))
+    redis.lset(key, 0, entry)
