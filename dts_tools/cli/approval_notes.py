@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
-from common.domain.workflows.steps import listed_tasks
+from common.domain.workflows.steps import listed_tasks, step_name
 from dts_client.errors import DtsError
 from dts_tools.cli.api_task import json_of
 from dts_tools.cli.connection import TaskConnection
@@ -38,6 +38,20 @@ class ApprovalNotes:
         if (now := self._place.clock.monotonic()) >= self._read_at:
             self._read_at = now + READ_EVERY
             self._of_child_runs(workflow)
+
+    def of_retry(self, workflow_id: str) -> None:
+        """Print which steps need an approval after a retry. Most have not asked for it yet."""
+        with suppress(DtsError):
+            steps = dict.fromkeys(
+                step_name(task["name"])
+                for task in (self._place.tasks.workflow(workflow_id) or {}).get("tasks", ())
+                if task.get("approval") == "waiting" or (task.get("approval") == "later" and task["when"] != "failure")
+            )
+            if steps:
+                print_note(
+                    f"An approval is needed for {', '.join(steps)}. Once it is requested, another person can run:"
+                )
+                print_note(f"  dts approve {workflow_id}")
 
     def _of_child_runs(self, workflow: Mapping[str, Any]) -> None:
         running = [

@@ -39,14 +39,15 @@ class Agent:
 
     def refuses(self, task: WorkflowTaskSpec, trust: Trust = TRUSTED) -> str:
         """Return why the task can't run here, or ''."""
-        if self.shut:
+        lacking = [f"{name}={value}" for name, value in task.labels.items() if self.labels.get(name) != value]
+        # A drained agent with other labels has missed nothing.
+        if self.shut and not (self.shut == "drained" and self.labels and lacking):
             return self.shut
         if NOT_TRUSTED in self.refused & trust.kinds:
             return "refuses untrusted tasks"
         for needed in task.job_on_each.types if task.job_on_each else [task.type]:
             if self.types and needed not in self.types:
                 return f"runs no {needed}"
-        lacking = [f"{name}={value}" for name, value in task.labels.items() if self.labels.get(name) != value]
         return f"has no label {lacking[0]}" if lacking else ""
 
 

@@ -234,10 +234,22 @@ def cancel(ctx: click.Context, workflow_id: str, always: bool, redis_url: str | 
     print_note(f"{workflow_id} is cancelled.{running}")
 
 
+def _one_machine(_ctx: click.Context, _option: click.Parameter, machines: tuple[str, ...]) -> str | None:
+    if len(machines) > 1:
+        raise click.UsageError("--machine can be given only once. Add the next machine when the first has succeeded")
+    return machines[0] if machines else None
+
+
 @workflow.command(short_help="Run again what failed.")
 @click.argument("workflow_id", metavar="ID")
 @click.option("--all", "everything", is_flag=True, help="Submit the same workflow again, under a new id.")
-@click.option("--machine", metavar="AGENT", help="Run its onEach steps on this machine, which it left out (stage 5).")
+@click.option(
+    "--machine",
+    metavar="AGENT",
+    multiple=True,
+    callback=_one_machine,
+    help="Run its onEach steps on this machine, which it left out (stage 5).",
+)
 @tasks_option
 @takes_runs("workflow_id", workflow=True)
 @click.pass_context
@@ -263,6 +275,7 @@ def retry(
     Exit codes: 0 it runs again · 3 there is none of that id · 4 nothing has failed, a clean-up has not ended,
       or the machine can't be added · 5 no server
     """
+    from dts_tools.cli.approval_notes import ApprovalNotes
     from dts_tools.cli.connection import open_tasks
 
     if machine is not None and (everything or not machine):
@@ -277,6 +290,8 @@ def retry(
             print_line(new_id)
         else:
             _retry_failed(place, workflow_id)
+        if not everything:
+            ApprovalNotes(place).of_retry(workflow_id)
 
 
 def _retry_failed(place: "TaskConnection", workflow_id: str) -> None:
@@ -392,7 +407,10 @@ def print_agents(each: dict[str, dict[str, Any]]) -> None:
             print_note(f"{name} runs only on agents that {step} reaches")
             continue
         print_note(f"{name} runs on {len(one['agents'])} agents: {', '.join(one['agents'])}")
-        for agent, why in one["leftOut"].items():
+        others = {agent: why for agent, why in one["leftOut"].items() if not why.startswith("has no label")}
+        if count := len(one["leftOut"]) - len(others):
+            print_note(f"{name} does not run on {count} {'agent' if count == 1 else 'agents'} without its labels")
+        for agent, why in others.items():
             print_note(f"{name} does not run on {agent}: {why}")
 
 

@@ -42,6 +42,7 @@ def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> 
         tasks = [_with_machine(task, workflow) for task in workflow["tasks"]]
         print_table(TREE, ((name, *_task_cells(task, now)) for name, _, task in tree_of(tasks)))
         _print_decisions(workflow)
+        _print_drained(workflow)
         print_run_warnings(workflow)
         return
     took, state = _took(workflow, now), state_cell(workflow)
@@ -67,7 +68,14 @@ def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> 
     name = RunName(job["jobId"], job["number"]) if job and job.get("number") else workflow["workflowId"]
     _print_next_commands(str(name), steps, opened)
     print_log_command(str(name), steps)
+    _print_drained(workflow)
     print_run_warnings(workflow)
+
+
+def _print_drained(workflow: Mapping[str, Any]) -> None:
+    for name, step in (workflow.get("each") or {}).items():
+        if drained := [agent for agent, why in step["leftOut"].items() if why == "drained"]:
+            print_note(f"{name} left out agents that were drained: {', '.join(drained)}")
 
 
 def _print_decisions(workflow: Mapping[str, Any]) -> None:

@@ -155,8 +155,6 @@ local function on_run_end(name, status)
     pass_people_up(run, space .. 'task:' .. found[1])
     pass_beginning_up(run, space .. 'task:' .. found[1])
     return wake_step(found[1])
-  elseif status == 'SUCCESS' then
-    withdraw_left_out(run)
   end
   for follower in string.gmatch(found[2] or '', '%S+') do
     local after = decoded(fields(space .. 'job:' .. follower, 'summary')[1]).after or {}

@@ -49,7 +49,7 @@ local function withdraw_step_warning(task)
   end
 end
 
--- Called when a run has succeeded. Removes the warnings about the machines that were left out and added later.
+-- Removes the warnings about the machines that were left out and added later.
 local function withdraw_left_out(run)
   local added, known = unpack(fields(run, 'addedMachines', 'warnings'), 1, 2)
   if not (added and known) then

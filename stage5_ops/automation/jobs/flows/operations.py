@@ -23,6 +23,8 @@ from stage5_ops.base.runs import Run
 from stage5_ops.history.runs.reader import RunReader
 
 TRIES = 5
+MOST_CHILD_RUNS = 100
+"""How many child runs of each depth are searched for the reason of a refusal."""
 _AWAY = ("gone", "quarantined", "drained")
 _AUDITED = Audited("workflow.retry", changed=lambda run_id, done: [run_id] if done and not done["existed"] else [])
 
@@ -89,6 +91,7 @@ class LeftOutMachines(Operations):
         ]
         wanted = [name for name in away if workflow.tasks[name].when != "failure"]
         if not wanted:
+            self._check_child_runs(run, machine)
             english = "{} is not a machine that {} left out because it was off, drained or in quarantine"
             raise InvalidWorkflow(phrase("later.not-left-out", english, repr(machine[:100]), run.workflow_id))
         if agent.shut == "gone":
@@ -114,6 +117,15 @@ class LeftOutMachines(Operations):
                 phrase("later.refuses", "{} can't run {} now ({})", machine, refused, refusals[refused])
             )
         return found
+
+    def _check_child_runs(self, run: StoredWorkflow, machine: str) -> None:
+        """Raise InvalidWorkflow if a child run has left the machine out."""
+        runs = [run]
+        while ids := [task.child for tasks in self._store.members_of_each(runs) for task in tasks if task.child]:
+            runs = [child.only_steps() for child in self._store.workflows(ids[:MOST_CHILD_RUNS]) if child]
+            if any(step["leftOut"].get(machine) in _AWAY for child in runs for step in child.each.values()):
+                english = "{} was left out by a child run, which can't get another machine; start a new run"
+                raise InvalidWorkflow(phrase("later.in-child", english, machine))
 
     def _newer_success(self, run: StoredWorkflow, machine: str) -> list[str]:
         """Return a warning if a newer run has succeeded. Raises InvalidWorkflow if that one has had the machine."""

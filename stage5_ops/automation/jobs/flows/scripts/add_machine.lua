@@ -3,7 +3,8 @@
 --         The tasks are named by their ids, so the script builds their keys.
 -- ARGV    3 the workflow's id  4-5 its createdAt and tasks, as the caller read them  6 '1' if an admin asks
 --         7 its changed fields, as a JSON object
---         then per task, after those that it needs: id, the id of the task that it copies, number of fields, field, value, ...
+--         then per task, after those that it needs: id, the id of the task that it copies,
+--         the approval of the steps before it as JSON or '', number of fields, field, value, ...
 -- Returns OK; STALE_STATE: the workflow has changed, or is not whole in Redis; CONFLICT: another task has one of the ids
 local run, workflow = KEYS[13], ARGV[3]
 local created_at, names, stub = unpack(fields(run, 'createdAt', 'tasks', 'stub'), 1, 3)
@@ -21,23 +22,29 @@ while ARGV[at] do
   if redis.call('EXISTS', space .. 'task:' .. ARGV[at]) == 1 then
     return 'CONFLICT'
   end
-  starts[#starts + 1], at = at, at + 3 + tonumber(ARGV[at + 2])
+  starts[#starts + 1], at = at, at + 4 + tonumber(ARGV[at + 3])
 end
 
 for name, value in pairs(cjson.decode(ARGV[7])) do
   redis.call('HSET', run, name, value)
 end
+withdraw_left_out(run)
 -- The followers that are left wait for a failure, and would act on all machines.
 redis.call('HDEL', run, 'followers', 'cancelled')
 for _, start in ipairs(starts) do
   local id, task = ARGV[start], space .. 'task:' .. ARGV[start]
   local digest, approval, job = unpack(fields(space .. 'task:' .. ARGV[start + 1], 'digest', 'approval', 'job'), 1, 3)
-  create(task, task .. ':history', id, digest, '', start + 3, start + 2 + tonumber(ARGV[start + 2]))
+  create(task, task .. ':history', id, digest, '', start + 4, start + 3 + tonumber(ARGV[start + 3]))
   backdate(task, id, job, created_at)
   redis.call('HSET', task, 'linked', 1, 'followed', 1)
   if job and identity(by) then
     -- Only the caller asks for this machine, so the person who started the run may approve it.
     redis.call('HSET', task, 'jobStartedBy', by)
+  end
+  local own, gate = decoded(approval), decoded(ARGV[start + 2])
+  if strictness(gate) > strictness(own) then
+    own.role = gate.role
+    approval = cjson.encode(approval and own or gate)
   end
   local rule = on_retry(task, workflow, approval, job, ARGV[6])
   -- The history checker treats this entry like a retry.

@@ -14,6 +14,8 @@ from common.domain.errors import InvalidWorkflow
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer, Status
 from common.service.store_service import StoreService
+from dts_client import Client
+from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.flows.operations import LeftOutMachines
 from stage5_ops.history.archive.moving.mover import Mover
 from stage5_ops.history.archive.opening import Archive
@@ -78,7 +80,8 @@ def test_each_machine_gets_the_old_steps_in_order_and_only_once(flows: Flows) ->
         for step in ("install", "restart"):
             task_id = f"{run}.{step}.{number}"
             assert flows.ready() == [task_id]
-            assert flows.task(task_id).spec.labels["dts.agent"] == warned_of(flows, run)[0] == machine
+            assert flows.task(task_id).spec.labels["dts.agent"] == machine
+            assert machine not in warned_of(flows, run)
             flows.finish(task_id)
         assert flows.task(f"{run}.install.{number}").spec.env["PARAM_VERSION"] == "1.4"
     assert add(flows, run)["existed"]
@@ -96,7 +99,7 @@ def test_a_failure_rolls_back_only_that_machine_and_starts_no_follower(flows: Fl
     flows.finish(f"{run}.install.1", ok=False)
     assert flows.ready() == [f"{run}.undo.1"]
     flows.finish_all()
-    assert warned_of(flows, run) == ["web2", "web3"]
+    assert warned_of(flows, run) == ["web3"]
     with pytest.raises(InvalidWorkflow, match="retry it first"):
         add(flows, run)
     assert flows.service.retry_workflow(run, ANN) is Answer.OK
@@ -138,6 +141,50 @@ def test_the_other_person_approves_again(flows: Flows, asker: str, approver: str
     assert not flows.violations()
 
 
+def approve_all(flows: Flows) -> None:
+    flows.finish_all("1.4")
+    while waiting := flows.redis.zrange("approvals:waiting", 0, 0):
+        assert "refusal" not in flows.approvals.approve_task(str(waiting[0]), BOB, admin=True)
+        flows.finish_all("1.4")
+
+
+@pytest.mark.parametrize(("asker", "approver"), [(ANN, BOB), (BOB, ANN)])
+@pytest.mark.parametrize("gate", [{"approval": {}}, {"approval": {}, "shards": 2}, {"job": "ask"}], ids=str)
+def test_a_gate_asks_once_and_again_after_a_rejection(flows: Flows, asker: str, approver: str, gate: Any) -> None:
+    flows.put_flow("ask", {"a": {"approval": {}}})
+    run = start(flows, RELEASE | {"gate": gate, "build": {"returns": "json", "needs": ["gate"]}})
+    approve_all(flows)
+    switch_on(flows, "web2")
+    add(flows, run, by=asker)
+    assert not flows.ready()
+    assert "refusal" not in flows.approvals.reject_task(run, approver)
+    assert not flows.ready()
+    assert flows.store.workflow_status(run) is Status.CANCELLED
+    assert flows.service.retry_workflow(run, asker) is Answer.OK
+    assert not flows.ready()
+    assert "refusal" in flows.approvals.approve_task(run, asker)
+    assert "refusal" not in flows.approvals.approve_task(run, approver)
+    flows.finish_all()
+    assert flows.task(f"{run}.restart.1").status is flows.store.workflow_status(run) is Status.SUCCESS
+    assert not flows.violations()
+
+
+@pytest.mark.parametrize("more", [{}, {"approval": {}}, {"job": "machine"}], ids=str)
+def test_the_strictest_gate_counts_but_only_for_steps_behind_it(flows: Flows, more: dict[str, Any]) -> None:
+    flows.put_flow("machine", {"a": {}})
+    gates: dict[str, Any] = {"a": {"approval": {"role": "admin"}, "needs": ["copy"]}, "b": {"approval": {}}}
+    run = start(flows, gates | {"copy": WEB, "deploy": WEB | {"needs": ["a", "b"], **more}})
+    approve_all(flows)
+    switch_on(flows, "web2")
+    add(flows, run)
+    flows.finish(f"{run}.copy.1")
+    assert not flows.ready()
+    assert "refusal" in flows.approvals.approve_task(run, BOB)
+    approve_all(flows)
+    assert flows.store.workflow_status(run) is Status.SUCCESS
+    assert not flows.violations()
+
+
 def test_refusals_name_their_reason(flows: Flows) -> None:
     run = start(flows)
     with pytest.raises(InvalidWorkflow, match="has not ended"):
@@ -155,6 +202,8 @@ def test_a_child_run_neither_offers_nor_takes_a_machine(flows: Flows) -> None:
     flows.put_flow("inner", {"deploy": WEB})
     run = released(flows, {"all": {"job": "inner"}})
     assert warned_of(flows, run) == ["", ""]
+    with pytest.raises(InvalidWorkflow, match="web2 was left out by a child run"):
+        add(flows, run)
     with pytest.raises(InvalidWorkflow, match="is a child run"):
         add(flows, str(flows.redis.hget(f"task:{run}.all", "child")))
 
@@ -252,3 +301,29 @@ def test_the_command_in_the_warning_delivers_the_old_artifact(tmp_path: Path) ->
         assert not client.wait_for_workflow("w", 60)["warnings"]
         assert site.dts("logs", "w.install.1").stdout == site.dts("logs", "w.build").stdout != ""
         assert client.retry_on_machine("w", "web2")["existed"]
+
+
+@pytest.mark.long
+def test_the_commands_name_a_drained_machine_and_its_approval(tmp_path: Path) -> None:
+    tasks = {"gate": {"content": "true", "approval": True}, "go": WEB | {"content": "true", "needs": ["gate"]}}
+    (job := tmp_path / "job.json").write_text(json.dumps({"jobId": "r", "workflow": {"tasks": tasks}}))
+    with Site(tmp_path) as site:
+        site.start().dts("apply", job).check_returncode()
+        for name in ("web1", "web2", "db1"):
+            site.join(name, f"role={name[:-1]}")
+        for name in ("web2", "db1"):
+            site.dts("agent", "drain", name).check_returncode()
+        token = site.dts("token", "new", "bob", "--role", "operator").stdout.strip()
+        started = site.dts("run", "r")
+        assert "1 agent without its labels\ngo does not run on web2: drained\n" in started.stderr
+        with Client(site.url, token, ca=site.ca or "") as bob:
+            bob.approve(run := started.stdout.strip())
+            assert "were drained: web2\n" in site.dts("workflow", "wait", run).stderr
+            site.dts("agent", "resume", "web2").check_returncode()
+            assert "only once" in site.dts("workflow", "retry", run, "--machine", "a", "--machine", "web2").stderr
+            for options, decide in ((["--machine", "web2"], bob.reject), ([], bob.approve)):
+                assert "An approval is needed for go." in site.dts("workflow", "retry", run, *options).stderr
+                until(lambda: site.request("GET", f"/api/v1/workflows/{run}").json()["waitsForApproval"])
+                decide(run)
+            assert bob.wait_for_workflow(run, 60)["status"] == "SUCCESS"
+        assert "drained" not in site.dts("workflow", "show", run).stderr
