@@ -37,7 +37,7 @@ class ApprovalNotes:
                 self.of_task(task["taskId"], name)
         if (now := self._place.clock.monotonic()) >= self._read_at:
             self._read_at = now + READ_EVERY
-            self._of_child_runs(workflow)
+            self.of_child_runs(workflow)
 
     def of_retry(self, workflow_id: str) -> None:
         """Print which steps need an approval after a retry. Most have not asked for it yet."""
@@ -53,10 +53,10 @@ class ApprovalNotes:
                 )
                 print_note(f"  dts approve {workflow_id}")
 
-    def _of_child_runs(self, workflow: Mapping[str, Any]) -> None:
-        running = [
-            task["child"] for task in listed_tasks(workflow["steps"]) if task.get("child") and not task["finishedAt"]
-        ]
+    def of_child_runs(self, workflow: Mapping[str, Any]) -> None:
+        """Print the new requests in its first unended child runs. The workflow has `steps` or `tasks`."""
+        tasks = listed_tasks(workflow["steps"]) if "steps" in workflow else workflow["tasks"]
+        running = [task["child"] for task in tasks if task.get("child") and not task["finishedAt"]]
         self._children = {
             run: self._children.get(run) or ApprovalNotes(self._place) for run in running[:MOST_CHILD_RUNS]
         }

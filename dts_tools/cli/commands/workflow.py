@@ -176,12 +176,16 @@ def show(
     \b
     Exit codes: 0 shown, whatever its status · 3 there is no such workflow, step or page · 5 no server
     """
+    from dts_tools.cli.approval_notes import ApprovalNotes
     from dts_tools.cli.connection import open_tasks
 
     if page and not step:
         raise click.UsageError("--page turns the pages of one step; name it with --step.")
     with open_tasks(ctx, redis_url) as place:
-        _print(place, _read(place, workflow_id, step, page, as_json=as_json), step, as_json=as_json)
+        found = _read(place, workflow_id, step, page, as_json=as_json)
+        _print(place, found, step, as_json=as_json)
+        if not as_json:
+            ApprovalNotes(place).of_child_runs(found)
 
 
 @workflow.command("wait", short_help="Wait for the end of a workflow.")
@@ -306,7 +310,8 @@ def _retry_failed(place: "TaskConnection", workflow_id: str) -> None:
     if not answer.done:
         raise Refused(
             f"nothing was retried: no task of {workflow_id} has failed so far, or a task that needs a failed one is "
-            f"ready or running. Try again when it has ended: `dts workflow show {workflow_id}`"
+            "ready or running, or waits for an approval. "
+            f"Try again when it has ended: `dts workflow show {workflow_id}`"
         )
     print_note(f"{workflow_id} runs again.")
     for note in notes:

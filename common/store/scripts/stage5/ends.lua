@@ -60,7 +60,8 @@ end
 local function lineage_after(run, step)
   local found = fields(run, 'lineage', 'job', 'scheduledBy', 'retriers', 'writtenBy', 'jobStartedBy')
   local retrier = step and identity(fields(step, 'retriedBy')[1] or '')
-  local retriers = retrier and retrier == identity(found[6] or '') and {} or decoded(found[4])
+  local starter = step and fields(step, 'jobStartedBy')[1] or found[6]
+  local retriers = retrier and retrier == identity(starter or '') and {} or decoded(found[4])
   local before = decoded(found[1])
   return cjson.encode({ jobs = union(before.jobs or {}, { found[2] or nil }),
     askers = union(before.askers or {}, decoded(found[3]), retriers),

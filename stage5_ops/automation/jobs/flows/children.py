@@ -37,6 +37,7 @@ from stage5_ops.base.store.tasks import StoredTask, read_tasks
 _OF_PARENT = (
     *(StoredWorkflow.job_id, StoredWorkflow.job_started_by, StoredWorkflow.created_by, StoredWorkflow.created_at),
     *(StoredWorkflow.lineage_json, StoredWorkflow.parent, StoredWorkflow.trusted, StoredWorkflow.untrusted_params),
+    StoredWorkflow.added_machines,
 )
 
 
@@ -116,7 +117,9 @@ class ChildRuns:
 
     def _start(self, step: Step) -> Wait:
         parent = self._workflow(step.workflow_id)
-        start = Start(step.plan.job, step.values, parent.job_started_by or parent.created_by, digest=_digest(step))
+        # The step of a machine that was added later has a starter of its own.
+        starter = (step.stored if parent.added_machines else parent).job_started_by or parent.created_by
+        start = Start(step.plan.job, step.values, starter, digest=_digest(step))
         answer = self._starter.start_caused(start, self._cause(step, parent))
         failpoint("child-run-created")
         if answer is Answer.FULL:

@@ -164,3 +164,26 @@ def test_the_checker_finds_a_wrong_approval_in_a_new_child_run(fleet: Fleet, old
     redis.lset(key, 0, entry.replace(old, new))
     assert "approved by api-1/ann" in str(in_store(fleet.backend))
     redis.lset(key, 0, entry)
+
+
+@pytest.mark.parametrize(("adder", "other"), [("ann", "bob"), ("bob", "ann")])
+def test_two_people_add_a_machine_whose_job_has_the_approval(fleet: Fleet, adder: str, other: str) -> None:
+    def install(number: int, approver: str, *, ok: bool = True) -> None:
+        child = fleet.child(f"{run}.go.{number}")
+        assert deciders(fleet, child) == [approver]
+        fleet.post(approver, f"tasks/{child}/approve")
+        fleet.work(f"{child}.a", ok=ok)
+        fleet.settle()
+
+    fleet.backend.leases.release("web3", BOOT)
+    fleet.flow("machine", {"a": {}}, approval=True)
+    run = fleet.release(atOnce=1, stopAfter=1)
+    install(0, "bob", ok=False)
+    fleet.post("ann", f"workflows/{run}/retry")
+    for number in range(2):
+        install(number, "bob")
+    fleet.connect("web3")
+    fleet.post(adder, f"workflows/{run}/machines", machine="web3")
+    install(2, other, ok=False)
+    fleet.post(other, f"workflows/{run}/retry")
+    install(2, adder)

@@ -305,8 +305,10 @@ def test_the_command_in_the_warning_delivers_the_old_artifact(tmp_path: Path) ->
 
 @pytest.mark.long
 def test_the_commands_name_a_drained_machine_and_its_approval(tmp_path: Path) -> None:
-    tasks = {"gate": {"content": "true", "approval": True}, "go": WEB | {"content": "true", "needs": ["gate"]}}
-    (job := tmp_path / "job.json").write_text(json.dumps({"jobId": "r", "workflow": {"tasks": tasks}}))
+    tasks = {"gate": {"job": "ask"}, "go": WEB | {"content": "true", "needs": ["gate"]}}
+    jobs = {"ask": {"a": {"content": "true", "approval": True}}, "r": tasks}
+    documents = (json.dumps({"jobId": name, "workflow": {"tasks": steps}}) for name, steps in jobs.items())
+    (job := tmp_path / "jobs.yaml").write_text("---\n" + "\n---\n".join(documents))
     with Site(tmp_path) as site:
         site.start().dts("apply", job).check_returncode()
         for name in ("web1", "web2", "db1"):
@@ -317,7 +319,8 @@ def test_the_commands_name_a_drained_machine_and_its_approval(tmp_path: Path) ->
         started = site.dts("run", "r")
         assert "1 agent without its labels\ngo does not run on web2: drained\n" in started.stderr
         with Client(site.url, token, ca=site.ca or "") as bob:
-            bob.approve(run := started.stdout.strip())
+            run = started.stdout.strip()
+            bob.approve(until(lambda: site.dts("workflow", "show", run).stderr.partition("dts approve")[2]).strip())
             assert "were drained: web2\n" in site.dts("workflow", "wait", run).stderr
             site.dts("agent", "resume", "web2").check_returncode()
             assert "only once" in site.dts("workflow", "retry", run, "--machine", "a", "--machine", "web2").stderr
