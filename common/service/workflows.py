@@ -188,6 +188,8 @@ def retry_failed(store: TaskStore, stored: StoredWorkflow, by: str, step_round: 
         return Answer.TERMINAL if workflow_status(tasks) is Status.SUCCESS else Answer.STALE_STATE
     admit_retry(store, _ids(stored.workflow_id, again))
     answers = store.retry_together(_ids(stored.workflow_id, again), by, step_round=step_round, bound=bound)
+    if stored.job_id and not stored.parent:
+        stage5.after_retry(store, _ids(stored.workflow_id, again), answers)
     if Answer.FULL in answers:
         return Answer.FULL
     return Answer.OK if any(answer.done for answer in answers) else Answer.STALE_STATE

@@ -1,11 +1,12 @@
-"""What `dts retry` and `dts workflow retry` say about older revisions of jobs. Internal."""
+"""What `dts retry` and `dts workflow retry` say about older revisions and releases. Internal."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import cache, partial
 
 from common.domain.errors import DtsError
-from common.domain.stage5.revisions import Document, older_revision_notes, retried_revisions
+from common.domain.stage5.revisions import Document, older_revision_notes, retried_runs
+from common.domain.stage5.run_warnings import NEWER_RUN, ROLLED_BACK
 from common.domain.workflows.steps import with_steps
 from dts_client.jobs import PATH
 from dts_client.resources import read_item
@@ -33,6 +34,16 @@ def revision_notes(place: TaskConnection, *, task_ids: Sequence[str] = (), workf
                 yield from (read_steps(entry["child"]) for entry in own if entry.get("child"))
 
     with suppress(DtsError):
-        revisions = (pair for run in runs() if run for pair in retried_revisions(run, read_task, read_steps))
-        return older_revision_notes(revisions, partial(read_item, place.api, PATH))
+        parts = (part for run in runs() if run for part in retried_runs(run, read_task, read_steps))
+        return older_revision_notes(parts, partial(read_item, place.api, PATH))
     return []
+
+
+def retry_warnings(place: TaskConnection, *, task_ids: Sequence[str] = (), workflow_id: str = "") -> Iterator[str]:
+    """Yield the warnings that retries have given to this workflow, or to those of these tasks."""
+    with suppress(DtsError):
+        run_ids = {workflow_id, *(task.workflow for task in map(place.tasks.get, task_ids[:CHECKED]) if task)}
+        for run_id in sorted(filter(None, run_ids)):
+            for warning in (place.tasks.workflow(run_id) or {}).get("warnings", ()):
+                if warning["kind"] in (NEWER_RUN, ROLLED_BACK):
+                    yield f"Warning: {warning['message']}."

@@ -146,7 +146,7 @@ REFUSED: Mapping[tuple[str, Answer], StoreProblem] = {
     ("submit", Answer.NOT_FOUND): StoreProblem(UNKNOWN_NEED, "it needs a task that does not exist; `taskId` names it"),
     ("cancel", Answer.TERMINAL): StoreProblem(ALREADY_FINAL, "it has ended already"),
     ("retry", Answer.STALE_STATE): StoreProblem(
-        NOT_FINAL, "it has not ended yet, or a task that needs it is ready or running"
+        NOT_FINAL, "it has not ended yet, or a task that needs it is ready or running, or waits for an approval"
     ),
     ("retry", Answer.FULL): StoreProblem(
         QUEUE_FULL,

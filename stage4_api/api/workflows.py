@@ -2,6 +2,7 @@
 
 from common.domain.errors import Unanswered, Unavailable, UnknownMethod
 from common.domain.phrases import phrase
+from common.domain.stage5.approval import why_retry_waits
 from common.domain.status import Answer, Status
 from common.domain.workflows.mistakes import warnings_about
 from common.domain.workflows.steps import with_steps
@@ -153,7 +154,8 @@ def retry_workflow(context: Context, request: Request) -> Reply:
     if not answer.done:
         raise Problem(
             NOT_FINAL,
-            "none of its tasks has failed or was cancelled so far, or a task that needs one is ready or running",
+            why_retry_waits(context.service.workflow(workflow_id))
+            or "none of its tasks has failed or was cancelled so far, or a task that needs one is ready or running",
         )
     try:
         return Reply({"workflowId": workflow_id, "status": _summary(context, workflow_id)["status"]})

@@ -102,3 +102,14 @@ def with_short_values(task: Mapping[str, Any], note: str) -> dict[str, Any]:
             for name, value in task.get(field, {}).items()
         }
     return shown
+
+
+def why_retry_waits(run: Mapping[str, Any] | None) -> str:
+    """Return the reason for a refused retry if a rollback or clean-up of this workflow awaits approval; or ''."""
+    tasks = run["tasks"] if run else ()
+    if any(task["status"] in ("FAILED", "CANCELLED") for task in tasks):
+        for task in tasks:
+            if task.get("approval") == WAITING and task.get("when") in ("failure", "always"):
+                step = task["name"].partition(".")[0]
+                return f"{step} waits for an approval. Have it approved or rejected, and retry when it has ended"
+    return ""

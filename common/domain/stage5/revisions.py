@@ -1,6 +1,6 @@
 """What commands and pages say about the revisions of jobs. Internal."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from common.domain.phrases import phrase
@@ -18,22 +18,22 @@ def commit_text(commit: str) -> str:
     return phrase("job.dirty-commit", "{} with uncommitted changes", short) if commit.endswith("-dirty") else short
 
 
-def retried_revisions(run: Document, read_task: Read, read_steps: Read) -> Iterator[tuple[str, int]]:
-    """Yield the jobs and revisions that a retry would run, also those of steps and child runs. They may repeat.
+def retried_runs(run: Document, read_task: Read, read_steps: Read) -> Iterator[Document]:
+    """Yield a run, and the steps and child runs that its retry would run.
 
     `run` is a task, or a workflow with its `steps`.
     """
-    if job := run.get("job"):
-        yield job["jobId"], job["revision"]
+    yield run
     for step in [step for step in run.get("steps", ()) if step["status"] in _RETRIED][:SEARCHED]:
         task = next((task for task in step.get("tasks", ()) if task["status"] in _RETRIED), step)
         inner = read_steps(task["child"]) if task.get("child") else task.get("taskId") and read_task(task["taskId"])
         if inner:
-            yield from retried_revisions(inner, read_task, read_steps)
+            yield from retried_runs(inner, read_task, read_steps)
 
 
-def older_revision_notes(revisions: Iterator[tuple[str, int]], read_job: Read) -> list[str]:
-    """Return a note for each of these revisions that is not the newest of its job."""
+def older_revision_notes(runs: Iterable[Document], read_job: Read) -> list[str]:
+    """Return a note for each revision of these runs that is not the newest of its job."""
+    revisions = [(run["job"]["jobId"], run["job"]["revision"]) for run in runs if run.get("job")]
     english = "A retry of {} runs revision {}; the newest is {}. To use that one, start a new run."
     return [
         phrase("job.older-revision", english, job_id, revision, job["revision"])

@@ -17,6 +17,7 @@ LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "r
 SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
 CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
 ALLOWED_FAILURE = "allowed-failure"
+ROLLED_BACK, NEWER_RUN = "rolled-back", "newer-run"
 MOST = 10
 """The most warnings that an attempt reports, and that a workflow shows of one kind."""
 LONGEST = 1000
@@ -71,6 +72,12 @@ def clean_up_skipped(step: str, when: str) -> str:
     return phrase("run-warning.clean-up", english, step, when)
 
 
+def newer_run(name: str) -> str:
+    """Return the message about the retry of a rollout after a newer one."""
+    english = "the newer run {} has succeeded, so a retry of this run can put an older release on its machines"
+    return phrase("run-warning.newer", english, name)
+
+
 def without_advice(message: str) -> str:
     """Return the part of a message about a left-out machine that is the same in each run."""
     return str(values_of(message)[0]) if id_of(message) == "later.advice" else message
@@ -84,12 +91,8 @@ def _message(record: Mapping[str, Any]) -> str:
         return clean_up_skipped(record["step"], record.get("when", "always"))
     if record["kind"] == ALLOWED_FAILURE:
         return phrase("run-warning.allowed", "{} failed, which its allowFailure permits", record["step"])
-    if record["kind"] == STALE_VALUE:
-        english = (
-            "it used the value that {} had before a retry, and was not repeated; "
-            "if that value has changed, start a new run"
-        )
-        return phrase("run-warning.stale", english, record["step"])
+    if record["kind"] in (STALE_VALUE, ROLLED_BACK, NEWER_RUN):
+        return _about_retry(record)
     if "message" in record:
         message = str(record["message"])
         phrases = {
@@ -98,6 +101,22 @@ def _message(record: Mapping[str, Any]) -> str:
         }
         return phrases.get(record["kind"], message)
     return _about_agent(record)
+
+
+def _about_retry(record: Mapping[str, Any]) -> str:
+    if record["kind"] == NEWER_RUN:
+        return newer_run(record["newer"])
+    if record["kind"] == ROLLED_BACK:
+        english = (
+            "{} ran on {}, and the retry did not repeat the tasks that had succeeded there. If it undid them, "
+            "start a new run. With `{}` on that step, a retry redoes such machines"
+        )
+        machines = ", ".join(record["machines"])
+        return phrase("run-warning.rolled-back", english, record["step"], machines, "onEach: {reached: STEP}")
+    english = (
+        "it used the value that {} had before a retry, and was not repeated; if that value has changed, start a new run"
+    )
+    return phrase("run-warning.stale", english, record["step"])
 
 
 def _about_agent(record: Mapping[str, Any]) -> str:

@@ -73,6 +73,7 @@ end
 
 -- Returns the followers of these tasks, each as {id, the task that it follows}. Returns nothing if a task that needs
 -- one of them is ready or running: a clean-up must not run beside the work that it cleans up after.
+-- The same holds if `stage5.undoes_its_run`.
 -- Also returns the tasks of workflows that need one of them, but have succeeded and are not repeated; and the set of
 -- tasks that start afresh because of a rollback.
 local function followers_of(ids)
@@ -108,6 +109,8 @@ local function followers_of(ids)
         local undone = when == 'failure' and stage5.undone_by(key_of(id))
         if undone then
           redo(undone, id)
+        elseif when == 'failure' and stage5.undoes_its_run(key_of(id), workflow) then
+          return
         end
         if status and not deleted and not seen[id] then
           if final[status] and (reason == 'SKIPPED' or when == 'always' or when == 'failure') then
@@ -221,6 +224,7 @@ local function retry(ids)
     stage5.start_afresh(key_of(id))
   end
   stage5.warn_of_stale_values(kept, reopened)
+  stage5.check_plain_rollbacks(followers)
   return 'OK'
 end
 

@@ -271,7 +271,7 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
       With several ids, 1 if some are left because the queue is full, 0 if all were retried now or before,
       and otherwise the highest code.
     """
-    from dts_tools.cli.revision_notes import revision_notes
+    from dts_tools.cli.revision_notes import retry_warnings, revision_notes
 
     _leave_to_workflow(ctx, task_ids, as_json=as_json)
     reasons, meanings = dict[str, str](), dict(_RETRIED)
@@ -282,7 +282,7 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
         reasons.update(_held_back(place, early))
         retried = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer.done]
         _note_rest(place, retried)
-        for note in revision_notes(place, task_ids=retried):
+        for note in (*revision_notes(place, task_ids=retried), *retry_warnings(place, task_ids=retried)):
             print_note(note)
         if len(task_ids) > 1 and "FULL" not in answers:
             refused = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if not answer.done]
@@ -314,13 +314,17 @@ def _invoke(ctx: click.Context, command: click.Command, **values: object) -> Non
 
 def _held_back(place: "TaskConnection", task_ids: Sequence[str]) -> dict[str, str]:
     """Return the reason for those of these refused tasks that have ended themselves."""
-    reasons = {}
+    from common.domain.stage5.approval import why_retry_waits
+
+    reasons, workflow = {}, cache(place.tasks.workflow)
     with suppress(DtsError):
         for task_id in task_ids:
             task = place.tasks.get(task_id)
             if task and task.status.final:
                 show = f": `dts workflow show {task.workflow}`" if task.workflow else ""
-                reasons[task_id] = f"refused: a task that depends on it is ready or running. Retry after its end{show}"
+                why = task.workflow and why_retry_waits(workflow(task.workflow))
+                why = why or "a task that depends on it is ready or running. Retry after its end"
+                reasons[task_id] = f"refused: {why}{show}"
     return reasons
 
 

@@ -299,7 +299,8 @@ def retry(
 
 
 def _retry_failed(place: "TaskConnection", workflow_id: str) -> None:
-    from dts_tools.cli.revision_notes import revision_notes
+    from common.domain.stage5.approval import why_retry_waits
+    from dts_tools.cli.revision_notes import retry_warnings, revision_notes
 
     notes = revision_notes(place, workflow_id=workflow_id)
     answer = place.tasks.retry_workflow(workflow_id, BY)
@@ -307,6 +308,8 @@ def _retry_failed(place: "TaskConnection", workflow_id: str) -> None:
         require_workflow(place, workflow_id)
     if answer is Answer.TERMINAL:
         raise Refused(f"{workflow_id} succeeded; `dts workflow retry --all {workflow_id}` submits it again")
+    if not answer.done and (why := why_retry_waits(place.tasks.workflow(workflow_id))):
+        raise Refused(f"nothing was retried: {why}: `dts workflow show {workflow_id}`")
     if not answer.done:
         raise Refused(
             f"nothing was retried: no task of {workflow_id} has failed so far, or a task that needs a failed one is "
@@ -314,7 +317,7 @@ def _retry_failed(place: "TaskConnection", workflow_id: str) -> None:
             f"Try again when it has ended: `dts workflow show {workflow_id}`"
         )
     print_note(f"{workflow_id} runs again.")
-    for note in notes:
+    for note in (*notes, *retry_warnings(place, workflow_id=workflow_id)):
         print_note(note)
 
 

@@ -179,6 +179,10 @@ class JobStore:
         """Record the trust of jobs that have none: by id, the digest of a trusted one, or ''."""
         self._scripts.call("decide_trust", "", [self._keys.job(one) for one in digests], list(digests.values()))
 
+    def warn_run(self, workflow_id: str, line: str) -> None:
+        """Add an encoded warning to a run, unless the run has it or has left Redis."""
+        self._scripts.call("warn_run", "", [self._store.keys.workflow(workflow_id)], [line])
+
     def _readable(self, job_id: str) -> Job | None:
         with suppress(InvalidJob):
             return stored.job if (stored := self.get(job_id)) else None

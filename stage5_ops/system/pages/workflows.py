@@ -4,6 +4,7 @@ from flask import Response, request
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.phrases import phrase
+from common.domain.stage5.approval import why_retry_waits
 from common.domain.status import Answer
 from common.service.operations import role_of
 from common.service.store_service import StoreService
@@ -33,6 +34,8 @@ def retry(visit: PageRequest) -> Response:
     if answer is Answer.NOT_FOUND:
         raise _unknown(workflow_id)
     message = FlashMessage("workflow.retried") if answer.done else FlashMessage("workflow.nothing-failed", "note")
+    if not answer.done and why_retry_waits(visit.context.service.workflow(workflow_id)):
+        message = FlashMessage("workflow.rollback-waits", "note")
     return visit.then(f"/workflows/{workflow_id}", message)
 
 

@@ -15,7 +15,9 @@ from common.domain.stage5.run_warnings import (
     ARTIFACT_DROPPED,
     CLEAN_UP_SKIPPED,
     LEFT_OUT,
+    NEWER_RUN,
     RESTARTED,
+    ROLLED_BACK,
     STALE_VALUE,
     Warnings,
 )
@@ -77,6 +79,8 @@ _WARNINGS = {
     ALLOWED_FAILURE: phrase("runner.allowed", "a step failed that is allowed to fail"),
     CLEAN_UP_SKIPPED: phrase("runner.clean-up", "a clean-up or an alarm was skipped"),
     STALE_VALUE: phrase("runner.stale", "a step used a value from before a retry"),
+    ROLLED_BACK: phrase("runner.rolled-back", "a retry did not redo machines that were rolled back"),
+    NEWER_RUN: phrase("runner.newer", "it was retried after a newer run had succeeded"),
     LEFT_OUT: phrase("runner.left-out", "a machine was left out; an operator can see which one"),
     ARTIFACT_DROPPED: phrase("runner.artifact", "an artifact was not kept; an operator can see the details"),
     RESTARTED: phrase("runner.restarted", "a command was started again after its agent was lost or stopped"),

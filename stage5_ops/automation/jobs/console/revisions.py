@@ -1,23 +1,41 @@
 """What templates look up about the revisions of jobs. Internal."""
 
 from contextlib import suppress
+from itertools import takewhile
 
 from common.domain.errors import DtsError
-from common.domain.stage5.revisions import Document, older_revision_notes, retried_revisions
+from common.domain.phrases import phrase
+from common.domain.stage5.revisions import Document, older_revision_notes, retried_runs
+from common.domain.stage5.run_warnings import newer_run
+from common.domain.status import Status
 from stage5_ops.automation.jobs.console.lookup import jobs_of
+from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest
 
 
 def retry_notes(visit: PageRequest, run: Document) -> list[str]:
-    """Return a note for each older revision that a retry of this task or workflow would run."""
+    """Return the notes about older revisions and newer rollouts for a retry of this task or workflow."""
     service = visit.context.service
 
     def read_task(task_id: str) -> Document | None:
         return {"job": task.job.document()} if (task := service.get(task_id)) and task.job else None
 
     with suppress(DtsError):
-        return older_revision_notes(retried_revisions(run, read_task, service.workflow_steps), jobs_of(visit).job)
+        parts = list(retried_runs(run, read_task, service.workflow_steps))
+        notes = older_revision_notes(parts, jobs_of(visit).job)
+        is_rollout = run.get("job") and not run.get("parent") and any(part.get("each") for part in parts)
+        return notes + (_newer_success(visit, Run.of(run)) if is_rollout else [])
     return []
+
+
+def _newer_success(visit: PageRequest, run: Run) -> list[str]:
+    """Return a note about the newest success among the job's last 100 runs, unless the run has it as a warning."""
+    page = jobs_of(visit).job_runs(run.job_id, 100)
+    listed = (Run.of({**other, "jobId": run.job_id}) for other in (page["runs"] if page else ()))
+    newer = takewhile(lambda other: other.ref != run.ref, listed)
+    messages = [newer_run(other.short_id) for other in newer if other.status is Status.SUCCESS][:1]
+    shown = [warning.message for warning in run.warnings]
+    return [phrase("run-warning.note", "Warning: {}.", message) for message in messages if message not in shown]
 
 
 def commits_of(visit: PageRequest, job_id: str) -> dict[int, str | None]:

@@ -23,6 +23,7 @@ from common.service.workflows import retry_failed
 from common.store.fields import Field
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
+from stage5_ops.automation.jobs.child_retry import is_undone
 from stage5_ops.automation.jobs.flows.run_values import RunValues, TooLarge, read_run_values, sources_of
 from stage5_ops.automation.jobs.flows.steps import End, Step, Wait
 from stage5_ops.automation.jobs.flows.usage import drop_value, read_plans
@@ -96,13 +97,15 @@ class ChildRuns:
         )
 
     def _again(self, step: Step, child: StoredWorkflow) -> Wait:
-        """After a retry of the step, go on with its child run, unless that had other values."""
+        """After a retry of the step, go on with its child run, unless that had other values or was undone."""
         status = workflow_status(self._store.members(child.only_steps()))
         if step.stored.child_succeeded == child.workflow_id or child.job_request != _digest(step):
             return self._start(step) if status.final else _waiting(child.workflow_id)
         if status not in (Status.FAILED, Status.CANCELLED):
             # Another task-manager has retried it, or the step had failed for a reason of its own.
             return Wait(fields={StoredTask.child_round.name: str(step.round)}, again=True)
+        if is_undone(self._store, child):
+            return self._start(step)
         # Nobody has named the child run, so no admin vouches for an old revision of its job.
         try:
             with acting_as(admin=False):

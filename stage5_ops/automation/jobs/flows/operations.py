@@ -1,6 +1,5 @@
 """Gives a machine the steps of a run that has left it out."""
 
-from collections.abc import Iterator
 from dataclasses import replace
 
 from common.domain.errors import InvalidWorkflow, NeedsAdmin, Unavailable
@@ -19,8 +18,7 @@ from common.service.workflows import PATH
 from common.store.left_out import agent_of
 from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.jobs.flows.machine_store import MachineTasks
-from stage5_ops.base.runs import Run
-from stage5_ops.history.runs.reader import RunReader
+from stage5_ops.automation.jobs.newer_runs import newer_runs
 
 TRIES = 5
 MOST_CHILD_RUNS = 100
@@ -130,7 +128,7 @@ class LeftOutMachines(Operations):
     def _newer_success(self, run: StoredWorkflow, machine: str) -> list[str]:
         """Return a warning if a newer run has succeeded. Raises InvalidWorkflow if that one has had the machine."""
         names = []
-        for newer in self._newer_runs(run):
+        for newer in newer_runs(self._store, run):
             if newer.status is Status.SUCCESS:
                 names.append(f"{run.job_id}#{newer.number}" if newer.number else newer.ref.id)
                 (stored,) = self._store.workflows([newer.ref.id])
@@ -139,17 +137,6 @@ class LeftOutMachines(Operations):
                     raise InvalidWorkflow(phrase("later.has-newer", english, machine, names[-1]))
         english = "the newer run {} has succeeded since, so this machine gets an older release"
         return [phrase("later.newer", english, name) for name in names[:1]]
-
-    def _newer_runs(self, run: StoredWorkflow) -> Iterator[Run]:
-        cursor = ""
-        while run.job_id:
-            page = RunReader(self._store).page(run.job_id, 50, cursor)
-            for other in page.runs:
-                if other.ref.id == run.workflow_id:
-                    return
-                yield other
-            if not (cursor := page.cursor):
-                return
 
 
 def _incomplete(run: StoredWorkflow) -> InvalidWorkflow:

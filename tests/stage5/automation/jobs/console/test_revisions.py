@@ -4,6 +4,7 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.store import JobStore, Writer
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, play, put
+from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
 
@@ -39,3 +40,29 @@ def test_a_request_for_approval_has_the_commit(browser: Browser, backend: Consol
     JobStore(backend.store).put("asks", job, Writer("ada", admin=True, commit="ab" * 20))
     run = StoreJobs.on(backend.service).run_job("asks", {}, "ada")["workflowId"]
     assert "commit abababab<" in browser.get(f"/approvals/{run}.a").text
+
+
+def test_a_newer_rollout_is_named_before_the_retry_and_to_its_approver(
+    browser: Browser, backend: ConsoleBackend
+) -> None:
+    flows = Flows(backend.store.redis)
+    flows.put_flow("release", {"deploy": {"onEach": ["agent-1"], "approval": True}})
+    runs, note = [], "the newer run release#2 has succeeded"
+    for ok in (False, True, False):
+        runs.append(run := flows.run("release"))
+        flows.settle()
+        flows.approvals.approve_task(f"{run}.deploy.0", BOB)
+        flows.finish(f"{run}.deploy.0", ok=ok)
+    assert [note in browser.get(f"/workflows/{run}").text for run in runs] == [True, False, False]
+    flows.service.retry_workflow(runs[0], ANN)
+    flows.settle()
+    assert note in browser.get(f"/approvals/{runs[0]}.deploy.0").text
+
+
+def test_the_retry_button_says_that_a_rollback_awaits_approval(browser: Browser, backend: ConsoleBackend) -> None:
+    flows = Flows(backend.store.redis)
+    flows.put_flow("release", {"deploy": {}, "undo": {"needs": "deploy", "when": "failure", "approval": True}})
+    run = flows.run("release")
+    flows.finish(f"{run}.deploy", ok=False)
+    browser.post(f"/workflows/{run}/retry")
+    assert "a rollback or clean-up waits for an approval" in browser.get(f"/workflows/{run}").text

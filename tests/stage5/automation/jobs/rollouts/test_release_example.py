@@ -56,3 +56,25 @@ def test_the_release_stops_at_a_broken_machine_rolls_back_and_goes_on_after_a_re
         assert ended["status"] == "SUCCESS"
         installs = [site.dts("logs", f"{task['child']}.install").stdout for task in ended["tasks"] if task.get("child")]
         assert installs == [f"installed shop-1.4.2.tar.gz on web{number}\n" for number in (1, 2, 3)]
+
+
+@pytest.mark.long
+def test_the_retry_of_an_old_release_warns_of_the_newer_one_and_of_its_rollback(tmp_path: Path) -> None:
+    (tmp_path / "job.yaml").write_text(f"""
+jobId: release
+workflow:
+  tasks:
+    install: {{content: date, onEach: [web1]}}
+    check: {{content: test -e {tmp_path}/mended, needs: install}}
+    undo: {{content: date, onEach: [web1], needs: check, when: failure}}
+""")
+    with Site(tmp_path) as site:
+        site.start()
+        site.wait_for(site.agent("web1").join(site.url, site.token("role=web")))
+        site.dts("apply", str(tmp_path / "job.yaml")).check_returncode()
+        site.dts("run", "release", "--wait")
+        (tmp_path / "mended").touch()
+        site.dts("run", "release", "--wait").check_returncode()
+        said = site.dts("workflow", "retry", "release#1").stderr
+    assert "Warning: undo ran on web1" in said
+    assert "Warning: the newer run release#2 has succeeded" in said
