@@ -19,13 +19,14 @@ local function first_rank(runs)
 end
 
 local function of_job(id)
-  local job, found, ended = space .. 'job:' .. id, {}, false
+  local job, found, listed, ended = space .. 'job:' .. id, {}, {}, false
   local first = first_rank(job .. ':runs')
   local names = redis.call('ZREVRANGE', job .. ':runs', first, first + count)
   local last = names[count + 1] and names[count]
   local more = last and string.format('%.0f:', tonumber(redis.call('ZSCORE', job .. ':runs', last))) .. last or ''
   for i = 1, math.min(#names, count) do
     local run = read_run(names[i], detail)
+    listed[names[i]] = run
     ended = ended or run and not run.open
     if run and (detail ~= 'ended' or ended) then
       found[#found + 1] = run
@@ -36,7 +37,8 @@ local function of_job(id)
   end
   if not ended and after == '' and #names < count then
     local name, status, finished = unpack(fields(job, 'purgedRun', 'purgedStatus', 'purgedFinishedAt'), 1, 3)
-    if name and index[status] then
+    -- A retry can have brought that run back from the archive.
+    if name and index[status] and not listed[name] then
       found[#found + 1] = { run = name, deleted = true, finishedAt = finished, tasks = { { status, '', true } },
         warnings = fields(job, 'purgedWarnings')[1] or nil }
     end

@@ -141,6 +141,15 @@ def test_a_retry_warns_of_an_archived_step_that_keeps_an_earlier_value(office: N
         assert [warning["kind"] for warning in shown["warnings"]] == ["stale-value"]
 
 
+def test_a_retried_run_is_listed_once(office: Nesting) -> None:
+    office.flow("load", {"a": {}})
+    run = office.start("load")
+    office.finish(f"{run}.a", ok=False)
+    office.settle()
+    office.post("ann", f"workflows/{run}/retry")
+    assert [shown["workflowId"] for shown in office.get("jobs/load/runs")["runs"]] == [run]
+
+
 def test_an_allowed_failure_stays_a_warning_in_the_archive(office: Nesting) -> None:
     office.flow("inner", {"lint": {"allowFailure": True}})
     office.flow("outer", {"go": {"job": "inner"}})

@@ -21,6 +21,7 @@ from stage5_ops.history.archive.moving.mover import Mover
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.needs import NeedsRestorer
 from stage5_ops.history.archive.reading.store import ArchivedStore
+from stage5_ops.history.runs.reader import RunReader
 from tests.stage5.access.trust.office import MENDED, SHIP
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.automation.approvals.conftest import Store, Team
@@ -241,6 +242,7 @@ def test_the_run_comes_back_from_the_archive(flows: Flows, local_archive: Archiv
     mover.settle()
     assert not flows.redis.hexists(f"task:{run}.build", "content")
     add(flows, run)
+    assert [listed.ref.id for listed in RunReader(store).page("release", 10).runs] == [run]
     for _ in range(4):
         mover.settle()
         NeedsRestorer(store, local_archive).step()
