@@ -179,7 +179,8 @@ class WorkflowOperations(TaskWriter):
         own = encode_job(run) if (run := workflow.job_run) else []
         own += trust.workflow_fields()
         if warnings := left_out_warnings(self._redis, self.keys, workflow_id, workflow, each):
-            own += ["warnings", warnings]
+            # The cause of a child run can have warnings too.
+            own += ["warnings", dict(zip(own[::2], own[1::2], strict=True)).get("warnings", "") + warnings]
         own += ["lateAfter", str(workflow.late_after)] if workflow.late_after else []
         args += [len(own), *own]
         noted = [*NOTIFIES, "workflow"] if workflow.notify or self._limits.notified else []

@@ -14,6 +14,7 @@ from common.domain.phrases import id_of, phrase, values_of
 from dts_client.status import RunWarning
 
 LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "restarted"
+OTHER_MACHINE = "other-machine"
 SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
 CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
 ALLOWED_FAILURE = "allowed-failure"
@@ -123,6 +124,12 @@ def _about_agent(record: Mapping[str, Any]) -> str:
     agent = record["agent"]
     if record["kind"] == ARTIFACT_DROPPED:
         return upload_lost(agent)
+    if record["kind"] == OTHER_MACHINE:
+        english = (
+            "{} does not run on {}, which lacks {}, but on another machine. "
+            "Correct the labels; if this is intended, name that machine with the label dts.agent"
+        )
+        return phrase("run-warning.other-machine", english, record["step"], agent, record["lacks"])
     if record["kind"] == RESTARTED:
         english = "it was started again after its agent {} was lost or stopped, so some work may have been done twice"
         return phrase("run-warning.restarted", english, agent)

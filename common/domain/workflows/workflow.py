@@ -106,6 +106,12 @@ class Workflow(MayBeRun):
             if (source := self.tasks.get(task.reached)) and (source.reached or not source.on_each):
                 english = "{} does not choose machines; name the step that has `onEach: true`, or a list of agents"
                 raise BadField(("tasks", name, "onEach", "reached"), phrase("reference.reached", english, task.reached))
+            if source and task.when == "success":
+                english = (
+                    "this step would run after a successful rollout. For a rollback, write `when: failure`; "
+                    "for a clean-up, `when: always`; for a further step, the same `onEach` as in {}"
+                )
+                raise BadField(("tasks", name, "when"), phrase("reference.reached-when", english, task.reached))
             if source and source.allow_failure and task.when == "failure" and task.needs == [task.reached]:
                 english = "this step would never run, because {} has allowFailure; remove that, or this step"
                 raise BadField(("tasks", name, "when"), phrase("reference.never-fails", english, repr(task.reached)))

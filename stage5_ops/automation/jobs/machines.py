@@ -7,8 +7,9 @@ from functools import cache
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.phrases import phrase
+from common.domain.stage5.run_warnings import OTHER_MACHINE, encode_warnings
 from common.domain.stage5.steps import KeptRevision, StepPlan
-from common.domain.workflows.expansion import AGENT_LABEL, MACHINE, pinned_to
+from common.domain.workflows.expansion import AGENT_LABEL, MACHINE, pinned_to, task_id_of
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
@@ -23,7 +24,7 @@ from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
 _OF_STEP = (
-    *(StoredTask.workflow_id, StoredTask.plan_json, StoredTask.title),
+    *(StoredTask.task_id, StoredTask.workflow_id, StoredTask.plan_json, StoredTask.title),
     *(StoredTask.machine_labels_json, StoredTask.retried_by),
 )
 
@@ -38,6 +39,9 @@ class Machine:
     revisions: Mapping[str, KeptRevision]
     retried: bool
     """Whether somebody has retried a step around the child run."""
+    rollout_id: str = ""
+    step: str = ""
+    """The step of the workflow `rollout_id` that has chosen this machine."""
 
     def jobs(self, store: TaskStore) -> Lookup:
         """Return a lookup for the revisions of the rollout. It raises InvalidWorkflow if one can't run any more."""
@@ -64,6 +68,9 @@ class Machine:
         for step in written.tasks.values():
             if step.job:
                 check_labels_known(find(lookup, step.job), step)
+        if run.job_run and (warnings := self._warnings(store, run)):
+            cause = (*run.job_run.cause, StoredWorkflow.warnings_json.name, warnings)
+            run = run.as_run(replace(run.job_run, cause=cause))
         return run.model_copy(update={"tasks": {name: self._placed(store, step) for name, step in run.tasks.items()}})
 
     def _placed(self, store: TaskStore, step: WorkflowTaskSpec) -> WorkflowTaskSpec:
@@ -74,6 +81,29 @@ class Machine:
                 english = "{} lacks the labels of the secret {}. Give them to it or to the step {}, and start a new run"
                 raise InvalidWorkflow(phrase("nested.secret-labels", english, self.agent_id, name, step.name))
         return step.model_copy(update={"env": step.env | {MACHINE: self.agent_id}, **pin})
+
+    def _warnings(self, store: TaskStore, run: Workflow) -> str:
+        """Return the warnings about steps whose labels fit other machines of the rollout, but not this one."""
+        away = {
+            name: step.labels.items()
+            for name, step in run.tasks.items()
+            if not (self._has(step.labels) or step.on_each or AGENT_LABEL in step.labels)
+        }
+        others, records = self._labels_in_rollout(store) if away else [], []
+        for name, wanted in away.items():
+            if any(wanted <= labels.items() for labels in others):
+                lacks = ", ".join(map("=".join, sorted(wanted - self.labels.items())))
+                records.append({"kind": OTHER_MACHINE, "step": name, "agent": self.agent_id, "lacks": lacks})
+        return encode_warnings(records)
+
+    def _labels_in_rollout(self, store: TaskStore) -> list[dict[str, str]]:
+        """Return the labels of each machine when it was chosen, or its present ones if its task is archived."""
+        (outer,) = store.workflows([self.rollout_id])
+        agents = outer.each[self.step]["agents"] if outer else []
+        task_ids = [task_id_of(self.rollout_id, f"{self.step}.{number}") for number in range(len(agents))]
+        texts = [task.machine_labels_json for task in read_tasks(store, task_ids, StoredTask.machine_labels_json)]
+        leases = store.leases([agent for agent, text in zip(agents, texts, strict=True) if not text])
+        return [json.loads(text) for text in (*texts, *(lease.get("labels") for lease in leases.values())) if text]
 
     def _has(self, labels: Mapping[str, str]) -> bool:
         return labels.items() <= {**self.labels, AGENT_LABEL: self.agent_id}.items()
@@ -94,7 +124,8 @@ def machine_of(steps: Sequence[StoredTask]) -> Machine | None:
         if step.machine_labels_json:
             retried = any(outer.retried_by is not None for outer in steps)
             revisions = StepPlan.parse(step.plan_json).revisions
-            return Machine(step.title or "", json.loads(step.machine_labels_json), revisions, retried)
+            labels, name = json.loads(step.machine_labels_json), step.task_id.split(".")[-2]
+            return Machine(step.title or "", labels, revisions, retried, step.workflow_id, name)
     return None
 
 

@@ -5,6 +5,7 @@ from typing import TypedDict
 
 from common.domain.formatting import json_object
 from common.domain.stage5.run_warnings import LEFT_OUT
+from common.domain.status import Status
 from common.domain.workflows.steps import first_failure, steps_of
 from common.service.operations import Document
 from common.service.workflows import task_documents
@@ -19,9 +20,11 @@ class ChildSteps(TypedDict):
     """What the table needs besides the outer run."""
 
     steps: dict[str, list[Document]]
-    """The steps of each child run, by its id. A fan-out has no `tasks`."""
+    """The steps of each child run, by its id. A fan-out has no `tasks`, and its first agents in `agent`."""
     leftOut: dict[str, list[str]]
     """The machines that each step of the outer run has left out with a warning, and has not got since."""
+    rollbacks: dict[str, str]
+    """SUCCESS or FAILED, by the id of each child run whose machine has had a rollback."""
 
 
 def read_child_steps(store: TaskStore, workflow_id: str, child_ids: Sequence[str]) -> ChildSteps:
@@ -29,17 +32,38 @@ def read_child_steps(store: TaskStore, workflow_id: str, child_ids: Sequence[str
     outer, *found = store.workflows([workflow_id, *child_ids])
     own = set(outer.task_ids if outer else ())
     children = [child.only_steps() for child in found if child and child.parent in own]
+    rollbacks = _rollbacks(store, outer, children) if outer else {}
     children = [child for child in children if len(child.names) <= MOST_TASKS]
     steps = {
         child.workflow_id: [_without_tasks(step) for step in steps_of(task_documents(child, tasks))]
         for child, tasks in zip(children, store.members_of_each(children), strict=True)
     }
-    return {"steps": steps, "leftOut": _left_out(outer) if outer else {}}
+    return {"steps": steps, "leftOut": _left_out(outer) if outer else {}, "rollbacks": rollbacks}
+
+
+def _rollbacks(store: TaskStore, run: StoredWorkflow, children: Sequence[StoredWorkflow]) -> dict[str, str]:
+    child_ids = {(str(child.parent).split(".")[-2], child.machine): child.workflow_id for child in children}
+    undoes = {
+        f"{step}.{number}": child_id
+        for step, each in run.each.items()
+        for number, machine in enumerate(each["agents"])
+        if (child_id := child_ids.get((each.get("reached", ""), machine)))
+    }
+    tasks = store.members(StoredWorkflow(run.fields | {"tasks": " ".join(undoes)})) if undoes else []
+    # Of several rollbacks of one machine, a failed one counts.
+    return {
+        undoes[task.name]: status
+        for status in (Status.SUCCESS, Status.FAILED)
+        for task in tasks
+        if task.when == "failure" and task.status is status
+    }
 
 
 def _without_tasks(step: Document) -> Document:
     shown = first_failure([step]) or step
-    return {name: value for name, value in step.items() if name != "tasks"} | {"taskId": shown["taskId"]}
+    agents = sorted({task["agent"] for task in step.get("tasks", [step]) if task["agent"]})
+    summary = {"taskId": shown["taskId"], "agent": ", ".join([*agents[:3], "…"] if agents[3:] else agents)}
+    return {name: value for name, value in step.items() if name != "tasks"} | summary
 
 
 def _left_out(run: StoredWorkflow) -> dict[str, list[str]]:

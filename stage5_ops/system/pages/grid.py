@@ -20,6 +20,8 @@ class Grid:
     cells: Mapping[str, Mapping[str, Entry]]
     """The steps of the child runs, by the name of the row's task and then by their own name."""
     left_out: Sequence[str]
+    rollbacks: Mapping[str, str]
+    """See ChildSteps."""
 
     @property
     def columns(self) -> list[str]:
@@ -51,7 +53,10 @@ def read_grids(service: TaskService, workflow: Entry, opened: str) -> dict[str, 
 
     return {
         step["name"]: Grid(
-            step, {task["name"]: cells(task) for task in step["tasks"]}, found["leftOut"].get(step["name"], ())
+            step,
+            {task["name"]: cells(task) for task in step["tasks"]},
+            found["leftOut"].get(step["name"], ()),
+            found["rollbacks"],
         )
         for step in steps
     }

@@ -194,9 +194,9 @@ class RunnerService(ServiceProxy):
 
     def child_steps(self, workflow_id: str, child_ids: Sequence[str]) -> ChildSteps:
         own = [child for child in child_ids if self._owns("workflow", workflow_id) and self._owns("workflow", child)]
-        found = self._runs.child_steps(workflow_id, own)["steps"]
-        shown = {child: views.workflow_view({"steps": steps})["steps"] for child, steps in found.items()}
-        return {"steps": shown, "leftOut": {}}
+        found = self._runs.child_steps(workflow_id, own)
+        shown = {child: views.workflow_view({"steps": steps})["steps"] for child, steps in found["steps"].items()}
+        return {"steps": shown, "leftOut": {}, "rollbacks": found["rollbacks"]}
 
     def cancel_workflow(self, workflow_id: str, by: str, spared: str = "always") -> Answer:
         if not self._owns("workflow", workflow_id):

@@ -16,6 +16,7 @@ from common.domain.stage5.run_warnings import (
     CLEAN_UP_SKIPPED,
     LEFT_OUT,
     NEWER_RUN,
+    OTHER_MACHINE,
     RESTARTED,
     ROLLED_BACK,
     STALE_VALUE,
@@ -83,6 +84,7 @@ _WARNINGS = {
     NEWER_RUN: phrase("runner.newer", "it was retried after a newer run had succeeded"),
     LEFT_OUT: phrase("runner.left-out", "a machine was left out; an operator can see which one"),
     ARTIFACT_DROPPED: phrase("runner.artifact", "an artifact was not kept; an operator can see the details"),
+    OTHER_MACHINE: phrase("runner.other-machine", "a step for one machine runs on another one"),
     RESTARTED: phrase("runner.restarted", "a command was started again after its agent was lost or stopped"),
 }
 

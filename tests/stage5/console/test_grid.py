@@ -115,6 +115,29 @@ def test_a_runner_sees_only_the_child_runs_of_its_jobs(
     assert bool(StoreRuns.on(RunnerService(flows.service, "sales", jobs)).child_steps(run, [child])["steps"]) == allowed
 
 
+@pytest.mark.parametrize("archived", [False, True])
+def test_rows_show_their_rollback_and_cells_another_machine(
+    flows: Flows, browser: Browser, local_archive: Archive, archived: bool
+) -> None:
+    for name, labels in {"web1": WEB, "web2": WEB, "lb": {"role": "lb"}}.items():
+        flows.backend.leases.take(name, BOOT, 600, {"labels": json.dumps(labels)})
+    flows.put_flow("one", {"drain": {"labels": {"role": "lb"}}, "install": {"needs": "drain"}})
+    undo = {"onEach": {"reached": "deploy"}, "when": "failure", "atOnce": 1}
+    flows.put_flow("release", {"deploy": {"job": "one", "onEach": True, "labels": WEB, "atOnce": 1}, "undo": undo})
+    run = flows.run("release")
+    for machine in ("lb", "web1", "lb", "web2", "web1", "web2"):
+        flows.backend.ends(flows.backend.run(flows.ready()[0], machine), failed(2, "") if machine == "web2" else None)
+    flows.settle()
+    if archived:
+        Mover(flows.store, local_archive, "m1", STUB_LEAVES).settle()
+    assert list(links(browser.get(f"/workflows/{run}").text)) == [
+        *("web2: rollback failed", "web2 drain on lb: Success", "web2 install: Failed"),
+        *("web1: rolled back", "web1 drain on lb: Success", "web1 install: Success"),
+    ]
+    browser.post(f"/workflows/{run}/retry")
+    assert "rolled back" not in browser.get(f"/workflows/{run}").text
+
+
 def test_of_200_machines_one_page_is_read_in_one_batch(flows: Flows, browser: Browser) -> None:
     run = release(flows, 200)
     with patch.object(flows.store, "members_of_each", wraps=flows.store.members_of_each) as reads:

@@ -148,6 +148,7 @@ def test_the_machines_that_are_redone_need_a_new_approval(flows: Flows) -> None:
         ({"onEach": {"reached": "delpoy"}}, "onEach.reached: there is no task 'delpoy'"),
         ({"onEach": {"reached": "build"}}, "onEach.reached: build does not choose machines"),
         ({"onEach": {"reached": "deploy", "at": "/a"}}, "onEach.at"),
+        ({"when": "success"}, "write `when: failure`"),
         ({"atOnce": [1, 2]}, "atOnce: can't be a list"),
         ({"labels": {"role": "db"}}, "web3: has no label role=db"),
     ],

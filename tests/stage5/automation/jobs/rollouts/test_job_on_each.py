@@ -87,6 +87,34 @@ def test_steps_stay_on_their_machine_at_any_depth_unless_they_choose_others(flee
     assert (fleet.place(f"{child}.away"), fleet.place(f"{child}.all.0")) == ((None, "web2"), ("lb", "web2"))
 
 
+@pytest.mark.parametrize("deep", [False, True])
+def test_a_step_that_fits_only_other_machines_of_the_rollout_gives_a_warning(fleet: Fleet, deep: bool) -> None:
+    fleet.connect("fast", WEB | {"disk": "ssd"})
+    fleet.connect("lb", {"role": "balancer"})
+    labels = {"install": WEB | {"disk": "ssd"}, "drain": {"role": "balancer"}, "note": {"dts.agent": "fast"}}
+    fleet.flow("steps", {name: PLAIN | {"labels": wanted} for name, wanted in labels.items()})
+    fleet.flow("machine", {"in": {"job": "steps"}})
+    run = fleet.release(job="machine" if deep else "steps", onEach=["fast", "web2"])
+    for number in (0, 1):
+        child = fleet.child(f"{run}.go.{number}")
+        child = fleet.child(f"{child}.in") if deep else child
+        for name in labels:
+            fleet.work(f"{child}.{name}", on="lb" if name == "drain" else "fast")
+    fleet.settle()
+    (warning,) = fleet.get(f"workflows/{run}")["warnings"]
+    assert warning["kind"] == "other-machine"
+    assert "install does not run on web2, which lacks disk=ssd" in warning["message"]
+
+
+def test_a_child_run_keeps_that_warning_beside_one_about_a_left_out_machine(fleet: Fleet) -> None:
+    fleet.connect("fast", WEB | {"disk": "ssd"})
+    fleet.store.redis.delete(fleet.store.keys.agent("web3"))
+    fleet.flow("machine", {"a": PLAIN | {"labels": {"disk": "ssd"}}, "all": PLAIN | {"onEach": True}})
+    child = fleet.child(fleet.release(onEach=["fast", "web2"]) + ".go.1")
+    kinds = [warning["kind"] for warning in fleet.get(f"workflows/{child}")["warnings"]]
+    assert kinds == ["other-machine", "agent-left-out"]
+
+
 def test_a_machine_that_is_gone_or_relabelled_does_not_pass_its_steps_on(fleet: Fleet) -> None:
     fleet.flow("machine", {"a": PLAIN | {"labels": WEB, "onAgentLost": "requeue"}})
     run = fleet.release(onEach=["web3", "web1"], labels={})
