@@ -41,7 +41,7 @@ def main() -> None:
     services.UNTIL_WOKEN, services.RECOVERED_AFTER = 0.5, 0.0
     vars(import_module("stage5_ops.system.problems.store"))["ABANDONED"] = 8.0
     vars(import_module("stage5_ops.base.agent_api.protocol"))["LONGEST_WAIT"] = 3.0
-    vars(import_module("stage5_ops.agents.presence.store"))["renew_every"] = lambda _: 1.0
+    vars(import_module("stage5_ops.agents.presence.store"))["renew_every"] = lambda *_: 1.0
 
 
 if __name__ == "sitecustomize":
