@@ -99,6 +99,8 @@ class Task:
     late: bool = False
     trusted: bool = False
     """Whether an admin submitted it, or wrote what it runs."""
+    project: str = "default"
+    """The project that it belongs to."""
     warnings: tuple[RunWarning, ...] = ()
     """What it has lost, if it succeeded with warnings."""
 
@@ -139,6 +141,7 @@ def task_of(document: Mapping[str, Any]) -> Task:
         job, state["late"] = fields.pop("job", None), bool(fields.pop("late", False))
         state["warnings"] = warnings_of({"warnings": fields.pop("warnings", None)})
         state["trusted"] = bool(fields.pop("trusted", False))
+        state["project"] = fields.pop("project", None) or "default"
         state["job"] = job and JobRun(
             job["jobId"],
             job["revision"],

@@ -15,6 +15,7 @@
     │   ├── UnknownMethod     the called process lacks an operation, because it has another version
     │   ├── NotAllowed        the caller is unknown or lacks the permission
     │   │   └── NeedsAdmin    only an admin may change this object
+    │   ├── NeedsProject      the request names no project, or an unknown one
     │   ├── QueueFull         too many tasks wait already
     │   └── BadSetting        a setting is invalid
     ├── TaskFailed            the task has ended without success (raised by clients that ask for its value)
@@ -52,6 +53,7 @@ __all__ = [
     "InvalidTask",
     "InvalidWorkflow",
     "NeedsAdmin",
+    "NeedsProject",
     "NotAllowed",
     "Outdated",
     "QueueFull",
@@ -91,6 +93,10 @@ class InvalidCalendar(Rejected):
 
 class NeedsAdmin(NotAllowed):
     """The caller may change such objects, but this one needs the role admin."""
+
+
+class NeedsProject(Rejected):
+    """The request must say which project it means, or has named one that does not exist."""
 
 
 class QueueFull(Rejected):

@@ -19,6 +19,7 @@ from common.domain.stage5.approval import ONLY_JOBS
 from common.domain.stage5.attempt_paths import NO_PATHS, AttemptPaths
 from common.domain.stage5.files import check_projects
 from common.domain.stage5.job_run import JobRun, MayBeRun
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.run_warnings import Warnings
 from common.domain.stage5.secret_values import NO_SECRETS, SecretValues
 from common.domain.stage5.trust import UNTRUSTED, Trust
@@ -157,6 +158,8 @@ class Task:
     """Whether it was marked as late."""
     warnings: Warnings = field(default=(), kw_only=True)
     """What it has lost, if it succeeded with warnings."""
+    project: str = field(default=DEFAULT_PROJECT, kw_only=True)
+    """The project that it belongs to (stage 5)."""
     secret_values: SecretValues = field(default=NO_SECRETS, kw_only=True, repr=False, compare=False)
     """The values of its secrets, by their names. Only agents get this, with the permission to start."""
     run_variables: Mapping[str, str] = field(default_factory=dict, kw_only=True, repr=False, compare=False)

@@ -10,6 +10,8 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, replace
 
+from common.domain.rights import Rights
+
 _FORM = re.compile(r"(?!ff)([0-9a-f]{2})-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})(-.*)?")
 _MEMBER = re.compile(r"[a-z0-9][a-z0-9_*/@-]{0,255}=[ -+\--<>-~]{1,256}")
 MOST_MEMBERS, LONGEST_STATE = 32, 512
@@ -38,6 +40,10 @@ class Caller:
     """Whether others on the network could read the request, or its answer, somewhere on its way."""
     admin: bool | None = None
     """Whether it comes from an admin. None stands for this process itself."""
+    rights: Rights | None = None
+    """Stage 5: its roles, if it is limited to projects or has chosen one."""
+    scope: frozenset[str] | None = None
+    """Stage 5: the projects that this call may read or change. None stands for the whole server."""
 
     @property
     def trusted(self) -> bool:

@@ -60,6 +60,8 @@ FROM_PARAMETER = "from"
 """{from: NAME} in the env, labels or command of a job."""
 JOINED_AGENTS, JOBS, ARCHIVE = "joined-agents", "jobs", "archive"
 APPROVAL, HOOK, ALLOW_EMPTY = "approval", "hook", "allowEmpty"
+PROJECTS = "projects"
+"""The projects of teams. PROJECT is a Python project."""
 PARAMS_0_7 = "params-0.7"
 NOTIFY_SECRET = "notify:secret"  # noqa: S105
 STAGE_5_FEATURES = frozenset(
@@ -75,7 +77,7 @@ STAGE_5_FEATURES = frozenset(
         ALLOW_EMPTY,
         PARAMS_0_7,
     }
-) | {STEPS, RELEASES, DEFAULT, SHARED, FROM_PARAMETER}
+) | {STEPS, RELEASES, DEFAULT, SHARED, FROM_PARAMETER, PROJECTS}
 """The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""
 FIELDS = (
     *(name for name in map(to_camel, TaskSpec.model_fields) if name not in {*STAGE_5_FIELDS, *SERVER_FIELDS}),

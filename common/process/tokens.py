@@ -17,11 +17,12 @@ import threading
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
-from enum import StrEnum
 from pathlib import Path
 
 from common.clock import Clock
 from common.domain.errors import BadSetting
+from common.domain.rights import Grant, Rights
+from common.domain.rights import Role as Role  # noqa: PLC0414  a released name
 from common.domain.stage5.job_patterns import checked_patterns
 from common.domain.text import decode_by_bom, trimmed
 
@@ -30,23 +31,6 @@ log = logging.getLogger("dts.tokens")
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 POLL_INTERVAL = 1.0
 """How often, in seconds, to check whether the file has changed."""
-
-
-class Role(StrEnum):
-    """The permissions of a token. Operator includes viewer and runner, and admin includes all."""
-
-    VIEWER = "viewer"
-    """Read only."""
-    OPERATOR = "operator"
-    """Also submit, cancel and retry tasks."""
-    ADMIN = "admin"
-    """Also drain and resume agents, read the audit log, and manage stored tokens."""
-    RUNNER = "runner"
-    """Only run some jobs, and read and cancel their runs. Stage 5 has the rules for it."""
-
-    def covers(self, needed: "Role") -> bool:
-        """Return whether this role includes the permissions of `needed`."""
-        return self in (needed, Role.ADMIN) or (self == Role.OPERATOR and needed != Role.ADMIN)
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +45,13 @@ class Token:
     """Whether it is in the store, and not in a file."""
     jobs: tuple[str, ...] = ()
     """The patterns of a runner's jobs."""
+    grants: tuple[Grant, ...] = ()
+    """Its roles, if one of them holds only in a project. `role` is then the highest of them. Internal."""
+
+    @property
+    def rights(self) -> Rights:
+        """What it may do, and where. Internal."""
+        return Rights(self.grants or (Grant(self.role, jobs=self.jobs),))
 
     def expired(self, now: float) -> bool:
         """Return whether it has expired. `now` is in seconds since 1970."""

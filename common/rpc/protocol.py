@@ -33,6 +33,7 @@ REMOTE_ERRORS: tuple[type[DtsError], ...] = (
     errors.InvalidCalendar,
     InvalidBundle,
     errors.NeedsAdmin,
+    errors.NeedsProject,
     errors.QueueFull,
     errors.BadMessage,
     errors.UnsafeServer,
@@ -53,6 +54,8 @@ ADDRESS = "address"
 """The argument with the address where that request came from."""
 ADMIN = "callerIsAdmin"
 """The argument that says that this request came from an admin."""
+RIGHTS, SCOPE = "callerRights", "callerScope"
+"""The arguments with the roles of a caller who has projects, and with the projects of this call."""
 TRACE = "traceparent"
 """The argument with the trace to which it belongs."""
 TRACE_STATE = "tracestate"
@@ -164,6 +167,8 @@ def encode_request(arguments: dict[str, Any]) -> bytes:
     """Encode the arguments of a call, with the current request id, its address and its trace."""
     who = caller.get()
     about = {REQUEST: request.get(), ADDRESS: who.address, TRACE: who.traceparent, TRACE_STATE: who.tracestate}
+    if who.rights:
+        arguments = {**arguments, RIGHTS: who.rights.grants, SCOPE: who.scope}
     return to_json({**arguments, **{name: value for name, value in {**about, ADMIN: who.admin}.items() if value}})
 
 

@@ -5,11 +5,13 @@ import socket
 import ssl
 import threading
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from common.clock import Clock
 from common.domain.errors import BadSetting, DtsError, UnknownMethod
+from common.domain.rights import Rights
 from common.domain.tracing import Caller
 from common.process.logs import request_context
 from common.process.service import Service
@@ -18,6 +20,8 @@ from common.rpc.protocol import (
     ADDRESS,
     ADMIN,
     REQUEST,
+    RIGHTS,
+    SCOPE,
     TRACE,
     TRACE_STATE,
     UNKNOWN_METHOD,
@@ -141,6 +145,9 @@ class RpcServer(Service):
         who = Caller(str(arguments.pop(ADDRESS, "")), exposed=exposed, admin=admin).in_trace(
             str(arguments.pop(TRACE, "")), str(arguments.pop(TRACE_STATE, ""))
         )
+        if RIGHTS in arguments:
+            rights, scope = Rights.of(arguments.pop(RIGHTS)), arguments.pop(SCOPE)
+            who = replace(who, rights=rights, scope=None if scope is None else frozenset(scope))
         with request_context(str(arguments.pop(REQUEST, "")), who):
             return encode_response(call(arguments))
 

@@ -20,6 +20,7 @@ from common.domain.phrases import phrase, values_of, with_phrases
 from common.domain.result import Reason, Result
 from common.domain.stage5.approval import approval_decision, expired_text
 from common.domain.stage5.job_run import JobRun, MayBeRun
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.trust import REFUSE, RUN, TRUSTED, UNTRUSTED, callers_trust
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
@@ -80,6 +81,7 @@ def task_document(task: Task) -> dict[str, Any]:
         "late": task.late,
         "warnings": warning_documents(task.warnings),
         "trusted": task.trust.trusted,
+        "project": task.project,
     }
 
 
@@ -123,6 +125,7 @@ def task_from_document(document: Mapping[str, Any]) -> Task:
             warnings=warnings_of(document),
             job=JobRun.of(document["job"]) if document.get("job") else None,
             trust=TRUSTED if document.get("trusted") else UNTRUSTED,
+            project=document.get("project") or DEFAULT_PROJECT,
         )
     except (KeyError, ValueError, TypeError) as error:
         raise Unanswered(f"the answer is not a task: {error!r}") from error

@@ -1,7 +1,7 @@
 """Declares operations: `@reads` or `@changes` on the method that carries one out on the store.
 
     class StoreSchedules(Operations):
-        @changes("schedule.pause", Role.OPERATOR, "POST /api/v1/schedules/{scheduleId}/pause", result=CHANGED)
+        @changes("schedule.pause", Role.OPERATOR, "POST /api/v1/schedules/{scheduleId}/pause", project=From.NAME)
         def pause_schedule(self, schedule_id: str, by: str, until: str | None = None) -> ChangeResult:
 
 The audit log, RPC (stage4_api.manager.service), routes (stage4_api.api.operation_routes), and the roles and the cache
@@ -10,6 +10,7 @@ of the console all read these declarations.
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import StrEnum, auto
 from functools import wraps
 from inspect import Signature, getdoc, signature
 from typing import Any, ClassVar, Self, TypedDict, TypeVar, Unpack, cast
@@ -28,6 +29,27 @@ Document = dict[str, Any]
 """A JSON object."""
 Parameters = Sequence[tuple[str, Codec]]
 """Names of arguments, and how to send each."""
+
+
+class From(StrEnum):
+    """Where the project of a call comes from. Only stage 5 has projects; stage5_ops.system.confinement checks them."""
+
+    TASK = auto()
+    """From the tasks in the first argument, and in others named `…_ids`. A foreign one is treated as missing."""
+    WORKFLOW = auto()
+    AGENT = auto()
+    NAME = auto()
+    """Like TASK, for jobs, schedules, secrets and calendars."""
+    NEW_NAME = auto()
+    """From the names under which something is stored. A foreign name is refused."""
+    WORK = auto()
+    """From the field `project` of new tasks or a new workflow, or else from the caller."""
+    SCOPE = auto()
+    """From the caller. The operation keeps to common.domain.stage5.scope, as lists do."""
+    NOWHERE = auto()
+    """The operation reads and changes nothing that belongs to a project."""
+    SERVER = auto()
+    """The caller needs the role on the whole server. This is the default for plug-ins of other packages."""
 
 
 class AllOperations:
@@ -106,6 +128,7 @@ class Operation:
     call: CallSpec
     role: Role | None
     route: str
+    project: From
     verb: str = ""
     """Its verb in the audit log."""
     fresh: float = 0.0
@@ -123,7 +146,9 @@ class Operation:
         return {name: form.write(one) for (name, form), one in zip(self.call.parameters, values, strict=True)}
 
 
-def reads(role: Role, route: str = "", *, fresh: float = 0.0, **rpc: Unpack[Rpc]) -> Callable[[Method], Method]:
+def reads(
+    role: Role, route: str = "", *, project: From | None = None, fresh: float = 0.0, **rpc: Unpack[Rpc]
+) -> Callable[[Method], Method]:
     """Declare an operation that changes nothing.
 
     Users need `role` for it. `route` is its method and path in the REST API. The console shows one answer to all
@@ -131,7 +156,7 @@ def reads(role: Role, route: str = "", *, fresh: float = 0.0, **rpc: Unpack[Rpc]
     """
 
     def declare(method: Method) -> Method:
-        vars(method)["operation"] = _operation(method, role, route, _call(method, rpc), fresh=fresh)
+        vars(method)["operation"] = _operation(method, role, route, _call(method, rpc), project, fresh=fresh)
         return method
 
     return declare
@@ -142,6 +167,7 @@ def changes(
     role: Role | None,
     route: str = "",
     *,
+    project: From | None = None,
     repeatable: bool | Callable[[Document], bool] = True,
     check: Callable[..., object] | None = None,
     **rpc: Unpack[Rpc],
@@ -160,7 +186,7 @@ def changes(
 
     def declare(method: Method) -> Method:
         call = _call(method, rpc, changes=True, repeatable=again)
-        operation = _operation(method, role, route, call, verb=audited.verb if audited else "")
+        operation = _operation(method, role, route, call, project, verb=audited.verb if audited else "")
         by = list(operation.signature.parameters).index("by") if audited else 0
 
         @wraps(method)
@@ -228,7 +254,11 @@ def _call(method: Callable[..., Any], rpc: Rpc, **more: Any) -> CallSpec:
     return CallSpec(name, arguments, rpc.get("result", VALUE), rpc.get("forms", {}), private=rpc.get("private"), **more)
 
 
-def _operation(method: Callable[..., Any], role: Role | None, route: str, call: CallSpec, **more: Any) -> Operation:
+def _operation(
+    method: Callable[..., Any], role: Role | None, route: str, call: CallSpec, project: From | None, **more: Any
+) -> Operation:
+    if role and not project and method.__module__.startswith(("common.", "stage5_ops.")):
+        raise TypeError(f"{method.__name__} must say where its project comes from; add project=From.…")
     about = " ".join((getdoc(method) or "").partition("\n\n")[0].split())
     _, *parameters = signature(method).parameters.values()
-    return Operation(method.__name__, about, Signature(parameters), call, role, route, **more)
+    return Operation(method.__name__, about, Signature(parameters), call, role, route, project or From.SERVER, **more)

@@ -22,7 +22,7 @@ from common.service.admission import admit, scheduled_run
 from common.service.audit import Audited, is_new
 from common.service.codecs import ANSWER, CHANGED, SCHEDULE, SCHEDULES, TUPLE, many
 from common.service.documents import task_document
-from common.service.operations import Document, Operations, changes, reads
+from common.service.operations import Document, From, Operations, changes, reads
 from common.service.schedule_documents import command_of, outcomes, run_document, schedule_document, written_document
 from common.service.schedule_merging import merged
 from common.store.results import LastResult, last_known_state, run_id_of
@@ -73,6 +73,7 @@ class StoreSchedules(Operations):
         "schedule.put",
         Role.OPERATOR,
         f"PUT {PATH}",
+        project=From.NEW_NAME,
         check=_check_with_jobs,
         first="id",
         forms={"schedule": SCHEDULE},
@@ -95,7 +96,9 @@ class StoreSchedules(Operations):
                 return ChangeResult(answer, self.schedule(schedule_id), created=answer is Answer.OK and record is None)
         return ChangeResult(Answer.CONFLICT, self.schedule(schedule_id))
 
-    @changes(_PUT_MANY, Role.OPERATOR, "POST /api/v1/schedules:batch", forms={"schedules": SCHEDULES})
+    @changes(
+        _PUT_MANY, Role.OPERATOR, "POST /api/v1/schedules:batch", project=From.NEW_NAME, forms={"schedules": SCHEDULES}
+    )
     def put_schedules(self, schedules: Sequence[tuple[str, Schedule]], by: str) -> Document:
         """Like `put_schedule` for each pair of id and schedule, in order. Stops at the first that can't be stored.
 
@@ -123,7 +126,7 @@ class StoreSchedules(Operations):
                 problem = f"{write.schedule_id} was changed by somebody else meanwhile; send it again"
         return {"schedules": stored, "problem": problem}
 
-    @reads(Role.VIEWER, f"GET {PATH}", first="id")
+    @reads(Role.VIEWER, f"GET {PATH}", project=From.NAME, first="id")
     def schedule(self, schedule_id: str) -> Document | None:
         """Get a schedule, its next times and its last runs.
 
@@ -138,7 +141,7 @@ class StoreSchedules(Operations):
         # It has no `lastResult`, because 0.2.0 reads this document back as a definition and refuses unknown fields.
         return _documents(self._store, [record], explained=True)[0] | {"runs": runs}
 
-    @reads(Role.VIEWER, "GET /api/v1/schedules", result=TUPLE)
+    @reads(Role.VIEWER, "GET /api/v1/schedules", project=From.SERVER, result=TUPLE)
     def schedules(self, limit: int, cursor: str = "") -> tuple[list[Document], str]:
         """List the schedules, sorted by id.
 
@@ -149,7 +152,7 @@ class StoreSchedules(Operations):
         found = listed_schedules(self._store, [record for record in self._store.schedules(ids[:limit]) if record])
         return found, ids[limit - 1] if len(ids) > limit else ""
 
-    @reads(Role.VIEWER, fresh=2.0)
+    @reads(Role.VIEWER, project=From.SERVER, fresh=2.0)
     def find_schedules(self, search: str, failing: bool, limit: int, cursor: str = "") -> Document:
         """Return a page of `schedules` whose id, name or command has the words in `search`, for the console.
 
@@ -162,7 +165,7 @@ class StoreSchedules(Operations):
         following = page[-1]["scheduleId"] if len(rest) > limit else ""
         return {"schedules": page, "cursor": following, "total": len(found), "failing": len(bad)}
 
-    @reads(Role.VIEWER, fresh=1.0)
+    @reads(Role.VIEWER, project=From.SERVER, fresh=1.0)
     def recent_failures(self, seconds: float, limit: int) -> Document:
         """Return the `total` of tasks that failed in the last `seconds`, and up to `limit` of their `jobs`.
 
@@ -179,7 +182,7 @@ class StoreSchedules(Operations):
         ]
         return {"jobs": jobs, "total": total}
 
-    @changes("schedule.delete", Role.OPERATOR, f"DELETE {PATH}", first="id", result=ANSWER)
+    @changes("schedule.delete", Role.OPERATOR, f"DELETE {PATH}", project=From.NAME, first="id", result=ANSWER)
     def delete_schedule(self, schedule_id: str, by: str) -> Answer:
         """Delete a schedule. The tasks that it created stay, and running ones continue.
 
@@ -190,22 +193,37 @@ class StoreSchedules(Operations):
             raise _owned(schedule_id, "deleted", "Pause it, or remove")
         return answer
 
-    @changes(_DELETE_MANY, Role.OPERATOR, "POST /api/v1/schedules:delete", first="ids", result=many(ANSWER))
+    @changes(
+        _DELETE_MANY,
+        Role.OPERATOR,
+        "POST /api/v1/schedules:delete",
+        project=From.NAME,
+        first="ids",
+        result=many(ANSWER),
+    )
     def delete_schedules(self, schedule_ids: Sequence[str], by: str) -> list[Answer]:
         """Delete schedules. Returns for each OK, NOT_FOUND, or FENCED if it belongs to a job."""
         return self._store.delete_schedules(schedule_ids, by)
 
-    @changes("schedule.pause", Role.OPERATOR, f"POST {PATH}/pause", first="id", result=CHANGED)
+    @changes("schedule.pause", Role.OPERATOR, f"POST {PATH}/pause", project=From.NAME, first="id", result=CHANGED)
     def pause_schedule(self, schedule_id: str, by: str, until: str | None = None) -> ChangeResult:
         """Pause a schedule until it is resumed, or until a time. Runs that are due meanwhile are left out."""
         return self._pause(schedule_id, by, paused=until or True)
 
-    @changes("schedule.resume", Role.OPERATOR, f"POST {PATH}/resume", first="id", result=CHANGED)
+    @changes("schedule.resume", Role.OPERATOR, f"POST {PATH}/resume", project=From.NAME, first="id", result=CHANGED)
     def resume_schedule(self, schedule_id: str, by: str) -> ChangeResult:
         """Resume a paused schedule. Only times from now on count."""
         return self._pause(schedule_id, by, paused=False)
 
-    @changes("schedule.run", Role.OPERATOR, f"POST {PATH}/run", repeatable=_has_time, first="id", result=CHANGED)
+    @changes(
+        "schedule.run",
+        Role.OPERATOR,
+        f"POST {PATH}/run",
+        project=From.NAME,
+        repeatable=_has_time,
+        first="id",
+        result=CHANGED,
+    )
     def run_schedule(self, schedule_id: str, by: str, at: float | None = None) -> ChangeResult:
         """Start an additional run now, by the same rules. OK comes with its `taskId`, and whether it `waits`.
 
@@ -224,7 +242,7 @@ class StoreSchedules(Operations):
         waits = self._store.run_states([run_id])[run_id].status is None
         return ChangeResult(Answer.OK, {"workflowId" if is_workflow else "taskId": run_id, "waits": waits})
 
-    @changes("schedule.backfill", Role.OPERATOR, f"POST {PATH}/backfill", first="id", result=CHANGED)
+    @changes("schedule.backfill", Role.OPERATOR, f"POST {PATH}/backfill", project=From.NAME, first="id", result=CHANGED)
     def backfill_schedule(self, schedule_id: str, first: str, last: str, by: str) -> ChangeResult:
         """Create the missing runs from time `first` to time `last`. OK comes with their `taskIds`, in order.
 

@@ -19,7 +19,16 @@ from common.service import codecs, stage5
 from common.service.audit import Audited, AuditRecorder, audit_entry
 from common.service.codecs import many
 from common.service.documents import agent_documents
-from common.service.operations import AllOperations, Document, Operation, Operations, changes, operations_of, reads
+from common.service.operations import (
+    AllOperations,
+    Document,
+    From,
+    Operation,
+    Operations,
+    changes,
+    operations_of,
+    reads,
+)
 from common.service.schedule_documents import schedule_document
 from common.service.schedules import StoreSchedules
 from common.service.task_operations import StoreTaskOperations
@@ -86,12 +95,14 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
                     return getattr(self, name)
             raise AttributeError(f"{type(self).__name__} has no operation {name!r}")
 
-    @reads(Role.VIEWER, "GET /api/v1/agents")
+    @reads(Role.VIEWER, "GET /api/v1/agents", project=From.SERVER)
     def agents(self) -> list[Agent]:
         """Return all agents that ever ran here."""
         return agent_documents(self._store)
 
-    @changes("agent.drain", Role.ADMIN, f"POST {AGENT}/drain", check=_known_agent, result=codecs.ANSWER)
+    @changes(
+        "agent.drain", Role.ADMIN, f"POST {AGENT}/drain", project=From.AGENT, check=_known_agent, result=codecs.ANSWER
+    )
     def drain(self, agent: str, by: str) -> Answer:
         """Give an agent no new tasks until it is resumed. Its running tasks continue.
 
@@ -99,7 +110,9 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
         """
         return self._store.drain(agent, by)
 
-    @changes("agent.resume", Role.ADMIN, f"POST {AGENT}/resume", check=_known_agent, result=codecs.ANSWER)
+    @changes(
+        "agent.resume", Role.ADMIN, f"POST {AGENT}/resume", project=From.AGENT, check=_known_agent, result=codecs.ANSWER
+    )
     def resume(self, agent: str, by: str) -> Answer:
         """Give an agent new tasks again, after a drain or a quarantine.
 
@@ -107,7 +120,14 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
         """
         return self._store.resume(agent, by)
 
-    @reads(Role.ADMIN, "GET /api/v1/audit", rpc="audit", forms={"query": codecs.AUDIT_QUERY}, result=codecs.TUPLE)
+    @reads(
+        Role.ADMIN,
+        "GET /api/v1/audit",
+        project=From.SERVER,
+        rpc="audit",
+        forms={"query": codecs.AUDIT_QUERY},
+        result=codecs.TUPLE,
+    )
     def audit_page(self, query: AuditQuery, limit: int = 50, cursor: str = "") -> tuple[list[Document], str]:
         """Return up to `limit` entries, newest first, and the next cursor ('' after the last).
 
@@ -121,7 +141,7 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
         self._audit.record(entries)
 
     # Not repeatable: a second call would find nothing, and report that.
-    @changes(_by_queue("letter.replay"), Role.ADMIN, repeatable=False, first="letters")
+    @changes(_by_queue("letter.replay"), Role.ADMIN, project=From.SERVER, repeatable=False, first="letters")
     def replay_letters(self, chosen: Sequence[str] | None, by: str) -> HandledLetters:
         """Send dead letters again to their first destination, unchanged.
 
@@ -129,7 +149,7 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
         """
         return self._handle_letters(chosen, f"sent again by {by}", AllDeadLetters.replay, cut=False)
 
-    @changes(_by_queue("letter.drop"), Role.ADMIN, repeatable=False, first="letters")
+    @changes(_by_queue("letter.drop"), Role.ADMIN, project=From.SERVER, repeatable=False, first="letters")
     def drop_letters(self, chosen: Sequence[str] | None, by: str) -> HandledLetters:
         """Delete dead letters. The arguments and the result are those of `replay_letters`."""
         return self._handle_letters(chosen, f"deleted by {by}", AllDeadLetters.drop, cut=True)
@@ -154,7 +174,7 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
         log.info("%d dead letters %s", done, what)
         return {"done": done, "left": len(able) - len(now), "cut": len(found) - len(able), "queues": queues}
 
-    @reads(Role.VIEWER, fresh=0.4)
+    @reads(Role.VIEWER, project=From.SERVER, fresh=0.4)
     def overview(self) -> Overview:
         """Return the state of the whole system, for the console."""
         store, cluster = self._store, self._cluster() if self._cluster else _UNKNOWN.copy()
@@ -181,7 +201,7 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
             "health": [health, *(cluster["health"] or ())],
         }
 
-    @reads(Role.VIEWER, fresh=5.0)
+    @reads(Role.VIEWER, project=From.SERVER, fresh=5.0)
     def activity(self) -> Activity:
         """Return what happened in the last day, and what comes next, for the console."""
         # Schedules are sorted by when the leader checks them next.

@@ -19,7 +19,7 @@ from common.service.admission import admit, admit_retry
 from common.service.audit import Audited, is_new
 from common.service.codecs import many
 from common.service.documents import latest_decision, task_document
-from common.service.operations import Document, Operations, changes, reads
+from common.service.operations import Document, From, Operations, changes, reads
 from common.store.attempt_logs import full_output
 from common.store.reading import Progress
 from common.store.tasks import TaskStore
@@ -67,6 +67,7 @@ class StoreTaskOperations(Operations):
         _SUBMITS,
         Role.OPERATOR,
         "POST /api/v1/tasks",
+        project=From.WORK,
         repeatable=_have_ids,
         check=_admit,
         rpc="submit",
@@ -83,7 +84,7 @@ class StoreTaskOperations(Operations):
         log_by_outcome(log, f"submitted by {by}", [(one.answer, one.task_id, 0) for one in submitted])
         return submitted
 
-    @reads(Role.VIEWER, rpc="tasks", first="tasks", forms={"tasks": codecs.ONE}, result=codecs.TASK)
+    @reads(Role.VIEWER, project=From.TASK, rpc="tasks", first="tasks", forms={"tasks": codecs.ONE}, result=codecs.TASK)
     def get(self, task_id: str) -> Task | None:
         """Return the task. Its result has the whole output, unless that is too long. Raises CorruptTask."""
         task = self._store.get(task_id)
@@ -93,28 +94,36 @@ class StoreTaskOperations(Operations):
         return task if output is None else replace(task, result=replace(task.result, output=output, whole=True))
 
     # The same call as `get`, for task-apis, which send the document on.
-    @reads(Role.VIEWER, f"GET {PATH}", rpc="tasks", first="tasks", forms={"tasks": codecs.ONE}, result=codecs.ONE)
+    @reads(
+        Role.VIEWER,
+        f"GET {PATH}",
+        project=From.TASK,
+        rpc="tasks",
+        first="tasks",
+        forms={"tasks": codecs.ONE},
+        result=codecs.ONE,
+    )
     def document(self, task_id: str) -> Document | None:
         """Return the task that `get` returns, as common.service.documents.task_document does."""
         task = self.get(task_id)
         return task_document(task) if task else None
 
-    @reads(Role.VIEWER, "GET /api/v1/tasks", forms={"query": codecs.QUERY}, result=codecs.PAGE)
+    @reads(Role.VIEWER, "GET /api/v1/tasks", project=From.SERVER, forms={"query": codecs.QUERY}, result=codecs.PAGE)
     def find(self, query: Query, limit: int, cursor: str = "") -> Page:
         """Return up to `limit` tasks that match the query; see TaskReader.find. Raises InvalidTask for a bad cursor."""
         return self._store.find(query, limit, cursor)
 
-    @reads(Role.VIEWER, f"GET {PATH}/log", rpc="log", first="task", result=codecs.LOG)
+    @reads(Role.VIEWER, f"GET {PATH}/log", project=From.TASK, rpc="log", first="task", result=codecs.LOG)
     def read_log(self, task_id: str, attempt: int, offset: int = 0, limit: int = 65_536) -> LogPage:
         """Return up to `limit` bytes of an attempt's output from byte `offset` on; see TaskReader.read_log."""
         return self._store.read_log(task_id, attempt, offset, limit)
 
-    @reads(Role.VIEWER, f"GET {PATH}/history", first="task")
+    @reads(Role.VIEWER, f"GET {PATH}/history", project=From.TASK, first="task")
     def history(self, task_id: str) -> list[Document]:
         """Return all changes of the task, oldest first; empty if it does not exist."""
         return self._store.history(task_id)
 
-    @reads(Role.VIEWER, f"GET {PATH}/explain", first="task")
+    @reads(Role.VIEWER, f"GET {PATH}/explain", project=From.TASK, first="task")
     def explain(self, task_id: str) -> Document | None:
         """Return why the task is with its agent, or why it waits; None if it does not exist."""
         task = self._store.get(task_id)
@@ -127,7 +136,14 @@ class StoreTaskOperations(Operations):
             decision["lateSince" if task.late else "lateAt"] = task.late_at
         return decision
 
-    @changes(_each_task("task.cancel"), Role.OPERATOR, f"DELETE {PATH}", first="tasks", result=many(codecs.ANSWER))
+    @changes(
+        _each_task("task.cancel"),
+        Role.OPERATOR,
+        f"DELETE {PATH}",
+        project=From.TASK,
+        first="tasks",
+        result=many(codecs.ANSWER),
+    )
     def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
         """Cancel tasks: OK, REQUESTED if its agent will stop it, SAME, TERMINAL or NOT_FOUND for each."""
         return _logged(f"cancelled by {by}", task_ids, self._store.cancel(task_ids, by))
@@ -137,6 +153,7 @@ class StoreTaskOperations(Operations):
         _each_task("task.retry"),
         Role.OPERATOR,
         f"POST {PATH}/retry",
+        project=From.TASK,
         repeatable=False,
         check=_admit_retry,
         first="tasks",
@@ -165,27 +182,27 @@ class StoreTaskOperations(Operations):
         """Like `start`, for attempts that run already: the answers come without tasks and secrets."""
         return self._store.confirm(attempts, agent, boot)
 
-    @reads(Role.VIEWER, fresh=1.0, rpc="standings", first="tasks", result=many(codecs.PROGRESS))
+    @reads(Role.VIEWER, project=From.TASK, fresh=1.0, rpc="standings", first="tasks", result=many(codecs.PROGRESS))
     def progress(self, task_ids: Sequence[str]) -> list[Progress | None]:
         """Return the progress of each task; None if it does not exist. Cheap enough for polling."""
         return self._store.progress(task_ids)
 
-    @reads(Role.VIEWER, result=codecs.PROGRESS)
+    @reads(Role.VIEWER, project=From.SERVER, result=codecs.PROGRESS)
     def watch(self, task_id: str, kind: str, watcher: str) -> Progress | None:
         """Ask for a hint when the task ends or changes, and return its progress; see TaskStore.watch."""
         return self._store.watch(task_id, kind, watcher)
 
-    @reads(Role.VIEWER)
+    @reads(Role.VIEWER, project=From.SERVER)
     def hints(self, watcher: str, wait: float) -> list[str]:
         """Take the hints that `watch` has asked for; see TaskStore.hints."""
         return self._store.hints(watcher, wait)
 
-    @reads(Role.VIEWER, "GET /api/v1/counts", fresh=1.0, result=codecs.COUNTS)
+    @reads(Role.VIEWER, "GET /api/v1/counts", project=From.SERVER, fresh=1.0, result=codecs.COUNTS)
     def counts(self) -> Mapping[Status, int]:
         """Count the tasks in each status."""
         return self._store.counts()
 
-    @reads(Role.VIEWER, fresh=2.0, forms={"query": codecs.QUERY}, result=codecs.TUPLE)
+    @reads(Role.VIEWER, project=From.SERVER, fresh=2.0, forms={"query": codecs.QUERY}, result=codecs.TUPLE)
     def count(self, query: Query) -> tuple[int, bool]:
         """Return how many tasks match the query, and whether all were counted; see TaskFinder.count."""
         return self._store.count(query)

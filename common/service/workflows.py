@@ -21,7 +21,7 @@ from common.service import stage5
 from common.service.admission import admit, admit_retry, store_workflow
 from common.service.audit import Audited
 from common.service.codecs import ANSWER, SUBMITTED, TUPLE, WORKFLOW
-from common.service.operations import Document, Operations, changes, reads
+from common.service.operations import Document, From, Operations, changes, reads
 from common.service.workflow_samples import Sampler, many_items
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
@@ -52,6 +52,7 @@ class StoreWorkflows(Operations):
         "workflow.submit",
         Role.OPERATOR,
         "POST /api/v1/workflows",
+        project=From.WORK,
         check=_admit,
         first="id",
         forms={"workflow": WORKFLOW},
@@ -61,7 +62,7 @@ class StoreWorkflows(Operations):
         """Create all tasks of the workflow, or none: OK, SAME, CONFLICT or FULL."""
         return store_workflow(self._store, workflow_id, workflow, by)
 
-    @reads(Role.VIEWER, f"GET {PATH}", first="id")
+    @reads(Role.VIEWER, f"GET {PATH}", project=From.WORKFLOW, first="id")
     def workflow(self, workflow_id: str) -> Document | None:
         """Get a workflow: its status, and how each of its tasks stands.
 
@@ -70,7 +71,7 @@ class StoreWorkflows(Operations):
         (stored,) = self._store.workflows([workflow_id])
         return workflow_document(stored, self._store.members(stored), whole=True) if stored else None
 
-    @reads(Role.VIEWER, f"GET {PATH}/steps")
+    @reads(Role.VIEWER, f"GET {PATH}/steps", project=From.WORKFLOW)
     def workflow_steps(
         self, workflow_id: str, step: str = "", page: int = 1, since: str = "", values: bool = False
     ) -> Document | None:
@@ -91,7 +92,7 @@ class StoreWorkflows(Operations):
                     task["value"] = text if len(text) <= VALUE_LENGTH else f"{text[:VALUE_LENGTH]}…"
         return shown
 
-    @reads(Role.VIEWER, "GET /api/v1/workflows", result=TUPLE)
+    @reads(Role.VIEWER, "GET /api/v1/workflows", project=From.SERVER, result=TUPLE)
     def workflows(self, limit: int, cursor: str = "") -> tuple[list[Document], str]:
         """List workflows, newest first.
 
@@ -114,13 +115,21 @@ class StoreWorkflows(Operations):
     def _sampler(self) -> Sampler:
         return Sampler(self._store)
 
-    @changes("workflow.cancel", Role.OPERATOR, f"DELETE {PATH}", first="id", result=ANSWER)
+    @changes("workflow.cancel", Role.OPERATOR, f"DELETE {PATH}", project=From.WORKFLOW, first="id", result=ANSWER)
     def cancel_workflow(self, workflow_id: str, by: str, spared: str = "always") -> Answer:
         """See TaskStore.cancel_workflow."""
         return self._store.cancel_workflow(workflow_id, by, spared)
 
     # Not repeatable: a task could have failed again meanwhile, and would run once more.
-    @changes("workflow.retry", Role.OPERATOR, f"POST {PATH}/retry", repeatable=False, first="id", result=ANSWER)
+    @changes(
+        "workflow.retry",
+        Role.OPERATOR,
+        f"POST {PATH}/retry",
+        project=From.WORKFLOW,
+        repeatable=False,
+        first="id",
+        result=ANSWER,
+    )
     def retry_workflow(self, workflow_id: str, by: str) -> Answer:
         """Run again what failed or was cancelled, and what was skipped because of that.
 
@@ -135,7 +144,7 @@ class StoreWorkflows(Operations):
             return Answer.NOT_FOUND
         return retry_failed(self._store, stored, by)
 
-    @changes("workflow.retry", Role.OPERATOR, repeatable=False, first="id", result=ANSWER)
+    @changes("workflow.retry", Role.OPERATOR, project=From.WORKFLOW, repeatable=False, first="id", result=ANSWER)
     def retry_workflow_if_room(self, workflow_id: str, by: str) -> Answer:
         """Like `retry_workflow`, as a part of a bulk retry: FULL if its tasks don't fit into the queue. Internal."""
         (stored,) = self._store.workflows([workflow_id])
@@ -144,6 +153,7 @@ class StoreWorkflows(Operations):
     @changes(
         Audited("workflow.submit", changed=lambda _, new_id: [new_id] if new_id else []),
         Role.OPERATOR,
+        project=From.WORKFLOW,
         repeatable=False,
         first="id",
     )

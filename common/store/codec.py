@@ -17,6 +17,7 @@ from common.domain.phrases import decode_phrases, with_phrases
 from common.domain.result import Reason, Result
 from common.domain.stage5.approval import decode_approval, waiting_text
 from common.domain.stage5.job_run import GRANTED_VARIABLES, JobRun
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.run_warnings import task_warnings
 from common.domain.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
 from common.domain.stage5.steps import OPEN, UNRESOLVED, VALUES, step_text
@@ -59,6 +60,12 @@ class StoredRun:
     """In a follower: the name of the run that it follows, like release#42. Versions before 0.11.0 did not store it."""
     untrusted_params = text_field("untrustedParams")
     """In a follower or a child run: the parameters whose values come from untrusted tasks, separated by blanks."""
+    project_text = text_field("project")
+
+    @property
+    def project(self) -> str:
+        """The project that it belongs to."""
+        return self.project_text or DEFAULT_PROJECT
 
 
 def encode_submission(submission: Submission) -> list[str]:
@@ -173,6 +180,7 @@ def decode_task(fields: dict[str, str]) -> Task:
             secret_values=SecretValues(json.loads(fields[GRANTED])) if GRANTED in fields else NO_SECRETS,
             run_variables=from_json(fields[GRANTED_VARIABLES]) if GRANTED_VARIABLES in fields else {},
             trust=Trust.of(fields),
+            project=get("project") or DEFAULT_PROJECT,
         )
     except (KeyError, ValueError, TypeError, RecursionError) as error:
         raise CorruptTask(

@@ -36,6 +36,8 @@
     agent:<agentId>            hash     the agent's lease: boot, properties, how the previous boot ended; expires
     agents:known               set      ids of all agents that ever had a lease
     agents:seen                hash     agent -> JSON: its last renewal, its host and labels, whether it stopped
+    projects:all               hash     project -> JSON with its receiver and quotas
+    agents:projects            hash     agent -> JSON with its owner and guests, unless only the project default uses it
     agents:joined              hash     joined agent -> the hash of its credential; no direct agent can have its name
     agents:drained             set      ids of drained agents
     agents:quarantined         zset     ids of agents that get no tasks for a while, by when that ends (ms)
@@ -76,7 +78,7 @@ from common.moved import moved_members
 class Keys:
     """Builds keys in one namespace. Thread-safe."""
 
-    def __init__(self, namespace: str = "") -> None:
+    def __init__(self, namespace: str = "") -> None:  # noqa: PLR0915  one line for each key
         self.namespace = namespace
         self.indexes = [self.index(status) for status in Status]
         """The status indexes in the order of `Status`. They are the first keys of every script."""
@@ -96,6 +98,7 @@ class Keys:
         self.delayed = f"{namespace}queue:delayed"
         self.known_agents = f"{namespace}agents:known"
         self.seen_agents = f"{namespace}agents:seen"
+        self.projects, self.agent_projects = f"{namespace}projects:all", f"{namespace}agents:projects"
         self.joined_agents = f"{namespace}agents:joined"
         self.agent_credentials = f"{namespace}agents:credentials"
         self.drained = f"{namespace}agents:drained"

@@ -113,6 +113,8 @@ class KeySpace:
                 "hash",
             ),
             keys.joined_agents: "hash",
+            keys.projects: "hash",
+            keys.agent_projects: "hash",
             **dict.fromkeys([keys.epoch, keys.current_epoch], "string"),
             keys.announced_features: "hash",
             keys.clock: "hash",

@@ -3,7 +3,7 @@
 import codecs
 import re
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Protocol
 from urllib.parse import urlsplit
@@ -72,8 +72,8 @@ class RunnerRules(Protocol):
     def allows(self, route: str) -> bool:
         """Return whether runners may use a route or page, like `GET /api/v1/tasks/{taskId}`."""
 
-    def confine(self, context: Context, name: str, jobs: Sequence[str]) -> Context:
-        """Return the context for a runner's request. Its service sees only the given jobs and their runs."""
+    def confine(self, context: Context, token: Token | None, project: str) -> Context:
+        """Return the context for a request that is limited to some jobs or projects, or that has chosen a project."""
 
 
 class AccessControl:
@@ -149,10 +149,10 @@ class AccessControl:
         self.allow(token, role, route)
         return token
 
-    def context_for(self, token: Token | None, context: Context) -> Context:
-        """Return the context for the handler of a request with this token."""
-        if token and token.role is Role.RUNNER and self._runners:
-            return self._runners.confine(context, token.name, token.jobs)
+    def context_for(self, token: Token | None, context: Context, project: str = "") -> Context:
+        """Return the context for the handler of a request with this token. It may have chosen a `project`."""
+        if self._runners and (project or (token and (token.grants or token.role is Role.RUNNER))):
+            return self._runners.confine(context, token, project)
         return context
 
     def proved(self, secret: str) -> Token:

@@ -28,7 +28,7 @@ from stage4_api.api.access import AccessControl, bearer_token, create_access_con
 from stage4_api.api.denial_log import DenialLog
 from stage4_api.api.openapi import openapi
 from stage4_api.api.problems import BAD_PATH, NOT_FOUND, Problem
-from stage4_api.api.requests import parse_body, parse_path, parse_query, read_body
+from stage4_api.api.requests import chosen_project, parse_body, parse_path, parse_query, read_body
 from stage4_api.api.routes import Context, Request, Route, hides_urls, make_response, register_error_handlers
 from stage4_api.api.task_watcher import HintedWatcher
 
@@ -184,15 +184,16 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
         hides_urls.set(token is not None and not token.role.covers(Role.OPERATOR))
         by = f"{settings.api}/{name}" if name else settings.api
         query = parse_query(route.query, sent.args) if route.reads_query else None
+        project = chosen_project(sent.args) if route.role else ""
         raw = read_body(sent, largest, route.body)
         admin = token.role is Role.ADMIN if token else access.open
         caller.set(replace(caller.get(), admin=admin))
         # Raises if the body doesn't match the route's model, for example because of an unknown field.
         ids, body = parse_path(path, route.ids), parse_body(route.body, raw)
-        request = Request(ids, query, body, sent.headers, by, name, jobs, admin)
+        request = Request(ids, query, body, sent.headers, by, name, jobs, admin, token.rights if token else None)
         # Health checks are answered even if the API is busy.
         with app.context.working if route.role else nullcontext():
-            answer = route.handler(access.context_for(token, app.context), request)
+            answer = route.handler(access.context_for(token, app.context, project), request)
         if not isinstance(answer, Response):
             return make_response(answer)
         return output.end_with_session(answer, access.logins, bearer_token(sent.headers))

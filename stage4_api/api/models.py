@@ -158,6 +158,8 @@ class TaskDocument(TaskSpec):
     warnings: list[RunWarning] = Field(default_factory=list)
     is_trusted: bool = Field(False, alias="trusted")
     """Whether an admin submitted the task, or wrote what it runs. Only the server decides that."""
+    project: str = "default"
+    """The project that the task belongs to."""
     job: JobRun | None = None
     started_at: str | None
     finished_at: str | None

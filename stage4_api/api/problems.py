@@ -13,6 +13,7 @@ from common.domain.errors import (
     InvalidTask,
     InvalidWorkflow,
     NeedsAdmin,
+    NeedsProject,
     QueueFull,
     Unanswered,
     Unavailable,
@@ -165,6 +166,7 @@ _REFUSALS: Mapping[type[DtsError], ProblemType] = {
     InvalidCalendar: INVALID_CALENDAR,
     InvalidBundle: INVALID_BODY,
     NeedsAdmin: FORBIDDEN,
+    NeedsProject: BAD_QUERY,
     QueueFull: QUEUE_FULL,
 }
 

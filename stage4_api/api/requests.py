@@ -23,6 +23,7 @@ from common.domain.names import TagAsked, TaskId, error_message
 from common.domain.phrases import phrase
 from common.domain.query import Query
 from common.domain.stage5.job_patterns import MAX_PATTERNS, PATTERN
+from common.domain.stage5.projects import PROJECT_ID
 from common.domain.status import Status
 from common.domain.syntax.json_reader import load_json, split_json
 from common.domain.syntax.values import BadSyntax, DuplicateKey
@@ -53,6 +54,8 @@ def parse_query(model: type[BaseModel], given: MultiDict[str, str]) -> Any:
     known = _parameters(model)
     values: dict[str, str | tuple[str, ...]] = {}
     for name, texts in given.lists():
+        if name == "project" and name not in known:
+            continue
         if name not in known:
             near = get_close_matches(name, known, n=1)
             hint = phrase("filter.near", "; did you mean {}?", repr(near[0])) if near else ""
@@ -72,6 +75,15 @@ def parse_query(model: type[BaseModel], given: MultiDict[str, str]) -> Any:
         raise Problem(problems.BAD_QUERY, _error_message(first), parameter=str(first["loc"][0])) from None
     except InvalidTask as error:
         raise Problem(problems.BAD_QUERY, str(error)) from None
+
+
+def chosen_project(given: MultiDict[str, str]) -> str:
+    """Return the query parameter `project`, which every route and page takes; '' without it. Raises Problem."""
+    project = ",".join(given.getlist("project"))
+    if project and not PROJECT_ID.fullmatch(project):
+        english = "project: {} is not the id of a project, which has small letters and digits"
+        raise Problem(problems.BAD_QUERY, phrase("project.id", english, repr(project[:100])), parameter="project")
+    return project
 
 
 def read_body(request: flask.Request, largest: int, body: Body | None) -> bytes:

@@ -28,6 +28,7 @@ from common.clock import Clock
 from common.domain.errors import DtsError, Unanswered
 from common.domain.ids import IdGenerator
 from common.domain.notify_urls import hide_urls, receiver_urls
+from common.domain.rights import Rights
 from common.domain.task import TaskSpec
 from common.process.tokens import Role
 from common.service import stage5
@@ -155,7 +156,9 @@ class Request:
     jobs: Sequence[str] | None = None
     """The job patterns of the caller if it is a runner; otherwise None."""
     admin: bool = False
-    """Whether the caller has the role admin. If the API needs no tokens, every caller has that role."""
+    """Whether the caller has the role admin, if only in a project. Without tokens, every caller has that role."""
+    rights: Rights | None = None
+    """Where the caller has which role; None if the API needs no tokens. Internal."""
 
 
 @dataclass(frozen=True, slots=True)

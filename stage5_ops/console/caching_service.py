@@ -13,6 +13,7 @@ from flask import g, has_request_context
 
 from common.clock import Clock
 from common.domain.errors import DtsError, Unanswered, Unavailable
+from common.domain.tracing import caller
 from common.service.operations import Operation
 from common.service.store_service import all_operations
 from common.service.tasks import ServiceProxy, TaskService
@@ -72,7 +73,9 @@ class CachingService(ServiceProxy):
         method = getattr(self._service, name)
         if not has_request_context():
             return method(*given, **named)
-        question = self._cached_call(repr((name, given, named)))
+        # Visitors share an answer only if they have the same projects.
+        who = caller.get()
+        question = self._cached_call(repr((name, given, named, who.rights, who.scope)))
         with self._lock:
             call = question.call
             if call is None or not self._usable(name, question, call):

@@ -8,7 +8,7 @@ from common.domain.errors import Rejected, Unavailable, UnknownMethod
 from common.domain.status import Answer
 from common.process.tokens import Role
 from common.service.audit import Audited
-from common.service.operations import Document, Operations, changes, reads
+from common.service.operations import Document, From, Operations, changes, reads
 from stage5_ops.access.login.documents import Session, SessionList, SessionStart, StoredSession
 from stage5_ops.access.login.identity import person_id, readable_part
 from stage5_ops.access.login.session_store import SessionStore, session_id
@@ -39,18 +39,18 @@ class StoreSessions(Operations):
         answer, stored = SessionStore(self._store).start(record, seconds, token_digest, token_seconds)
         return {"answer": str(answer), "session": _public(stored)}
 
-    @reads(Role.VIEWER)
+    @reads(Role.VIEWER, project=From.SERVER)
     def session_by_hash(self, digest: str) -> Session | None:
         """Return the session whose secret has this hash, or None if it has ended."""
         found = SessionStore(self._store).get([session_id(digest)])
         return _public(found[0]) if found and hmac.compare_digest(found[0].get("digest", ""), digest) else None
 
-    @reads(Role.VIEWER)
+    @reads(Role.VIEWER, project=From.SERVER)
     def get_session(self, session: str) -> Session | None:
         """Return the session with this id, or None if it has ended."""
         return next(map(_public, SessionStore(self._store).get([session])), None)
 
-    @reads(Role.VIEWER)
+    @reads(Role.VIEWER, project=From.SERVER)
     def list_sessions(self, person: str) -> SessionList:
         """Return the newest sessions. `person` is a name, its readable part, or ''."""
         found = SessionStore(self._store).newest(person_id(person))
@@ -58,7 +58,7 @@ class StoreSessions(Operations):
             found = [one for one in found if readable_part(one["person"]).casefold() == person.casefold()]
         return {"sessions": [_public(record) for record in found[:MAX_LISTED]], "more": len(found) > MAX_LISTED}
 
-    @changes(_ENDED, Role.VIEWER)
+    @changes(_ENDED, Role.VIEWER, project=From.SERVER)
     def end_sessions(self, person: str, session: str, by: str) -> list[str]:
         """End one session of the person with this name, or all if `session` is ''. Returns their ids.
 

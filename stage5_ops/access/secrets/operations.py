@@ -10,7 +10,7 @@ from common.process.tokens import Role
 from common.rpc.privacy import SECRET
 from common.service.audit import Audited
 from common.service.codecs import Codec
-from common.service.operations import Operations, changes, reads
+from common.service.operations import From, Operations, changes, reads
 from common.store.tasks import TaskStore
 from dts_client.secrets import KEY_PATH, PATH
 from stage5_ops.access.secrets.documents import ListedSecret, RotationState, SecretList, SecretRemoval, StoredSecret
@@ -51,7 +51,7 @@ def _check_agent(store: TaskStore, agent: str) -> None:
 class StoreSecrets(Operations):
     """They raise SecretError, which callers by RPC get as Rejected."""
 
-    @reads(Role.OPERATOR, f"GET {PATH}")
+    @reads(Role.OPERATOR, f"GET {PATH}", project=From.SERVER)
     def list_secrets(self) -> SecretList:
         """List the secrets, without their values: who may use each, its version, and its last use."""
         secrets = SecretStore(self._store)
@@ -72,6 +72,7 @@ class StoreSecrets(Operations):
         Audited("secret.set", changed=lambda name, result: [name] if result else []),
         Role.ADMIN,
         f"PUT {PATH}/{{name}}",
+        project=From.NEW_NAME,
         repeatable=False,
         check=_storable,
         forms={SECRET: CHANGE},
@@ -96,6 +97,7 @@ class StoreSecrets(Operations):
         Audited("secret.remove", changed=lambda name, result: [name] if result and result["removed"] else []),
         Role.ADMIN,
         f"DELETE {PATH}/{{name}}",
+        project=From.NAME,
         repeatable=False,
     )
     def remove_secret(self, name: str, force: bool, by: str) -> SecretRemoval | None:
@@ -116,6 +118,7 @@ class StoreSecrets(Operations):
         ),
         Role.ADMIN,
         f"POST {KEY_PATH}:rotate",
+        project=From.SERVER,
     )
     def rotate_secret_key(self, key: str, by: str) -> RotationState:
         """Encrypt all secrets with a new key, or go on with that. Ask again with `key` until its `state` is done."""

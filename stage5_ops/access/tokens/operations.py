@@ -9,7 +9,7 @@ from common.domain.tracing import caller
 from common.process.tokens import NAME, Role, hash_secret, jobs_of_role
 from common.service.audit import Audited
 from common.service.codecs import ANSWER
-from common.service.operations import Operations, changes, reads, retry_once
+from common.service.operations import From, Operations, changes, reads, retry_once
 from common.service.tasks import TaskService
 from stage5_ops.access.exposure import ExposureWarning, exposure_warning
 from stage5_ops.access.tokens.documents import LinkCreation, NewLink, PublicToken, TokenCreation, TokenRecord
@@ -23,7 +23,7 @@ _CREATED = Audited(CREATED, changed=lambda name, result: [name] if result["answe
 class StoreTokens(Operations):
     """The operations on tokens."""
 
-    @reads(Role.ADMIN, f"GET {PATH}")
+    @reads(Role.ADMIN, f"GET {PATH}", project=From.SERVER)
     def list_tokens(self) -> list[PublicToken]:
         """List the tokens in the store, with their last use and login links. Tokens in a token file are not listed."""
         tokens, now = TokenStore(self._store), self._store.now()
@@ -35,18 +35,18 @@ class StoreTokens(Operations):
             for record in tokens.records()
         ]
 
-    @reads(Role.ADMIN)
+    @reads(Role.ADMIN, project=From.SERVER)
     def token_hashes(self) -> list[TokenRecord]:
         """Return the tokens with their hashes, for the APIs that check them."""
         return TokenStore(self._store).records()
 
-    @changes(_CREATED, Role.ADMIN, f"POST {PATH}")
+    @changes(_CREATED, Role.ADMIN, f"POST {PATH}", project=From.SERVER)
     def create_token(self, name: str, role: str, digest: str, days: int | None, by: str) -> TokenCreation:
         """Store the hash of a new token. Raises Rejected if an argument is invalid."""
         return self._create(name, role, digest, days, by, jobs=())
 
     # Not an argument of create_token, whose call has to stay the same for APIs and task-managers of 0.3.0.
-    @changes(_CREATED, Role.ADMIN)
+    @changes(_CREATED, Role.ADMIN, project=From.SERVER)
     def create_runner_token(
         self, name: str, jobs: Sequence[str], digest: str, days: int | None, by: str
     ) -> TokenCreation:
@@ -66,12 +66,12 @@ class StoreTokens(Operations):
         answer, record = TokenStore(self._store).create(name, Role(role), digest, days, by, jobs=jobs)
         return {"answer": str(answer), "token": _public(record) if record else None}
 
-    @changes("token.revoke", Role.ADMIN, f"DELETE {PATH}/{{name}}", result=ANSWER)
+    @changes("token.revoke", Role.ADMIN, f"DELETE {PATH}/{{name}}", project=From.SERVER, result=ANSWER)
     def revoke_token(self, name: str, digest: str, by: str) -> Answer:
         """Revoke the token with this name and hash. Returns OK, SAME or NOT_FOUND."""
         return TokenStore(self._store).revoke(name, digest, by)
 
-    @changes(Audited("token.link", _CREATED.changed), Role.ADMIN, f"POST {PATH}/{{name}}/link")
+    @changes(Audited("token.link", _CREATED.changed), Role.ADMIN, f"POST {PATH}/{{name}}/link", project=From.SERVER)
     def create_login_link(self, name: str, link: str, by: str) -> LinkCreation:
         """Store the hash of a token's login link, in place of its earlier one."""
         tokens = TokenStore(self._store)
@@ -81,7 +81,7 @@ class StoreTokens(Operations):
         answer, expires = tokens.create_link(name, token.digest, link, by)
         return {"answer": str(answer), "expiresAt": expires}
 
-    @reads(Role.ADMIN)
+    @reads(Role.ADMIN, project=From.SERVER)
     def login_link_creator(self, name: str, link: str) -> str:
         """Return who has created the token's login link with this hash; '' if that is unknown."""
         return TokenStore(self._store).link_creator(name, link)
@@ -105,7 +105,7 @@ class StoreTokens(Operations):
         TokenStore(self._store).record_logout(session)
         self._store.await_replicas()
 
-    @reads(Role.VIEWER, fresh=1.0)
+    @reads(Role.VIEWER, project=From.SERVER, fresh=1.0)
     def has_logged_out(self, session: str) -> bool:
         """Return whether `record_logout` has ended this session."""
         return TokenStore(self._store).has_logged_out(session)

@@ -10,7 +10,7 @@ from common.domain.versions import AGENT_LABELS
 from common.process.tokens import Role
 from common.service.audit import Audited
 from common.service.codecs import ANSWER
-from common.service.operations import Document, Operations, changes, reads, retry_once
+from common.service.operations import Document, From, Operations, changes, reads, retry_once
 from common.service.tasks import TaskService
 from stage5_ops.agents.enrollment.documents import (
     EnrolledAgent,
@@ -52,19 +52,21 @@ _LABELS_REFUSED = {
 class Enrollment(Operations):
     """The operations on join tokens and joined agents."""
 
-    @reads(Role.ADMIN, "GET /api/v1/join-tokens")
+    @reads(Role.ADMIN, "GET /api/v1/join-tokens", project=From.SERVER)
     def list_join_tokens(self) -> list[ListedJoinToken]:
         """List the join tokens, without their secrets. A token is listed until a day after it has expired."""
         return self._join_tokens().all(self._store.now())
 
-    @changes(_CREATED, Role.ADMIN, "POST /api/v1/join-tokens")
+    @changes(_CREATED, Role.ADMIN, "POST /api/v1/join-tokens", project=From.SERVER)
     def create_join_token(self, digest: str, asked: Document, by: str) -> JoinTokenCreation:
         """Store the hash of a join token. `asked` has the fields of a NewJoinToken."""
         tokens, user = self._join_tokens(), caller.get().user
         answer, token = tokens.create(digest, NewJoinToken.model_validate(asked), f"{by}/{user}" if user else by)
         return {"answer": str(answer), "token": token, "server": tokens.server()}
 
-    @changes("join-token.revoke", Role.ADMIN, "DELETE /api/v1/join-tokens/{tokenId}", result=ANSWER)
+    @changes(
+        "join-token.revoke", Role.ADMIN, "DELETE /api/v1/join-tokens/{tokenId}", project=From.SERVER, result=ANSWER
+    )
     def revoke_join_token(self, token_id: str, by: str) -> Answer:
         """Revoke a join token. Agents that have joined with it stay."""
         return self._join_tokens().revoke(token_id, by)
@@ -85,7 +87,7 @@ class Enrollment(Operations):
             return {"answer": answer, "tokenId": token_hash[:ID_LENGTH]}
         return {"answer": answer}
 
-    @reads(Role.VIEWER, "GET /api/v1/joined-agents", fresh=1.0)
+    @reads(Role.VIEWER, "GET /api/v1/joined-agents", project=From.SERVER, fresh=1.0)
     def list_joined_agents(self) -> list[EnrolledAgent]:
         """List the agents that have joined, also those that are revoked or have never run."""
         return [
@@ -100,7 +102,7 @@ class Enrollment(Operations):
             for one in self._identities().all()
         ]
 
-    @changes("agent.revoke", Role.ADMIN, "POST /api/v1/agents/{agent}/revoke", result=ANSWER)
+    @changes("agent.revoke", Role.ADMIN, "POST /api/v1/agents/{agent}/revoke", project=From.AGENT, result=ANSWER)
     def revoke_agent(self, agent: str, by: str) -> Answer:
         """Revoke a joined agent. Its requests are refused at once; its tasks start elsewhere after its lease."""
         answer = self._identities().revoke(agent, by)
@@ -108,7 +110,7 @@ class Enrollment(Operations):
             Presence(self._store.redis, self._store.keys).revoked(agent)
         return answer
 
-    @changes(_LABELLED, Role.ADMIN, "POST /api/v1/agents/{agent}/labels")
+    @changes(_LABELLED, Role.ADMIN, "POST /api/v1/agents/{agent}/labels", project=From.AGENT)
     def label_agent(self, agent: str, change: Document, by: str) -> LabelResult:
         """Change the labels of a joined agent. `change` has the fields of a LabelChange."""
         try:

@@ -6,7 +6,7 @@ from typing import Any
 
 from common.process.tokens import Role
 from common.service import codecs
-from common.service.operations import Operations, changes, reads
+from common.service.operations import From, Operations, changes, reads
 from stage5_ops.agents.enrollment.identity_store import Identities, Identity
 from stage5_ops.agents.gateway.manager.attempts import JoinedAttempts
 from stage5_ops.agents.gateway.manager.leases import JoinedLeases
@@ -40,7 +40,7 @@ class Gateway(Operations):
         except Refused as refused:
             return refused.code, str(refused)
 
-    @reads(Role.ADMIN)
+    @reads(Role.ADMIN, project=From.SERVER)
     def check_credentials(self, hashes: Sequence[str]) -> list[tuple[str, str]]:
         """Return for each hash of a credential '' and its agent, or a refusal."""
 
@@ -52,7 +52,7 @@ class Gateway(Operations):
 
         return list(map(check, hashes))
 
-    @reads(Role.ADMIN, result=codecs.TUPLE)
+    @reads(Role.ADMIN, project=From.SERVER, result=codecs.TUPLE)
     def agent_wakeups(self, cursor: str, wait: float) -> tuple[str, list[str]]:
         """Return the next cursor, and the agents whose polls should look again; see Wakeups.after.
 

@@ -4,7 +4,7 @@ from common.domain.status import Answer
 from common.domain.task import Task
 from common.process.tokens import Role
 from common.service.audit import Audited
-from common.service.operations import Operations, changes, reads
+from common.service.operations import From, Operations, changes, reads
 from stage5_ops.agents.presence.store import Presence
 from stage5_ops.agents.unreachable.documents import LostAgent, WaitingTask
 from stage5_ops.agents.unreachable.store import UnreachableStore
@@ -16,7 +16,7 @@ _DECLARED = Audited("agent.lost", lambda agent, result: [agent] if result and re
 class LostAgents(Operations):
     """Both operations return None if the agent has never run here."""
 
-    @reads(Role.VIEWER, f"GET {PATH}")
+    @reads(Role.VIEWER, f"GET {PATH}", project=From.AGENT)
     def preview_agent_lost(self, agent: str) -> LostAgent | None:
         """List the tasks that would be released if this agent were declared lost."""
         if agent not in self._store.agents():
@@ -24,7 +24,7 @@ class LostAgents(Operations):
         connected = bool(self._store.leases([agent])[agent])
         return _document(agent, self._waiting(agent), connected=connected, declared=False)
 
-    @changes(_DECLARED, Role.ADMIN, f"POST {PATH}")
+    @changes(_DECLARED, Role.ADMIN, f"POST {PATH}", project=From.AGENT)
     def declare_agent_lost(self, agent: str, by: str) -> LostAgent | None:
         """Declare that an agent's machine is off, so that the tasks that wait for it are released. If they still run
         there, they then run twice at once. An agent that is connected is refused.

@@ -20,7 +20,7 @@ from common.process.failpoints import failpoint
 from common.process.tokens import Role
 from common.service.audit import audit_entry
 from common.service.codecs import Codec, many
-from common.service.operations import Operations, changes, reads
+from common.service.operations import From, Operations, changes, reads
 from common.store.features import only_checking
 from stage5_ops.automation.apply.kinds import KINDS, Caller, Step, Stored, put_schedules, reference_problems
 from stage5_ops.automation.apply.store import ApplyLock
@@ -64,46 +64,46 @@ class StepsDone(TypedDict):
 class StoreApply(Operations):
     """A lock lets one apply change objects at a time. Each change also checks the revision that it replaces."""
 
-    @reads(Role.OPERATOR)
+    @reads(Role.OPERATOR, project=From.SERVER)
     def apply_inventory(self, kind: str, cursor: str) -> Inventory:
         """Return the stored objects of a kind, with nothing hidden."""
         ids = sorted(one for one in KINDS[kind].ids(self._store) if one > cursor)
         return {"objects": KINDS[kind].read(self._store, ids[:PAGE]), "cursor": ids[PAGE - 1] if ids[PAGE:] else ""}
 
-    @reads(Role.OPERATOR)
+    @reads(Role.OPERATOR, project=From.SERVER)
     def apply_problems(self, steps: Sequence[Step], admin: bool, dry_run: bool = False) -> list[str]:
         """Return for each step why it would be refused, or ''. References are left to `apply_references`."""
         caller = Caller(self._store, "", admin)
         with only_checking() if dry_run else nullcontext(), acting_as(admin=admin):
             return [self._problem(step, caller) for step in steps]
 
-    @reads(Role.OPERATOR, result=many(REFERENCE))
+    @reads(Role.OPERATOR, project=From.SERVER, result=many(REFERENCE))
     def apply_references(self, steps: Sequence[Step]) -> list[BrokenReference]:
         """Return the references that would be wrong after all these steps."""
         return reference_problems(self._store, steps)
 
-    @reads(Role.VIEWER)
+    @reads(Role.VIEWER, project=From.SERVER)
     def running_apply(self) -> dict[str, str] | None:
         """Return the fields of the lock; None if no apply is under way."""
         return ApplyLock(self._store).read() or None
 
-    @changes(None, Role.OPERATOR)
+    @changes(None, Role.OPERATOR, project=From.SERVER)
     def lock_apply(self, apply_id: str, fields: dict[str, str]) -> bool:
         """Take or renew the lock, and store `fields` in it. Returns False if another apply has it."""
         return self._lock("take", apply_id, *(text for pair in fields.items() for text in pair))
 
-    @changes(None, Role.OPERATOR)
+    @changes(None, Role.OPERATOR, project=From.SERVER)
     def renew_apply(self, apply_id: str) -> bool:
         """Renew the lock. Returns False if it has expired."""
         return self._lock("renew", apply_id)
 
-    @changes(None, Role.OPERATOR)
+    @changes(None, Role.OPERATOR, project=From.SERVER)
     def unlock_apply(self, apply_id: str) -> None:
         """Release the lock, if this apply has it."""
         self._lock("release", apply_id)
 
     # A second call would take the changes of the first for somebody else's.
-    @changes(None, Role.OPERATOR, repeatable=False)
+    @changes(None, Role.OPERATOR, project=From.SERVER, repeatable=False)
     def apply_steps(
         self, apply_id: str, steps: Sequence[Step], progress: Sequence[int], by: str, admin: bool
     ) -> StepsDone:

@@ -12,7 +12,7 @@ from common.domain.status import Answer
 from common.domain.task import Task
 from common.process.tokens import Role
 from common.service.audit import Audited, AuditRecorder, audit_entry
-from common.service.operations import Document, Operations, changes, reads
+from common.service.operations import Document, From, Operations, changes, reads
 from common.store.tasks import TaskStore
 from stage5_ops.automation.approvals import refusals
 from stage5_ops.automation.approvals.covered_tasks import approval_of
@@ -44,7 +44,7 @@ class StoreApprovals(Operations):
         self._requests = RequestReader(store)
         self._approvals = ApprovalStore(store)
 
-    @reads(Role.VIEWER, "GET /api/v1/approvals", fresh=1.0)
+    @reads(Role.VIEWER, "GET /api/v1/approvals", project=From.SERVER, fresh=1.0)
     def approvals(self, limit: int, cursor: str = "", by: str = "", admin: bool = False) -> Document:
         """List the requests that wait for approval, oldest first.
 
@@ -59,7 +59,7 @@ class StoreApprovals(Operations):
             "cursor": ",".join(rest[limit - 1]) if 0 < limit < len(rest) else "",
         }
 
-    @reads(Role.VIEWER, f"GET {PATH}/approval")
+    @reads(Role.VIEWER, f"GET {PATH}/approval", project=From.TASK)
     def approval(self, task_id: str, by: str = "", admin: bool = False) -> Document:
         """Get the request of a task, with the commands that it is for. The id can also be that of a workflow.
 
@@ -70,12 +70,14 @@ class StoreApprovals(Operations):
             return _without_request(tasks)
         return {"answer": Answer.OK, "request": _for_caller(self._requests.details(tasks[0]), by, admin=admin)}
 
-    @reads(Role.VIEWER, fresh=1.0)
+    @reads(Role.VIEWER, project=From.WORKFLOW, fresh=1.0)
     def requests_inside(self, workflow_id: str) -> list[str]:
         """Return the id of one task for each open request in the child runs of a workflow."""
         return [task.task_id for task in self._requests.waiting_inside(workflow_id)]
 
-    @changes(_audited("task.approve"), Role.OPERATOR, f"POST {PATH}/approve", repeatable=_names_request)
+    @changes(
+        _audited("task.approve"), Role.OPERATOR, f"POST {PATH}/approve", project=From.TASK, repeatable=_names_request
+    )
     def approve_task(
         self, task_id: str, by: str, comment: str = "", asked_at: str = "", admin: bool = False
     ) -> Document:
@@ -85,7 +87,9 @@ class StoreApprovals(Operations):
         """
         return self._decide(task_id, by, [APPROVED, checked_comment(comment), asked_at], admin=admin)
 
-    @changes(_audited("task.reject"), Role.OPERATOR, f"POST {PATH}/reject", repeatable=_names_request)
+    @changes(
+        _audited("task.reject"), Role.OPERATOR, f"POST {PATH}/reject", project=From.TASK, repeatable=_names_request
+    )
     def reject_task(
         self, task_id: str, by: str, comment: str = "", asked_at: str = "", admin: bool = False
     ) -> Document:

@@ -13,7 +13,7 @@ from common.domain.status import Answer
 from common.domain.versions import CALENDAR
 from common.process.tokens import Role
 from common.service.codecs import CHANGED
-from common.service.operations import Document, Operations, changes, reads
+from common.service.operations import Document, From, Operations, changes, reads
 from common.service.schedule_documents import preview_document
 from common.service.stage5 import with_calendar
 from common.store.tasks import TaskStore
@@ -46,19 +46,26 @@ def still_used(schedules: Sequence[str]) -> str:
 class StoreCalendars(Operations):
     """The operations on calendars."""
 
-    @reads(Role.VIEWER, f"GET {PATH}", fresh=1.0)
+    @reads(Role.VIEWER, f"GET {PATH}", project=From.SERVER, fresh=1.0)
     def calendars(self) -> list[CalendarListed]:
         """List the calendars, sorted by name, without their days."""
         calendars, today = CalendarStore(self._store), utc_day(self._store.now())
         return [_without_days(self._calendar_document(one, today)) for one in calendars.read(calendars.names())]
 
-    @reads(Role.VIEWER, f"GET {PATH}/{{calendarId}}")
+    @reads(Role.VIEWER, f"GET {PATH}/{{calendarId}}", project=From.SERVER)
     def calendar(self, name: str) -> CalendarShown | None:
         """Get a calendar, the schedules that use it, and warnings."""
         found = CalendarStore(self._store).read([name])
         return self._calendar_document(found[0], utc_day(self._store.now())) if found else None
 
-    @changes("calendar.put", Role.OPERATOR, f"PUT {PATH}/{{calendarId}}", check=check_calendar, result=CHANGED)
+    @changes(
+        "calendar.put",
+        Role.OPERATOR,
+        f"PUT {PATH}/{{calendarId}}",
+        project=From.NEW_NAME,
+        check=check_calendar,
+        result=CHANGED,
+    )
     def put_calendar(self, name: str, fields: Mapping[str, Any], by: str, revision: str = "") -> ChangeResult:
         """Create or replace a calendar. Its schedules follow it at once.
 
@@ -71,7 +78,7 @@ class StoreCalendars(Operations):
             found["warnings"] += warnings
         return ChangeResult(answer, dict(found) if found else None, created)
 
-    @changes("calendar.delete", Role.OPERATOR, f"DELETE {PATH}/{{calendarId}}", result=CHANGED)
+    @changes("calendar.delete", Role.OPERATOR, f"DELETE {PATH}/{{calendarId}}", project=From.NAME, result=CHANGED)
     def delete_calendar(self, name: str, by: str) -> ChangeResult:
         """Delete a calendar that no schedule uses.
 
@@ -80,7 +87,7 @@ class StoreCalendars(Operations):
         answer, users = CalendarStore(self._store).delete(name, by)
         return ChangeResult(answer, {"schedules": users} if answer is Answer.FENCED else None)
 
-    @reads(Role.VIEWER)
+    @reads(Role.VIEWER, project=From.SERVER)
     def calendar_preview(self, fields: Mapping[str, Any], after: int, count: int) -> Document:
         """Return when a schedule with these fields would run, and which days its calendar skips."""
         return preview_document(with_calendar(self._store, Timetable.of(fields)), after, count)

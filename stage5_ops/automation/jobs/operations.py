@@ -15,7 +15,7 @@ from common.process.tokens import Role
 from common.service import stage5
 from common.service.audit import Audited, AuditRecorder
 from common.service.codecs import ANSWER, CHANGED, Codec
-from common.service.operations import Document, Operations, changes, reads
+from common.service.operations import Document, From, Operations, changes, reads
 from common.store.features import only_checking
 from common.store.tasks import TaskStore
 from dts_client.run_names import RunId
@@ -55,7 +55,7 @@ class StoreJobs(Operations):
         self._jobs, self._runs = JobStore(store), RunReader(store)
         self._starter = JobStarter(store)
 
-    @reads(Role.VIEWER, "GET /api/v1/jobs", fresh=0.5)
+    @reads(Role.VIEWER, "GET /api/v1/jobs", project=From.SERVER, fresh=0.5)
     def jobs(
         self,
         limit: int,
@@ -84,7 +84,7 @@ class StoreJobs(Operations):
             "failing": len(bad),
         }
 
-    @reads(Role.VIEWER, f"GET {PATH}")
+    @reads(Role.VIEWER, f"GET {PATH}", project=From.NAME)
     def job(self, job_id: str, revision: int = 0) -> documents.JobDocument | None:
         """Get a job, its next time and its last runs; with `revision`, its definition as it was then.
 
@@ -103,7 +103,7 @@ class StoreJobs(Operations):
             found["lastSkip"] = json.loads(stored.last_skip_json)
         return cast(documents.JobDocument, found)
 
-    @reads(Role.VIEWER, f"GET {PATH}/revisions")
+    @reads(Role.VIEWER, f"GET {PATH}/revisions", project=From.NAME)
     def job_revisions(self, job_id: str) -> list[documents.RevisionDocument] | None:
         """List the last 50 revisions of a job, newest first: who wrote each, and when.
 
@@ -112,7 +112,7 @@ class StoreJobs(Operations):
         stored = self._jobs.get(job_id)
         return self._jobs.revisions(stored) if stored else None
 
-    @changes("job.put", Role.OPERATOR, f"PUT {PATH}", forms={"job": JOB}, result=CHANGED)
+    @changes("job.put", Role.OPERATOR, f"PUT {PATH}", project=From.NEW_NAME, forms={"job": JOB}, result=CHANGED)
     def put_job(  # noqa: PLR0917 - the arguments of a call
         self, job_id: str, job: Job, by: str, revision: str = "", source: str | None = None, admin: bool = False
     ) -> ChangeResult:
@@ -125,7 +125,7 @@ class StoreJobs(Operations):
         answer, created = self._jobs.put(job_id, job, Writer(by, admin, revision), source)
         return ChangeResult(answer, dict(found) if (found := self.job(job_id)) else None, created)
 
-    @reads(Role.OPERATOR, forms={"job": JOB})
+    @reads(Role.OPERATOR, project=From.NEW_NAME, forms={"job": JOB})
     def check_job_draft(self, job_id: str, job: Job, admin: bool) -> dict[str, list[documents.AllowedAgent]]:
         """Check a job like `put_job`, but store nothing. Returns the agents that its parameters allow. Internal."""
         with only_checking():
@@ -141,7 +141,7 @@ class StoreJobs(Operations):
         check_job_change(self._store, job_id, job)
         return job
 
-    @changes("job.delete", Role.OPERATOR, f"DELETE {PATH}", result=ANSWER)
+    @changes("job.delete", Role.OPERATOR, f"DELETE {PATH}", project=From.NAME, result=ANSWER)
     def delete_job(self, job_id: str, by: str, revision: str = "", admin: bool = False) -> Answer:
         """Delete a job. Its runs stay, and running ones continue.
 
@@ -153,7 +153,7 @@ class StoreJobs(Operations):
         check_job_change(self._store, job_id, None)
         return self._jobs.delete(job_id, Writer(by, admin, revision))
 
-    @changes(_RUNS, Role.OPERATOR, f"POST {PATH}/runs", repeatable=_has_id)
+    @changes(_RUNS, Role.OPERATOR, f"POST {PATH}/runs", project=From.NAME, repeatable=_has_id)
     def run_job(
         self, job_id: str, params: Mapping[str, Any], by: str, request_id: str = "", run_id: str = ""
     ) -> documents.Started:
@@ -165,7 +165,7 @@ class StoreJobs(Operations):
         """
         return self._starter.start(Start(job_id, params, by, request_id, run_id))
 
-    @reads(Role.VIEWER, f"GET {PATH}/runs")
+    @reads(Role.VIEWER, f"GET {PATH}/runs", project=From.NAME)
     def job_runs(self, job_id: str, limit: int, cursor: str = "") -> documents.RunList | None:
         """List the runs of a job, newest first. A workflow is one run.
 
@@ -176,7 +176,7 @@ class StoreJobs(Operations):
         runs = [run.document() for run in page.runs]
         return {"runs": runs, "cursor": page.cursor} if runs or self._jobs.summaries([job_id]) else None
 
-    @reads(Role.VIEWER, f"GET {PATH}/runs/{{number}}")
+    @reads(Role.VIEWER, f"GET {PATH}/runs/{{number}}", project=From.NAME)
     def job_run(self, job_id: str, number: int) -> RunId | None:
         """Find a run by its number, also one of a deleted job."""
         run = self._runs.numbered(job_id, number)

@@ -6,7 +6,7 @@ from itertools import islice
 from common.domain.stage5.job_patterns import matches
 from common.process.tokens import Role
 from common.service.codecs import Codec
-from common.service.operations import Operations, reads
+from common.service.operations import From, Operations, reads
 from stage5_ops.automation.late_runs.model import LateList, LateRun
 from stage5_ops.automation.late_runs.store import LateStore
 
@@ -17,7 +17,7 @@ SEARCHED = 10_000
 class StoreLateRuns(Operations):
     """The operations on late runs."""
 
-    @reads(Role.VIEWER, "GET /api/v1/late-runs", result=Codec(LateList.document, LateList.of))
+    @reads(Role.VIEWER, "GET /api/v1/late-runs", project=From.SERVER, result=Codec(LateList.document, LateList.of))
     def late_runs(
         self, limit: int, ended: bool = False, job: str = "", patterns: Sequence[str] | None = None
     ) -> LateList:

@@ -13,7 +13,7 @@ from common.domain.versions import features_used
 from common.process.tokens import Role
 from common.service.audit import Audited, AuditRecorder
 from common.service.codecs import TUPLE
-from common.service.operations import Document, Operations, changes, reads
+from common.service.operations import Document, From, Operations, changes, reads
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.store import NotificationStore, Outcome, StoredNotification, notification
 from stage5_ops.automation.notifications.streaks import TEST, webhook_body
@@ -27,7 +27,7 @@ _SHOWN = ("event", "about", "state", "error", "answer", "createdAt", "triedAt", 
 class StoreNotifications(Operations):
     """The operations on notifications."""
 
-    @reads(Role.VIEWER, f"GET {PATH}", result=TUPLE)
+    @reads(Role.VIEWER, f"GET {PATH}", project=From.SERVER, result=TUPLE)
     def notifications(self, limit: int, cursor: str = "") -> tuple[list[Document], str]:
         """List notifications, newest first: those that were sent, and those that were not, with the reason.
 
@@ -37,7 +37,7 @@ class StoreNotifications(Operations):
         shown = [notification_document(fields) for fields in found[:limit]]
         return shown, shown[-1]["notificationId"] if len(found) > limit else ""
 
-    @reads(Role.VIEWER, f"GET {PATH}/{{notificationId}}", first="id")
+    @reads(Role.VIEWER, f"GET {PATH}/{{notificationId}}", project=From.SERVER, first="id")
     def notification(self, notification_id: str) -> Document | None:
         """Get a notification.
 
@@ -47,7 +47,7 @@ class StoreNotifications(Operations):
         return notification_document(fields) if fields else None
 
     # It is audited as `test_receiver`.
-    @changes(None, Role.OPERATOR, first="id")
+    @changes(None, Role.OPERATOR, project=From.SERVER, first="id")
     def test_notification(self, notification_id: str, url: str, by: str) -> Document:
         """Send a test to `url`, or to the default receiver if it is ''. `notification` returns how that ended.
 
@@ -55,7 +55,13 @@ class StoreNotifications(Operations):
         """
         return self.test_receiver(notification_id, url, {}, by)
 
-    @changes(Audited("notification.test", changed=lambda one, _: [one]), Role.OPERATOR, f"POST {PATH}:test", first="id")
+    @changes(
+        Audited("notification.test", changed=lambda one, _: [one]),
+        Role.OPERATOR,
+        f"POST {PATH}:test",
+        project=From.SERVER,
+        first="id",
+    )
     def test_receiver(self, notification_id: str, url: str, headers: Mapping[str, str], by: str) -> Document:
         """Like `test_notification`, with HTTP headers. Task-managers of 0.2.0 don't have it."""
         try:
@@ -80,7 +86,7 @@ class StoreReceivers(Operations):
         super().__init__(store, recorder)
         self._refusal = refusal
 
-    @reads(Role.OPERATOR)
+    @reads(Role.OPERATOR, project=From.SERVER)
     def receiver_warnings(self, urls: Sequence[str]) -> list[str]:
         """Return a warning for each of these receivers that is known to be refused. Internal."""
         english = "notify: {} will get no messages: {}"

@@ -3,7 +3,7 @@
 from common.process.tokens import Role
 from common.service.audit import AuditRecorder
 from common.service.codecs import Codec
-from common.service.operations import Operations, changes, reads
+from common.service.operations import From, Operations, changes, reads
 from common.store.tasks import TaskStore
 from dts_client.webhooks import PATH
 from stage5_ops.access.secrets.store import SecretError
@@ -28,7 +28,7 @@ class StoreHooks(Operations):
         """Check a delivery, and start the job if its hook wants that. With the same `arrival_id` it can be repeated."""
         return self._receiver.receive(Arrival(job_id, delivery, by, arrival_id))
 
-    @reads(Role.OPERATOR, "GET /api/v1/jobs/{jobId}/deliveries")
+    @reads(Role.OPERATOR, "GET /api/v1/jobs/{jobId}/deliveries", project=From.NAME)
     def hook_deliveries(self, job_id: str) -> HookDeliveries | None:
         """List the last deliveries to a job's hook, newest first, each with its outcome and the reason.
 

@@ -6,7 +6,7 @@ from typing import Any, cast
 
 from common.process.tokens import Role
 from common.service import codecs
-from common.service.operations import Operations, changes, reads
+from common.service.operations import From, Operations, changes, reads
 from stage5_ops.base.agent_api.artifact_protocol import REASONS, File, State
 from stage5_ops.base.agent_api.parsing import parse
 from stage5_ops.base.agent_api.protocol import Call, Model, Refused
@@ -22,13 +22,13 @@ TASKS_LISTED, FILES_LISTED = 20, 10
 class StoreArtifacts(Operations):
     """An `attempt` of 0 means the latest one."""
 
-    @reads(Role.VIEWER, f"GET {PATH}")
+    @reads(Role.VIEWER, f"GET {PATH}", project=From.TASK)
     def artifacts(self, task_id: str, attempt: int = 0) -> Artifacts | None:
         """List the files that an attempt has left in $TASK_ARTIFACTS, and those that were not kept, with the reason."""
         task = self._files.task(task_id)
         return self._document(task, attempt or task.attempt) if task and attempt <= task.attempt else None
 
-    @reads(Role.VIEWER)
+    @reads(Role.VIEWER, project=From.TASK)
     def artifacts_of(self, task_ids: Sequence[str]) -> list[ShortList]:
         """Return a short list for each of these tasks whose latest attempt has files."""
         tasks = self._files.tasks(task_ids) if self._files.limits.files else []
@@ -39,7 +39,7 @@ class StoreArtifacts(Operations):
             *(ShortList(taskId=one.task_id, state=one.uploads[one.attempt].state) for one in found[TASKS_LISTED:]),
         ]
 
-    @reads(Role.VIEWER)
+    @reads(Role.VIEWER, project=From.TASK)
     def artifact(self, task_id: str, path: str, attempt: int = 0) -> LocatedArtifact | None:
         """Return one file, for `artifact_data`; None if it is unknown."""
         task = self._files.task(task_id)
@@ -55,7 +55,7 @@ class StoreArtifacts(Operations):
         upload = task.uploads.get(attempt)
         return cast(LocatedArtifact, {"path": path, "state": upload.state}) if upload and upload.size is None else None
 
-    @reads(Role.VIEWER, result=codecs.BYTES)
+    @reads(Role.VIEWER, project=From.TASK, result=codecs.BYTES)
     def artifact_data(self, task_id: str, attempt: int, offset: int, end: int) -> bytes:
         """Return the next bytes of an attempt's joined files, at most up to `end`. Empty if there are none."""
         task = self._files.task(task_id)

@@ -9,7 +9,7 @@ from typing import Any
 from common.domain.errors import BadSetting
 from common.process.tokens import Role
 from common.service.codecs import BYTES
-from common.service.operations import Operations, changes, reads
+from common.service.operations import From, Operations, changes, reads
 from dts_client.bundle_format import Entry, InvalidBundle, Reader
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.objects import DamagedObject
@@ -26,7 +26,7 @@ PATH = "/api/v1/bundles/{bundleId}"
 class Bundles(Operations):
     """A bundle never changes. Its upload is not audited; the definition or task that names it is."""
 
-    @reads(Role.VIEWER, f"GET {PATH}")
+    @reads(Role.VIEWER, f"GET {PATH}", project=From.SERVER)
     def bundle(self, bundle_id: str) -> Bundle | None:
         """List the files of a bundle.
 
@@ -40,12 +40,12 @@ class Bundles(Operations):
         ]
         return {"bundleId": bundle_id, "size": sum(file["size"] for file in files), "files": files}
 
-    @reads(Role.VIEWER, result=BYTES)
+    @reads(Role.VIEWER, project=From.SERVER, result=BYTES)
     def bundle_data(self, bundle_id: str, offset: int) -> bytes:
         """Return a piece of a packed bundle, for `read_file`. Empty if there is none."""
         return self._downloads.piece(bundle_id, offset)[0]
 
-    @changes(None, Role.OPERATOR, f"POST {PATH}/pieces", forms={"data": BYTES})
+    @changes(None, Role.OPERATOR, f"POST {PATH}/pieces", project=From.SERVER, forms={"data": BYTES})
     def put_bundle_piece(
         self, bundle_id: str, packed_sha256: str, packed_size: int, offset: int, data: bytes
     ) -> BundleProgress:

@@ -6,7 +6,7 @@ from common.clock import SystemClock
 from common.domain.query import Query
 from common.process.tokens import Role
 from common.service import codecs
-from common.service.operations import Operations, reads
+from common.service.operations import From, Operations, reads
 from stage5_ops.history.archive.sql.search.search_text import SearchRequest
 from stage5_ops.history.log_search.results import MatchPage, checked_text
 from stage5_ops.history.log_search.search import OutputSearch
@@ -17,7 +17,7 @@ MATCHES = codecs.Codec(MatchPage.document, MatchPage.of)
 class StoreSearch(Operations):
     """The search in output."""
 
-    @reads(Role.VIEWER, "GET /api/v1/tasks:search", forms={"query": codecs.QUERY}, result=MATCHES)
+    @reads(Role.VIEWER, "GET /api/v1/tasks:search", project=From.SERVER, forms={"query": codecs.QUERY}, result=MATCHES)
     def search_output(
         self, text: str, query: Query, limit: int, cursor: str = "", patterns: Sequence[str] | None = None
     ) -> MatchPage:
@@ -28,7 +28,7 @@ class StoreSearch(Operations):
         request = SearchRequest(checked_text(text), query, patterns)
         return OutputSearch(self._store, SystemClock(), request).page(limit, cursor)
 
-    @reads(Role.VIEWER, forms={"query": codecs.QUERY}, result=MATCHES)
+    @reads(Role.VIEWER, project=From.SERVER, forms={"query": codecs.QUERY}, result=MATCHES)
     def search_excerpts(
         self, text: str, query: Query, limit: int, cursor: str = "", patterns: Sequence[str] | None = None
     ) -> MatchPage:

@@ -13,7 +13,7 @@ from common.domain.workflows.expansion import task_id_of
 from common.domain.workflows.steps import step_name
 from common.process.tokens import Role
 from common.service import codecs
-from common.service.operations import Document, Operations, reads
+from common.service.operations import Document, From, Operations, reads
 from common.service.workflow_samples import Sampler, many_items
 from common.service.workflows import workflow_document
 from common.store.workflows import StoredWorkflow
@@ -28,24 +28,24 @@ from stage5_ops.history.runs.store import all_job_ids
 class StoreRuns(Operations):
     """The operations on runs."""
 
-    @reads(Role.VIEWER, fresh=0.5)
+    @reads(Role.VIEWER, project=From.SERVER, fresh=0.5)
     def runs_of_day(self, page: int, patterns: Sequence[str] | None = None) -> Day:
         """Return the failures of the last 24 hours and a page of the timeline, for the console. Pages count from 1."""
         return DayReader(self._store, patterns).read(page)
 
-    @reads(Role.VIEWER)
+    @reads(Role.VIEWER, project=From.SERVER)
     def jobs_of_run(self, kind: Kind, run_id: str) -> list[str]:
         """Return the job of a "workflow", or those of a "task" and of its workflow. Empty if there are none."""
         return RunReader(self._store).jobs_of(RunRef(kind, run_id))
 
-    @reads(Role.VIEWER, forms={"query": codecs.QUERY}, result=codecs.PAGE)
+    @reads(Role.VIEWER, project=From.SERVER, forms={"query": codecs.QUERY}, result=codecs.PAGE)
     def find_runs(self, query: Query, patterns: Sequence[str], limit: int, cursor: str = "") -> Page:
         """Like `find`, among the runs of the jobs that match the patterns, also of deleted ones."""
         ids = [one for one in all_job_ids(self._store) if matches(patterns, one) and matches(query.jobs or ["*"], one)]
         # The indexes have chosen the jobs. A task in the workflow of one of them can be a run of any job.
         return self._store.find(replace(query, jobs=("*",)), limit, cursor, RunFinder(self._store, ids))
 
-    @reads(Role.VIEWER)
+    @reads(Role.VIEWER, project=From.WORKFLOW)
     def workflow_summaries(self, workflow_ids: Sequence[str]) -> list[Document]:
         """Return the workflows that exist, with some of their `agents` and a `failedTask` instead of all tasks."""
         found = [stored for stored in self._store.workflows(workflow_ids) if stored]
@@ -60,7 +60,7 @@ class StoreRuns(Operations):
             summaries.append(summary | {"agents": _machines(stored, tasks)})
         return summaries
 
-    @reads(Role.VIEWER)
+    @reads(Role.VIEWER, project=From.WORKFLOW)
     def child_steps(self, workflow_id: str, child_ids: Sequence[str]) -> ChildSteps:
         """Return the steps of these child runs of a workflow, and the machines that it has left out."""
         return read_child_steps(self._store, workflow_id, child_ids)

@@ -13,8 +13,9 @@ from common.domain.stage5.approval import WAITING, has_open_request
 from common.domain.status import Status
 from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.domain.workflows.expansion import task_id_of
+from common.store.codec import StoredRun
 from common.store.tasks import TaskStore
-from stage5_ops.base.runs import Run, RunRef
+from stage5_ops.base.runs import Kind, Run, RunRef
 from stage5_ops.base.store.runs import read_runs
 from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.archive.handle import source_of
@@ -135,6 +136,18 @@ class RunReader:
         waits = has_open_request(fields) or any(task.approval == WAITING for task in states)
         run = replace(decode_run(ref, status, {**fields, **finished}), tasks=tasks, waits_for_approval=waits)
         return replace(run, warnings=stored.warnings(states)) if ref.kind == "workflow" and stored else run
+
+    def origins(self, kind: Kind, ids: Sequence[str]) -> Sequence[StoredRun]:
+        """Return when these runs were created, and in which project. A missing or damaged run has no fields."""
+        refs = [RunRef(kind, run_id) for run_id in ids]
+        runs = read_runs(self._store, refs, StoredRun.created_at, StoredRun.project_text, strict=False)
+        found: dict[str, StoredRun] = dict(zip(ids, runs, strict=True))
+        if self._source and (left := [run_id for run_id, run in found.items() if not run.created_at]):
+            if kind == "task":
+                found |= {task_id: StoredRun(row.fields) for task_id, row in self._source.newest(left).items()}
+            else:
+                found |= {stored.workflow_id: stored for stored in self._store.workflows(left) if stored}
+        return [found[run_id] for run_id in ids]
 
     def jobs_of(self, ref: RunRef) -> list[str]:
         """Return the job of a workflow, or those of a task and of its workflow.

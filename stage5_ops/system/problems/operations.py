@@ -11,7 +11,7 @@ from common.domain.status import Answer
 from common.process.tokens import Role
 from common.service.audit import AuditRecorder
 from common.service.codecs import ANSWER
-from common.service.operations import Operations, changes, reads
+from common.service.operations import From, Operations, changes, reads
 from common.store.tasks import TaskStore
 from stage5_ops.base.problems import LONGEST_SILENCE, Problem, ProblemKind, ProblemList
 from stage5_ops.system.problems.rpc_form import PROBLEM_LIST
@@ -34,7 +34,7 @@ class StoreProblems(Operations):
         super().__init__(store, recorder)
         self._current = current
 
-    @reads(Role.VIEWER, "GET /api/v1/problems", fresh=0.4, result=PROBLEM_LIST)
+    @reads(Role.VIEWER, "GET /api/v1/problems", project=From.SERVER, fresh=0.4, result=PROBLEM_LIST)
     def problems(self) -> ProblemList:
         """List what needs a person now, causes first, including problems that are silenced or too new for a message.
 
@@ -43,12 +43,12 @@ class StoreProblems(Operations):
         """
         return self._current() if self._current else self._from_next_scan()
 
-    @reads(Role.VIEWER, result=PROBLEM_LIST)
+    @reads(Role.VIEWER, project=From.SERVER, result=PROBLEM_LIST)
     def stored_problems(self) -> ProblemList:
         """Return the list of the last scan at once, however old it is."""
         return ProblemStore(self._store).read().listed()
 
-    @changes("problem.silence", Role.ADMIN, "POST /api/v1/problems:silence", result=ANSWER)
+    @changes("problem.silence", Role.ADMIN, "POST /api/v1/problems:silence", project=From.SERVER, result=ANSWER)
     def silence_problem(self, problem_id: str, seconds: float, by: str) -> Answer:
         """Send no message or reminder about a problem for so many seconds; 0 ends its silence. It stays in the list.
 

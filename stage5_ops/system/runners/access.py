@@ -1,10 +1,12 @@
 """Internal. Gives an API the rules for runners."""
 
-from collections.abc import Sequence
 from dataclasses import replace
 
+from common.domain.rights import Grant, Rights, Role
+from common.process.tokens import Token
 from stage4_api.api.access import RunnerRules
 from stage4_api.api.routes import Context
+from stage5_ops.system.confinement.service import ConfinedService
 from stage5_ops.system.runners.rules import PAGES, ROUTES
 from stage5_ops.system.runners.service import RunnerService
 
@@ -15,5 +17,8 @@ class Rules(RunnerRules):
     def allows(self, route: str) -> bool:
         return route in ROUTES or route in PAGES
 
-    def confine(self, context: Context, name: str, jobs: Sequence[str]) -> Context:
-        return replace(context, service=RunnerService(context.service, name, jobs))
+    def confine(self, context: Context, token: Token | None, project: str) -> Context:
+        if token and token.role is Role.RUNNER:
+            return replace(context, service=RunnerService(context.service, token.name, token.jobs))
+        rights = token.rights if token else Rights((Grant(Role.ADMIN),))
+        return replace(context, service=ConfinedService(context.service, rights, project))

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import Literal, TypedDict
 
 from common.process.tokens import Role
-from common.service.operations import Document, Operations, reads
+from common.service.operations import Document, From, Operations, reads
 from common.service.schedule_documents import command_of, run_document
 from common.service.schedules import listed_schedules, matching_schedules
 from common.store.results import last_known_state, run_id_of
@@ -85,7 +85,7 @@ class Listing(TypedDict):
 class StoreJobListing(Operations):
     """Jobs and schedules in one list."""
 
-    @reads(Role.VIEWER, fresh=0.5)
+    @reads(Role.VIEWER, project=From.SERVER, fresh=0.5)
     def jobs_and_schedules(self, limit: int, cursor: str, search: str, failing: bool) -> Listing:
         """Like `jobs`, with the schedules that are not part of a job between them, for the console."""
         jobs = StoreJobs(self._store).jobs(limit + 1, cursor, search, failing)

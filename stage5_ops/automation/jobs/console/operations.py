@@ -13,7 +13,7 @@ from common.domain.schedules.schedule import load_zone
 from common.domain.status import Status
 from common.domain.timestamps import to_seconds
 from common.process.tokens import Role
-from common.service.operations import Operations, reads
+from common.service.operations import From, Operations, reads
 from stage5_ops.automation.jobs.console.listing import StoreJobListing
 from stage5_ops.automation.jobs.console.usual import COMPARED, duration_of, times_usual, usual_duration
 from stage5_ops.automation.jobs.store import JobStore
@@ -65,7 +65,7 @@ class JobYear(TypedDict):
 class StoreJobYear(Operations):
     """The history of one job."""
 
-    @reads(Role.VIEWER, "GET /api/v1/jobs/{jobId}/year", fresh=2.0)
+    @reads(Role.VIEWER, "GET /api/v1/jobs/{jobId}/year", project=From.NAME, fresh=2.0)
     def job_year(self, job_id: str) -> JobYear | None:
         """Return the number and duration of a job's ended runs for each day of this month and the eleven before it.
 
@@ -87,7 +87,7 @@ class StoreJobYear(Operations):
             "lastRun": _last_run(runs),
         }
 
-    @reads(Role.VIEWER, fresh=30.0)
+    @reads(Role.VIEWER, project=From.NAME, fresh=30.0)
     def usual_seconds(self, job_id: str, before: str) -> float | None:
         """Return how long the job's runs usually took before this time; None if that is unknown.
 
@@ -98,7 +98,7 @@ class StoreJobYear(Operations):
             return usual_duration(RunReader(self._store).page(job_id, COMPARED, cursor).runs)
         return None
 
-    @reads(Role.VIEWER, fresh=5.0)
+    @reads(Role.VIEWER, project=From.NAME, fresh=5.0)
     def last_success(self, job_id: str, before: str) -> LastSuccess | None:
         """Find the job's last successful run that was created before this time; None while the archive is away."""
         with suppress(Unavailable):

@@ -13,7 +13,7 @@ from common.domain.workflows.expansion import Agent, task_id_of
 from common.process.tokens import Role
 from common.service.admission import admit
 from common.service.audit import Audited
-from common.service.operations import Document, Operations, changes
+from common.service.operations import Document, From, Operations, changes
 from common.service.workflows import PATH
 from common.store.left_out import agent_of
 from common.store.workflows import StoredWorkflow
@@ -30,7 +30,7 @@ _AUDITED = Audited("workflow.retry", changed=lambda run_id, done: [run_id] if do
 class LeftOutMachines(Operations):
     """The machine's tasks become a part of the same run, so they get its values and artifacts like the others."""
 
-    @changes(_AUDITED, Role.OPERATOR, f"POST {PATH}/machines")
+    @changes(_AUDITED, Role.OPERATOR, f"POST {PATH}/machines", project=From.WORKFLOW)
     def retry_on_machine(self, workflow_id: str, machine: str, by: str) -> Document | None:
         """Run the `onEach` steps of a successful run on a machine that it left out.
 

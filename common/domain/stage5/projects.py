@@ -1,0 +1,30 @@
+"""Projects let several teams share one server (docs/projects.md). These are their types. Internal."""
+
+import re
+from collections.abc import Container
+from dataclasses import dataclass
+
+DEFAULT_PROJECT = "default"
+"""It always exists, and owns everything that no other project owns. Stored data does not name it."""
+PROJECT_ID = re.compile(r"[a-z][a-z0-9]{0,23}")
+
+
+@dataclass(frozen=True, slots=True)
+class Ownership:
+    """The projects that may use a machine."""
+
+    owner: str = DEFAULT_PROJECT
+    guests: tuple[str, ...] = ()
+    """The projects that have accepted a loan."""
+    offered: tuple[str, ...] = ()
+    """The projects that have not accepted their loan yet."""
+
+    def serves(self, project: str) -> bool:
+        """Return whether the machine may run the tasks of a project."""
+        return project == self.owner or project in self.guests
+
+
+def project_of_name(name: str, projects: Container[str]) -> str:
+    """Return which of these projects owns the job, schedule, secret or calendar with this name."""
+    prefix, dash, _ = name.partition("-")
+    return prefix if dash and prefix in projects else DEFAULT_PROJECT

@@ -1,0 +1,38 @@
+"""The refusals at the border of a project. Each names its rule and who can help, but nothing foreign. Internal."""
+
+from common.domain.errors import NeedsAdmin, NeedsProject
+from common.domain.phrases import phrase
+from common.domain.rights import Rights, Role
+from common.domain.stage5.projects import DEFAULT_PROJECT
+
+
+def only_for_server(role: Role) -> NeedsAdmin:
+    """Refuse something that belongs to no project."""
+    english = "this needs the role {} on the whole server, not only in a project; ask an admin of the server"
+    return NeedsAdmin(phrase("project.server", english, str(role)))
+
+
+def lacks_role(role: Role, project: str) -> NeedsAdmin:
+    """Refuse something in a project that the caller knows or has named. It does not say whether the project exists."""
+    if not project or (project == DEFAULT_PROJECT and role is Role.ADMIN):
+        return only_for_server(role)
+    english = "this needs the role {} in the project {}; `dts whoami` shows your roles. Ask its admin, or the server's"
+    return NeedsAdmin(phrase("project.role", english, str(role), project))
+
+
+def foreign_name(name: str, project: str, role: Role, rights: Rights) -> NeedsAdmin:
+    """Refuse to store a job, schedule, secret or calendar whose name belongs to `project`."""
+    own = sorted((rights.projects(role) or frozenset()) - {DEFAULT_PROJECT})
+    if project != DEFAULT_PROJECT and rights.allows(Role.VIEWER, project):
+        return lacks_role(role, project)
+    if not own:
+        english = "the name {} begins with the prefix of another project; choose another name"
+        return NeedsAdmin(phrase("project.prefix", english, repr(name)))
+    english = "a name says whose it is, so yours must begin with {}; use {} instead of {}"
+    prefixes = ", ".join(f"{project}-" for project in own)
+    return NeedsAdmin(phrase("project.name", english, prefixes, repr(f"{own[0]}-{name}"), repr(name)))
+
+
+def mixed_projects() -> NeedsProject:
+    """Refuse a batch whose tasks belong to several projects."""
+    return NeedsProject(phrase("project.mixed", "a batch belongs to one project; send a batch for each project"))

@@ -1,0 +1,1 @@
+"""The one check that keeps runners to their jobs, and teams to their projects."""

@@ -1,0 +1,45 @@
+"""Internal. Tells a task-api who owns the things that a request names."""
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from common.domain.stage5.projects import Ownership, project_of_name
+from common.process.tokens import Role
+from common.service.codecs import Codec, many
+from common.service.operations import From, Operations, reads
+from common.store.projects import Project, read_ownerships, read_projects
+from stage5_ops.history.runs.reader import RunReader
+
+
+class Owner(NamedTuple):
+    """Whose a thing is."""
+
+    project: str = ""
+    """Empty if the thing does not exist, or if its project was removed."""
+    guests: Sequence[str] = ()
+    """The other projects that know of a machine, because it is lent to them."""
+
+
+class StoreOwners(Operations):
+    """The operation that the check of projects needs."""
+
+    @reads(Role.VIEWER, project=From.SERVER, result=many(Codec(list, lambda payload: Owner(*payload))))
+    def owners(self, kind: str, ids: Sequence[str]) -> list[Owner]:
+        """Return the owner of each of these things. `kind` is a value of From."""
+        store = self._store
+        if kind == From.AGENT:
+            machines = read_ownerships(store.redis, store.keys)
+            found = [machines.get(agent, Ownership()) for agent in ids]
+            return [Owner(machine.owner, machine.guests + machine.offered) for machine in found]
+        projects = read_projects(store.redis, store.keys)
+        if kind in (From.NAME, From.NEW_NAME):
+            return [Owner(project_of_name(name, projects)) for name in ids]
+        runs = RunReader(store).origins("task" if kind == From.TASK else "workflow", ids)
+        return [_owner_of_run(run.project, run.created_at, projects) for run in runs]
+
+
+def _owner_of_run(project: str, created_at: str, projects: Mapping[str, Project]) -> Owner:
+    return Owner(project if project in projects and created_at > projects[project].since else "")
+
+
+OPERATIONS = [StoreOwners]

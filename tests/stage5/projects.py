@@ -1,0 +1,20 @@
+"""Shortcuts for tests with projects."""
+
+import json
+
+from common.domain.rights import Grant, Rights, Role
+from common.domain.versions import PROJECTS
+from common.service.tasks import TaskService
+from common.store.tasks import TaskStore
+from stage5_ops.system.confinement.service import ConfinedService
+
+
+def add_projects(store: TaskStore, *ids: str, **settings: object) -> None:
+    """Store projects without any check. `settings` are like maxRunning=2."""
+    store.redis.sadd(store.keys.used_features, PROJECTS)
+    store.redis.hset(store.keys.projects, mapping=dict.fromkeys(ids, json.dumps(settings)))
+
+
+def member(service: TaskService, chosen: str = "", **roles: str) -> TaskService:
+    """Return the service of somebody with a role in some projects: member(service, billing="admin")."""
+    return ConfinedService(service, Rights(tuple(Grant(Role(role), name) for name, role in roles.items())), chosen)
