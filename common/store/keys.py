@@ -37,6 +37,8 @@
     agents:known               set      ids of all agents that ever had a lease
     agents:seen                hash     agent -> JSON: its last renewal, its host and labels, whether it stopped
     projects:all               hash     project -> JSON with its receiver and quotas
+    project:<id>:tasks:<index> zset     a project's part of tasks:<STATUS> or tasks:all; the project default has none
+    project:<id>:workflows:all zset     the same for workflows:all
     agents:projects            hash     agent -> JSON with its owner and guests, unless only the project default uses it
     agents:joined              hash     joined agent -> the hash of its credential; no direct agent can have its name
     agents:drained             set      ids of drained agents
@@ -171,6 +173,10 @@ class Keys:
 
     def index(self, status: Status) -> str:
         return f"{self.namespace}tasks:{status}"
+
+    def of_project(self, project: str, index: str) -> str:
+        """Return the key of a project's part of `all`, `workflows` or the index of a status. Internal."""
+        return f"{self.namespace}project:{project}:{index.removeprefix(self.namespace)}"
 
     def joined(self, name: str) -> str:
         """Return a key of the joined agents of stage 5: `leases`, `boots` or `gateway`. Internal."""

@@ -44,6 +44,7 @@ STAGE_5 = tuple(
         "ends",
         "groups",
         "items",
+        "project_indexes",
         "rollbacks",
         "runs",
         "schedules",

@@ -43,6 +43,8 @@ local function create(task, history, id, digest, request_id, from, to)
   local asked = turn_of(from, to)
   local due = set_times(task, id, asked)
   local held_back = stage5.on_create(task, id, from, asked)
+  stage5.index_by_project(task, id, index.PENDING, now_text)
+  stage5.index_by_project(task, id, KEYS[8], now_text)
   if asked.group then
     stage5.hold_member(task, id, asked.group)
   end

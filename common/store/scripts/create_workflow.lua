@@ -32,6 +32,7 @@ local function create_workflow(all, tasks, workflows, room, at)
     'createdBy', by, unpack(ARGV, first, at - 1))
   redis.call('ZADD', all, now, id)
   stage5.on_create_workflow(id, first, at)
+  stage5.index_by_project(workflow, id, all, now_text)
   for _ = 1, tonumber(count) do
     local task, fields_from = tasks .. ARGV[at], at + 3
     local fields_to = fields_from + tonumber(ARGV[at + 2]) - 1

@@ -125,6 +125,7 @@ local function move(id, task, before, after, ...)
   redis.call('HSET', task, 'status', after, 'updatedAt', stamp, ...)
   redis.call('ZREM', index[before], id)
   redis.call('ZADD', index[after], now_text, id)
+  stage5.index_by_project(task, id, index[after], now_text, index[before])
   if final[after] then
     stage5.queue_for_archive(id, task)
   end
@@ -156,6 +157,7 @@ end
 local function forget_id(pending, id)
   redis.call('ZREM', pending, id)
   redis.call('ZREM', index.PENDING, id)
+  stage5.unindex_by_project(space .. 'task:' .. id, id, index.PENDING)
 end
 
 -- Adds a task to the queue of ready tasks with its turn `at` (ms), and wakes a waiting agent or leader.

@@ -46,6 +46,7 @@ for at = 5, #ARGV, 3 do
   local due = ended and tonumber(ended) < tonumber(ARGV[3]) and (not status or status == ARGV[4])
   if due and (workflow and goes_on(workflow) or linked and awaited(KEYS[k])) then
     redis.call('ZADD', index[ARGV[4]], ARGV[3] + KEPT_FOR, id)
+    stage5.index_by_project(KEYS[k], id, index[ARGV[4]], ARGV[3] + KEPT_FOR)
   elseif due then
     if linked then
       redis.call('UNLINK', KEYS[k] .. ':needed')
@@ -53,6 +54,7 @@ for at = 5, #ARGV, 3 do
     if all then
       leave_schedule(KEYS[k], id, workflow)
       stage5.on_remove(KEYS[k], id, workflow, job)
+      stage5.unindex_by_project(KEYS[k], id, index[ARGV[4]], KEYS[8])
     end
     local last = k + count - 1
     for first = all and k or k + 1, last, PIECE do
@@ -73,6 +75,7 @@ end
 for workflow, key in pairs(shrunk) do
   if not any_member(workflow, fields(key, 'tasks')[1], function() return true end) then
     stage5.on_remove_workflow(workflow)
+    stage5.unindex_by_project(key, workflow, space .. 'workflows:all')
     redis.call('UNLINK', key)
     redis.call('ZREM', space .. 'workflows:all', workflow)
   end

@@ -12,6 +12,8 @@ from dts_tools.doctor.keyspace import KeyKind, KeySpace
 
 PLUGINS = {name: kind for module in plugin_modules("keys") for name, (kind, _) in module.KEYS.items()}
 KINDS = {
+    "project:<id>:tasks:<index>": KeyKind.PLUGIN,
+    "project:<id>:workflows:all": KeyKind.PLUGIN,
     "task:<taskId>": KeyKind.TASK,
     "task:<taskId>:history": KeyKind.HISTORY,
     "task:<taskId>:log:<n>": KeyKind.LOG,

@@ -48,6 +48,7 @@ end
 local function restore_workflow(item, id)
   write_hash(item)
   redis.call('ZADD', space .. 'workflows:all', item.created, id)
+  index_by_project(item.key, id, space .. 'workflows:all', item.created)
   local job = redis.call('HGET', item.key, 'job')
   if job and redis.call('EXISTS', space .. 'job:' .. job) == 1 then
     restore_run(job, item)
@@ -70,6 +71,8 @@ local function restore_task(item, id)
   end
   redis.call('ZADD', index[status], item.ended, id)
   redis.call('ZADD', space .. 'tasks:all', item.created, id)
+  index_by_project(task, id, index[status], item.ended)
+  index_by_project(task, id, space .. 'tasks:all', item.created)
   if job and redis.call('EXISTS', space .. 'job:' .. job) == 1
     and not (workflow and fields(space .. 'workflow:' .. workflow, 'job')[1] == job) then
     restore_run(job, item)

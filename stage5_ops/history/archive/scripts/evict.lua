@@ -15,7 +15,7 @@ local full = #due == tonumber(ARGV[5])
 local IN_STUB = {}
 for name in string.gmatch([[taskId workflowId tasks status digest requestId createdAt updatedAt startedAt finishedAt
   attempt agent boot reason exitCode cause workflow job jobRequest needs when linked revision archived outputLeft
-  trusted warnings steps itemOf itemsMade jobNumber]], '%S+') do
+  trusted warnings steps itemOf itemsMade jobNumber project]], '%S+') do
   IN_STUB[name] = true
 end
 
@@ -39,6 +39,7 @@ local function remove(id, created, workflow)
   left_until = math.max(left_until, created, tonumber(redis.call('ZSCORE', index[status], id) or 0))
   leave_schedule(task, id, workflow)
   on_remove(task, id, workflow, job)
+  unindex_by_project(task, id, index[status], space .. 'tasks:all')
   drop_logs(task)
   cut_to_stub('task:' .. id)
   redis.call('UNLINK', task .. ':history')
@@ -93,6 +94,7 @@ local function evict(ids, workflow, is_item)
     cut_to_stub(name)
     redis.call('UNLINK', space .. 'values:' .. workflow)
     redis.call('ZREM', space .. 'workflows:all', workflow)
+    unindex_by_project(space .. name, workflow, space .. 'workflows:all')
   end
   if job then
     redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', name)

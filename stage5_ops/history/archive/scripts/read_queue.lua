@@ -26,6 +26,7 @@ local function remove_id(id, task)
   for status in pairs(final) do
     if redis.call('ZREM', index[status], id) == 1 then
       redis.call('ZREM', space .. 'tasks:all', id)
+      unindex_by_project(task, id, index[status], space .. 'tasks:all')
       redis.call('UNLINK', task .. ':history', task .. ':late', task .. ':needed')
     end
   end

@@ -3,6 +3,7 @@ local function backdate(task, id, job, created_at)
   local created_ms = instant(created_at)
   redis.call('HSET', task, 'createdAt', created_at)
   redis.call('ZADD', space .. 'tasks:all', created_ms, id)
+  index_by_project(task, id, space .. 'tasks:all', created_ms)
   if job then
     redis.call('ZADD', space .. 'job:' .. job .. ':runs', 'XX', created_ms, 'task:' .. id)
   end
