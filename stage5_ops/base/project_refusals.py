@@ -12,6 +12,11 @@ def only_for_server(role: Role) -> NeedsAdmin:
     return NeedsAdmin(phrase("project.server", english, str(role)))
 
 
+def unknown_project(project: str) -> NeedsProject:
+    """Refuse a project that does not exist, to a caller who would have a role in it."""
+    return NeedsProject(phrase("project.missing", "there is no project {}; `dts project list` shows them", project))
+
+
 def lacks_role(role: Role, project: str) -> NeedsAdmin:
     """Refuse something in a project that the caller knows or has named. It does not say whether the project exists."""
     if not project or (project == DEFAULT_PROJECT and role is Role.ADMIN):

@@ -25,8 +25,8 @@ why a task waits. The time doubles as long as the mark stays the same."""
 SIGN_OF_LIFE = 2.0
 """After so many seconds without content, an empty line is sent."""
 RUNNER_EVERY = 2
-"""Seconds between two updates of a runner's page that is not that of a task. With the marks of other users, the moment
-of an update would tell a runner that a foreign task or an agent has changed."""
+"""Seconds between two updates of a runner's or a team's page that is not that of a task. With the shared marks, the
+moment of an update would tell them that a foreign task or an agent has changed."""
 LASTS = 60.0
 """How many seconds one request stays open."""
 
@@ -52,22 +52,22 @@ class _OpenPage:
         self._task_id = "" if "." in task_id else task_id
         self._mark: Hashable = None
         self._stale: Stale | None = None
-        self._runner: Context | None = None
-        """The context of the user if it is a runner."""
+        self._confined: Context | None = None
+        """The context of the user if it is a runner, or has only some projects."""
 
     def content(self, since: float, newest: Any = None) -> bytes:
         """Return the page's content, which is not older than `since`. Raises what its handler raises."""
         # The token may have been removed since the last time.
         reset_deadline()
         visit = authorize_request(self._console, self._page)
-        visit.path, self._runner = self._path, visit.context if visit.jobs else None
+        visit.path, self._confined = self._path, None if visit.may_open("viewer", server=True) else visit.context
 
         def render() -> bytes:
             with self._console.context.working:
                 return encode_json(self._page.handler(visit).get_data(as_text=True)) + b"\n"
 
         # Pages show their own address in commands, so visitors who use different ones must not share them.
-        name = (origin() + request.full_path, visit.words.language, visit.role, visit.jobs)
+        name = (origin() + request.full_path, visit.words.language, visit.rights, visit.project)
         key = visit.session.form_key(self._console.seal)
         newest = newest or self._newest_mark()
         text, (self._mark, self._stale) = self._console.sheets.latest(
@@ -87,7 +87,7 @@ class _OpenPage:
                 return
             try:
                 own, old = self._newest_mark()
-                newest = own if self._runner else mark, old
+                newest = own if self._confined else mark, old
                 changed = newest != (self._mark, self._stale)
                 if not changed and now - sent < rest:
                     yield b"\n"
@@ -102,19 +102,19 @@ class _OpenPage:
             shown = content
 
     def _wait(self) -> Hashable:
-        """Wait for a change of the shared mark, and return it. A runner's page only waits a moment."""
-        if not self._runner:
+        """Wait for a change of the shared mark, and return it. A confined user's page only waits a moment."""
+        if not self._confined:
             return self._console.follower.wait(self._task_id, self._mark, SIGN_OF_LIFE)
-        self._runner.clock.wait(self._runner.stopping, LOOK)
+        self._confined.clock.wait(self._confined.stopping, LOOK)
         return None
 
     def _newest_mark(self) -> tuple[Hashable, Stale | None]:
         reset_deadline()
-        if not self._runner:
+        if not self._confined:
             return self._console.marks.read([self._task_id])[0], stale()
         if self._task_id:
-            return self._runner.service.progress([self._task_id])[0], stale()
-        return self._runner.clock.time() // RUNNER_EVERY, None
+            return self._confined.service.progress([self._task_id])[0], stale()
+        return self._confined.clock.time() // RUNNER_EVERY, None
 
 
 def _since() -> float:

@@ -16,13 +16,14 @@ class MenuEntry:
     name: str
     group: MenuGroup
     role: Role = Role.VIEWER
+    server: bool = False
 
 
 _FIRST = (
     MenuEntry("/jobs", "jobs", "daily", Role.RUNNER),
     MenuEntry("/runs", "runs", "daily", Role.RUNNER),
-    MenuEntry("/system", "system", "cluster"),
-    MenuEntry("/dead-letters", "letters", "cluster"),
+    MenuEntry("/system", "system", "cluster", server=True),
+    MenuEntry("/dead-letters", "letters", "cluster", server=True),
 )
 _LAST = (
     MenuEntry("/agents", "agents", "daily"),
@@ -35,11 +36,20 @@ class Menu:
     """The console's own entries, with those of the plug-ins' pages between them."""
 
     def __init__(self, pages: Iterable[PageRoute]) -> None:
-        added = [MenuEntry(one.path, one.menu, one.menu_group, one.role or Role.VIEWER) for one in pages if one.menu]
+        added = [
+            MenuEntry(one.path, one.menu, one.menu_group, one.role or Role.VIEWER, one.server)
+            for one in pages
+            if one.menu
+        ]
         self._entries = [*_FIRST, *added, *_LAST]
 
-    def groups(self, may: Callable[[str], bool]) -> dict[MenuGroup, list[MenuEntry]]:
-        """Return the entries that a user may open, by group. Empty groups are left out."""
-        allowed = [entry for entry in self._entries if may(entry.role)]
+    def groups(self, may: Callable[..., bool], *, projects: bool = False) -> dict[MenuGroup, list[MenuEntry]]:
+        """Return the entries that a user may open, by group. Empty groups are left out.
+
+        `may` is PageRequest.may_open. `projects` says whether the user knows of projects.
+        """
+        allowed = [entry for entry in self._entries if may(entry.role, server=entry.server)]
+        if not projects:
+            allowed = [entry for entry in allowed if entry.name != "projects"]
         groups = {group: [entry for entry in allowed if entry.group == group] for group in get_args(MenuGroup)}
         return {group: entries for group, entries in groups.items() if entries}

@@ -2,12 +2,14 @@
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import Any, Literal, get_args
 
 from flask import Response, request
 from jinja2 import Environment
 
 from common.domain.errors import DtsError
+from common.domain.rights import EVERYWHERE, Grant, Rights
 from common.process.settings import Settings
 from common.process.tokens import Role, Token
 from common.service.tasks import TaskService
@@ -50,6 +52,8 @@ class Console:
     """Returns the alarms for a runner, from the service that has only its jobs."""
     has_logged_out: Callable[[TaskService, Session], bool] = lambda *_: False
     """Returns whether a token's session was ended by logging out. Raises Unavailable."""
+    project_choices: Callable[["PageRequest"], Sequence[str]] = lambda _: ()
+    project_of_page: Callable[["PageRequest"], str] = lambda _: ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +66,7 @@ class FlashMessage:
     values: Mapping[str, object] = field(default_factory=dict)
 
 
-@dataclass(slots=True)
+@dataclass
 class PageRequest:
     """A request to a page that has passed all checks."""
 
@@ -84,20 +88,51 @@ class PageRequest:
     """That of the session."""
     shareable: bool = False
     """Whether the rendered page is the update of a live page. Only those are the same for all users of a role."""
+    project: str = ""
+    """The project that the user has chosen."""
+
+    @property
+    def rights(self) -> Rights:
+        """Where the user has which role."""
+        return self.token.rights if self.token else Rights((Grant(self.role),) if self.role else ())
+
+    @cached_property
+    def projects(self) -> Sequence[str]:
+        """The projects that the user can choose."""
+        return self.console.project_choices(self)
+
+    @property
+    def several(self) -> bool:
+        """Whether the user has several projects. Only then do pages mention them."""
+        return len(self.projects) > 1
+
+    @cached_property
+    def _subject(self) -> str:
+        return self.console.project_of_page(self) or self.project
 
     @property
     def context(self) -> Context:
-        """For a runner, its service has only the runner's jobs and their runs."""
-        return self.console.access.context_for(self.token, self.console.context)
+        """Its service has only the user's projects, and for a runner only the runner's jobs."""
+        return self.console.access.context_for(self.token, self.console.context, self.project)
 
     @property
     def jobs(self) -> Sequence[str] | None:
         """The job patterns of the user if it is a runner; otherwise None."""
-        return self.token.jobs if self.token and self.role is Role.RUNNER else None
+        return [job for grant in self.rights.grants for job in grant.jobs] or None
 
-    def may(self, role: str) -> bool:
-        """Return whether the user's role includes this role. "runner" means that it may run jobs and cancel runs."""
-        return self.role is not None and self.role.covers(Role(role))
+    def may(self, role: str, project: str | None = None) -> bool:
+        """Return whether the user has this role. "runner" means that it may run jobs and cancel runs.
+
+        It asks about `project`, or with "" about the whole server. By default it asks about the project of the page,
+        or about any project if the page has none.
+        """
+        if isinstance(project, str):
+            return self.rights.allows(Role(role), project)
+        return self.rights.allows(Role(role), self._subject) if self._subject else self.may_open(role, server=False)
+
+    def may_open(self, role: str, *, server: bool) -> bool:
+        """Return whether the user may open a page that needs this role: on the whole server, or in any project."""
+        return self.may(role, EVERYWHERE) if server else self.rights.projects(Role(role)) != frozenset()
 
     def page(self, template: str, status: int = 200, **values: Any) -> Response:
         """Render a page in the user's language."""
@@ -164,6 +199,8 @@ class PageRoute:
     """For a page of a plug-in: lists it in the menu, with the text `nav.<menu>`."""
     menu_group: MenuGroup = "setup"
     """Where the menu lists it. "daily" is always visible, the other groups are under "More"."""
+    server: bool = False
+    """Whether it needs its role on the whole server. The pages of other packages always do."""
 
     def __post_init__(self) -> None:
         if self.menu_group not in get_args(MenuGroup):

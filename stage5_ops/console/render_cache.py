@@ -27,7 +27,7 @@ class _RenderedPage:
 
 
 class RenderCache:
-    """Thread-safe. Live pages may depend on the role, a runner's jobs and the language, but not on the user."""
+    """Thread-safe. Live pages may depend on the rights, the chosen project and the language, but not on the user."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock, self._lock = clock, threading.Lock()

@@ -4,7 +4,7 @@ import re
 from dataclasses import replace
 from functools import partial
 from math import ceil
-from urllib.parse import quote, urlsplit
+from urllib.parse import parse_qsl, quote, urlsplit
 
 from flask import Request, Response, g, request
 
@@ -14,6 +14,8 @@ from common.domain.task import MAX_CONTENT
 from common.domain.tracing import caller
 from common.process.tokens import Role, Token
 from stage4_api.api.problems import FORBIDDEN, UNAVAILABLE, Problem
+from stage4_api.api.requests import chosen_project
+from stage5_ops.base.project_refusals import only_for_server
 from stage5_ops.console.caching_service import stale
 from stage5_ops.console.catalogue import Catalogue, language_of, load_catalogue
 from stage5_ops.console.page_request import LIVE, Console, FlashMessage, PageRequest, PageRoute
@@ -60,10 +62,20 @@ def authorize_request(console: Console, page: PageRoute) -> PageRequest:
     visit.messages = _messages(console)
     g.visit, g.new_session = visit, kept is None
     _check_session(visit, page)
+    visit.project = _chosen_project(visit) if page.role else ""
     caller.set(replace(caller.get(), admin=visit.role is Role.ADMIN))
     if request.method == "POST":
         _check_post(visit, page)
     return visit
+
+
+def _chosen_project(visit: PageRequest) -> str:
+    """Return the project in the address. Links and forms that name none keep that of their page."""
+    page = urlsplit(request.headers.get("Referer", ""))
+    if "project" in request.args or page.netloc != request.host:
+        return chosen_project(request.args)
+    kept = dict(parse_qsl(page.query)).get("project", "")
+    return kept if kept and kept in visit.projects else ""
 
 
 def request_catalogue(asked: Request) -> Catalogue:
@@ -165,6 +177,8 @@ def _continue_session(visit: PageRequest, token: Token | None, page: PageRoute, 
     visit.token, visit.role, visit.by = token, token.role, f"{console.settings.api}/{token.name}"
     if role is not None:
         console.access.allow(token, role, f"{page.method} {page.path}")
+        if page.server and not visit.may_open(role, server=True):
+            raise only_for_server(role)
 
 
 def _token_of(session: Session, console: Console) -> Token | None:

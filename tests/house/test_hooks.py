@@ -22,9 +22,9 @@ from stage5_ops.automation.notifications.operations import StoreReceivers
 from stage5_ops.history.archive.command_store import command_store
 from stage5_ops.history.archive.history_records import open_records
 from stage5_ops.history.bundles.operations import Bundles
+from stage5_ops.system.confinement.access import Rules
 from stage5_ops.system.problems.finding.holders import slot_holders
 from stage5_ops.system.problems.store import stuck_ids
-from stage5_ops.system.runners.access import Rules
 
 T = TypeVar("T")
 

@@ -1,6 +1,7 @@
 """Shortcuts for tests with projects."""
 
 import json
+from typing import Any
 
 from common.domain.rights import Grant, Rights, Role
 from common.domain.versions import PROJECTS
@@ -18,3 +19,8 @@ def add_projects(store: TaskStore, *ids: str, **settings: object) -> None:
 def member(service: TaskService, chosen: str = "", **roles: str) -> TaskService:
     """Return the service of somebody with a role in some projects: member(service, billing="admin")."""
     return ConfinedService(service, Rights(tuple(Grant(Role(role), name) for name, role in roles.items())), chosen)
+
+
+def runner_service(service: TaskService, name: str, jobs: list[str], project: str = "") -> Any:
+    """Return the service of a runner, which has the operations of plug-ins too."""
+    return ConfinedService(service, Rights((Grant(Role.RUNNER, project, tuple(jobs)),)), name=name)

@@ -21,7 +21,12 @@ class Owner(NamedTuple):
 
 
 class StoreOwners(Operations):
-    """The operation that the check of projects needs."""
+    """The operations that the check of projects needs."""
+
+    @reads(Role.VIEWER, project=From.SERVER, fresh=2.0)
+    def project_ids(self) -> list[str]:
+        """Return the ids of all projects, sorted."""
+        return sorted(read_projects(self._store.redis, self._store.keys))
 
     @reads(Role.VIEWER, project=From.SERVER, result=many(Codec(list, lambda payload: Owner(*payload))))
     def owners(self, kind: str, ids: Sequence[str]) -> list[Owner]:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import cache
 from math import ceil
 from threading import BoundedSemaphore
+from urllib.parse import quote, urlencode
 
 from flask import Blueprint, Response, g, request
 from jinja2 import ChainableUndefined, ChoiceLoader, Environment, FileSystemLoader, PackageLoader, select_autoescape
@@ -73,6 +74,7 @@ from stage5_ops.console.sessions import LINK_PATH, Signer, new_session
 from stage5_ops.console.setting_rows import setting_row
 from stage5_ops.console.task_summary import reason
 from stage5_ops.console.translation import translated
+from stage5_ops.system.confinement import console as projects
 from stage5_ops.system.pages import (
     agents,
     audit,
@@ -100,10 +102,13 @@ PAGES = [
     *schedule_form.PAGES,
     *schedules.PAGES,
     *workflows.PAGES,
-    *(page for module in plugin_modules("pages") for page in module.PAGES),
+    *(
+        page if module.__name__.startswith("stage5_ops.") else replace(page, server=True)
+        for module in plugin_modules("pages")
+        for page in module.PAGES
+    ),
     *agents.PAGES,
-    *system.PAGES,
-    *dead_letters.PAGES,
+    *(replace(page, server=True) for page in (*system.PAGES, *dead_letters.PAGES)),
     *audit.PAGES,
     *runbooks.PAGES,
     *login.PAGES,
@@ -127,7 +132,7 @@ def add_to(app: Api, settings: Settings) -> Console:
     seal = Signer(settings.rpc_secret)
     console = Console(
         context, app.access, settings, seal, _templates(), sheets, marks, follower, alerts, _late_runs,
-        login.has_logged_out,
+        login.has_logged_out, projects.choices, projects.subject,
     )  # fmt: skip
     blueprint = Blueprint("console", __name__)
     for page in PAGES:
@@ -156,6 +161,9 @@ def _add(blueprint: Blueprint, page: PageRoute, console: Console) -> None:
         # Requests without a session don't take a worker, so that they can't block others.
         with console.context.working if page.role else nullcontext():
             visit = authorize_request(console, page)
+            if visit.project and request.method == "GET" and "project" not in request.args:
+                query = urlencode([*request.args.items(multi=True), ("project", visit.project)])
+                return redirect_to(f"{quote(request.path)}?{query}")
             visit.path = path
             return page.handler(visit)
 

@@ -1,6 +1,6 @@
 """Internal. The routes and pages that runners may use. All others answer them with 403.
 
-Their handlers need no checks of their own: they get a RunnerService, which has only the runner's jobs and runs.
+Their handlers need no checks of their own: they get a ConfinedService, which has only the runner's jobs and runs.
 Those for sessions use a SessionDirectory, which has only the caller's own.
 """
 

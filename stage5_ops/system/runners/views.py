@@ -42,12 +42,13 @@ _APPROVAL = ("state", "role", "within", "scope", "askedAt", "until", "decidedBy"
 _TASK = frozenset({
     "task_id", "status", "attempt", "agent", "failures", "lost", "cancel_requested", "created_at", "updated_at",
     "due_at", "expires_at", "started_at", "finished_at", "wait_until", "unreachable_since", "late_at", "late",
+    "project",
 })  # fmt: skip
 _HISTORY = ("at", "verb", "from", "to", "attempt", "by", "agent", "reason", "exitCode")
 _DECISION = ("chosen", "at", "until", "expires", "unreachableSince", "lateAt", "lateSince", "comment", "approver")
 _WORKFLOW = (
     "workflowId", "status", "cancelled", "createdAt", "createdBy", "startedAt", "finishedAt", "counts", "job", "lateAt",
-    "late", "warnings", "waitsForApproval", "machine",
+    "late", "warnings", "waitsForApproval", "machine", "project",
 )  # fmt: skip
 _WORKFLOW_TASK = (
     "name", "taskId", "status", "needs", "when", "attempt", "agent", "startedAt", "finishedAt", "skipped", "waitsFor",
@@ -55,7 +56,7 @@ _WORKFLOW_TASK = (
 )  # fmt: skip
 _JOB = frozenset({
     "jobId", "kind", "description", "params", "hasParams", "revision", "createdAt", "updatedAt", "next", "paused",
-    "runs", "timezone", "allowedAgents",
+    "runs", "timezone", "allowedAgents", "project",
 })  # fmt: skip
 _OWN_WAITS = (
     "next-attempt",

@@ -16,13 +16,13 @@ from stage5_ops.history.archive.moving.mover import Mover
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.store import ArchivedStore
 from stage5_ops.history.runs.operations import StoreRuns
-from stage5_ops.system.runners.service import RunnerService
 from tests.stage5.automation.jobs.flows.stepped import Flows
 from tests.stage5.console.conftest import BOOT, Browser, ConsoleBackend, MakeApi, Tokens
 from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import failed
 from tests.stage5.console.test_overview import card
 from tests.stage5.history.archive.moving.world import STUB_LEAVES
+from tests.stage5.projects import runner_service
 
 pytestmark = pytest.mark.long
 WEB = {"role": "web"}
@@ -112,7 +112,9 @@ def test_a_runner_sees_only_the_child_runs_of_its_jobs(
     assert list(links(page)) == (FAILED_FIRST if allowed else [])
     assert ("deploy (web2)" in page, "no space" in page, "spare" in page) == (True, allowed, False)
     child = str(flows.redis.hget(flows.keys.task(f"{run}.deploy.1"), "child"))
-    assert bool(StoreRuns.on(RunnerService(flows.service, "sales", jobs)).child_steps(run, [child])["steps"]) == allowed
+    assert (
+        bool(StoreRuns.on(runner_service(flows.service, "sales", jobs)).child_steps(run, [child])["steps"]) == allowed
+    )
 
 
 @pytest.mark.parametrize("archived", [False, True])

@@ -22,7 +22,7 @@ def page_of_a_plugin(name: str, role: Role = Role.VIEWER, **more: object) -> Pag
 
 
 def names(menu: Menu, role: Role) -> dict[str, list[str]]:
-    groups = menu.groups(lambda needed: role.covers(Role(needed)))
+    groups = menu.groups(lambda needed, **_: role.covers(Role(needed)))
     return {group: [entry.name for entry in entries] for group, entries in groups.items()}
 
 

@@ -12,12 +12,12 @@ from stage5_ops.console.catalogue import load_catalogue
 from stage5_ops.console.formats import format_relative_time
 from stage5_ops.history.runs import day
 from stage5_ops.history.runs.operations import StoreRuns
-from stage5_ops.system.runners.service import RunnerService
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, play, put, start
 from tests.stage5.automation.jobs.flows.stepped import Flows
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, MakeApi, Tokens
 from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import add_sample_schedules, failed
+from tests.stage5.projects import runner_service
 
 HOURLY = PLAIN | {"schedule": {"every": "1h"}}
 
@@ -153,7 +153,7 @@ def test_a_runner_gets_only_its_jobs_and_their_next_time(backend: ConsoleBackend
     fail_a_release(backend)
     put(backend, "report", HOURLY)
     play(backend, "report", "-")
-    found = StoreRuns.on(RunnerService(backend.service, "sales", ["report", "backup*"])).runs_of_day(1, ["*"])
+    found = StoreRuns.on(runner_service(backend.service, "sales", ["report", "backup*"])).runs_of_day(1, ["*"])
     assert [failure["title"] for failure in found["failures"]] == ["report #1"]
     assert [(row["id"], len(row["next"])) for row in found["rows"]] == [("report", 1)]
     assert (found["failedRuns"], found["totalRows"]) == (1, 1)

@@ -7,11 +7,11 @@ import pytest
 from dts_tools.cli.views.workflow import show_workflow
 from stage5_ops.automation.approvals.run_context import TAIL
 from stage5_ops.automation.approvals.terminal import print_request
-from stage5_ops.system.runners.service import RunnerService
 from tests.stage5.automation.approvals.test_child_runs import request
 from tests.stage5.automation.approvals.test_two_people import ASKS, VALUE
 from tests.stage5.automation.jobs.flows import test_archived_runs
 from tests.stage5.automation.jobs.flows.nesting import Nesting
+from tests.stage5.projects import runner_service
 
 office, pytestmark = test_archived_runs.office, pytest.mark.long
 
@@ -49,7 +49,7 @@ def test_a_run_lists_every_decision_also_those_of_child_runs(office: Nesting, ca
     assert "A child run waits" not in page
     show_workflow(workflow, 0)
     assert "go/install was rejected by api-1/boss at 20" in capsys.readouterr().err
-    of_runner = RunnerService(office.backend.service, "rita", ["outer"]).workflow_steps(run) or {}
+    of_runner = runner_service(office.backend.service, "rita", ["outer"]).workflow_steps(run) or {}
     assert [made["comment"] for made in of_runner["decisions"]] == ["<b>first", "once more"]
 
 

@@ -17,9 +17,9 @@ from stage5_ops.automation.notifications.planner import NotificationPlanner
 from stage5_ops.automation.notifications.store import NotificationStore
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.cause import FailureCause, find_cause
-from stage5_ops.system.runners.service import RunnerService
 from tests.stage5.automation.jobs.flows import nesting
 from tests.stage5.automation.jobs.flows.nesting import Nesting
+from tests.stage5.projects import runner_service
 
 office = nesting.office
 OPS, TEAM = "http://127.0.0.1:9/ops", "http://127.0.0.1:9/team"
@@ -136,7 +136,7 @@ def test_the_pages_of_the_outer_run_have_the_cause(office: Nesting) -> None:
         shown = browser.get(path)
         assert (shown.status, "error in its task type" in shown.text) == (200, False), path
 
-    runner = RunnerService(office.backend.service, "ray", ["outer"])
+    runner = runner_service(office.backend.service, "ray", ["outer"])
     cause = find_cause((runner.workflow_steps(run) or {})["steps"], runner.workflow_steps, runner.get)
     assert cause == FailureCause(f"{run}.deploy", "deploy", "", "")
 

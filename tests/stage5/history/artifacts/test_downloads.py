@@ -14,9 +14,9 @@ from dts_client import Rejected, Unavailable
 from dts_client.artifacts import save_files
 from dts_client.http import Document, Refused
 from stage5_ops.history.artifacts.operations import StoreArtifacts
-from stage5_ops.system.runners.service import RunnerService
 from tests.stage5.history.artifacts.conftest import System, files, tree
 from tests.stage5.history.artifacts.test_transfers import LARGE
+from tests.stage5.projects import runner_service
 
 ODD = {"<script>.html": b"<script>", "eu/2026/报告 #1?.csv": "一".encode(), '50% "x"': b"", "large": LARGE}
 
@@ -96,7 +96,7 @@ def test_a_runner_reads_only_the_files_of_its_own_jobs(system: System) -> None:
         machine.ran(task_id, files(a=b"1"))
         system.redis.hset(system.store.keys.task(task_id), "job", job)
     machine.upload()
-    runner = StoreArtifacts.on(RunnerService(system.service, "sales", ["report*"]))
+    runner = StoreArtifacts.on(runner_service(system.service, "sales", ["report*"]))
     assert [one["taskId"] for one in runner.artifacts_of(["own", "foreign"])] == ["own"]
     for task_id, allowed in (("own", True), ("foreign", False)):
         seen = (runner.artifacts(task_id), runner.artifact(task_id, "a"), runner.artifact_data(task_id, 1, 0, 1))

@@ -10,14 +10,13 @@ from typing import Any
 
 import pytest
 
-from common.domain.errors import InvalidJob, InvalidTask, Rejected, Unavailable
+from common.domain.errors import InvalidJob, InvalidTask, NeedsAdmin, Rejected, Unavailable
 from common.domain.task import Submission
 from common.process.settings import Settings
 from common.service.admission import admit
 from common.store.features import only_checking
 from dts_client.bundle_format import InvalidBundle
 from dts_tools.lab.until import until
-from stage4_api.api.problems import Problem
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.base.agent_api.artifact_protocol import PIECE
 from stage5_ops.history.archive.objects.folder import FolderStore
@@ -27,10 +26,10 @@ from stage5_ops.history.bundles.doctor import checks
 from stage5_ops.history.bundles.operations import Bundles
 from stage5_ops.system.problems.finding.bundles import lost_files
 from stage5_ops.system.problems.finding.survey import Survey
-from stage5_ops.system.runners.service import RunnerService
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.history.artifacts.conftest import MakeSystem, System
 from tests.stage5.history.bundles.conftest import NEW, OLD, bound, clean, objects, put_job, script
+from tests.stage5.projects import runner_service
 from tests.support.small_disk import small_disk
 from tests.support.stored_bundles import Packed, packed
 
@@ -99,10 +98,10 @@ def test_an_agent_gets_only_the_bundle_of_its_running_attempt(system: System) ->
 
 def test_a_runner_can_not_read_the_files_of_its_own_job(system: System) -> None:
     put_job(system, OLD.upload(system.service))
-    runner = Bundles.on(RunnerService(system.service, "sales", ["report"]))
-    with pytest.raises(Problem):
+    runner = Bundles.on(runner_service(system.service, "sales", ["report"]))
+    with pytest.raises(NeedsAdmin):
         runner.bundle(OLD.id)
-    with pytest.raises(Problem):
+    with pytest.raises(NeedsAdmin):
         runner.bundle_data(OLD.id, 0)
 
 

@@ -14,10 +14,10 @@ from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.sql import schema
 from stage5_ops.history.archive.sql.records import ArchivedTask
 from stage5_ops.history.archive.sql.run_totals import Totals, totals_between
-from stage5_ops.system.runners.service import RunnerService
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, play, put
 from tests.stage5.console.conftest import Browser
 from tests.stage5.history.log_search.conftest import ArchivedBackend
+from tests.stage5.projects import runner_service
 
 SHANGHAI = ZoneInfo("Asia/Shanghai")
 
@@ -134,6 +134,6 @@ def test_a_run_is_slow_if_it_takes_twice_as_long_and_five_seconds_more(
 
 def test_a_runner_reads_the_year_of_its_own_jobs_only(backend: ArchivedBackend, browser: Browser) -> None:
     add_report(backend)
-    assert RunnerService(backend.service, "sales", ["rep*"]).job_year("report")
-    assert RunnerService(backend.service, "sales", ["other"]).job_year("report") is None
+    assert runner_service(backend.service, "sales", ["rep*"]).job_year("report")
+    assert runner_service(backend.service, "sales", ["other"]).job_year("report") is None
     assert browser.client.get("/api/v1/jobs/none/year").status_code == 404

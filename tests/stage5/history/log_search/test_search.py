@@ -15,10 +15,10 @@ from dts_client import Client
 from dts_tools.cli.commands.tasks import list_tasks
 from dts_tools.cli.connection import Connection
 from stage5_ops.history.log_search.operations import StoreSearch
-from stage5_ops.system.runners.service import RunnerService
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, put, start
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 from tests.stage5.history.log_search.conftest import ArchivedBackend
+from tests.stage5.projects import runner_service
 
 
 def found(backend: ConsoleBackend, text: str, query: Query | None = None, limit: int = 50) -> list[str]:
@@ -154,7 +154,7 @@ def test_a_runner_searches_only_its_jobs(backend: ArchivedBackend) -> None:
         backend.prints(backend.run(ids[job][0]), "total: 5\n")
         backend.ends(backend.run(ids[job][1]), text="total: 7\n")
     backend.ran("no-job", "total: 9\n")
-    runner = RunnerService(backend.service, "sales", ["rep*"])
+    runner = runner_service(backend.service, "sales", ["rep*"])
     assert [one.task.task_id for one in runner.search_excerpts("total", Query(), 50).matches] == ids["report"]
     backend.mover.settle()
     matches = runner.search_output("total", Query(), 50, "", ["*"]).matches

@@ -7,8 +7,8 @@ import pytest
 from common.domain.errors import Rejected
 from common.store.tasks import TaskStore
 from stage5_ops.agents.enrollment.identity_store import Identities
-from stage5_ops.system.runners.service import RunnerService
 from tests.stage5.automation.jobs.references.conftest import System
+from tests.stage5.projects import runner_service
 
 HOSTS = {"type": "list", "of": "agent", "labels": {"role": "web"}}
 REFUSAL = "takes the name of an agent with role=web, not "
@@ -29,7 +29,7 @@ def _deploy(system: System) -> None:
 
 
 def test_a_runner_learns_nothing_about_other_agents(system: System) -> None:
-    runner = RunnerService(system.service, "ray", ["deploy"])
+    runner = runner_service(system.service, "ray", ["deploy"])
     assert (runner.job("deploy") or {})["allowedAgents"] == {"hosts": [{"agent": "web1", "available": False}]}
     for agent in ("db1", "web2", "nobody"):
         assert runner.run_job("deploy", {"hosts": ["web1", agent]}, "ray")["problems"] == {

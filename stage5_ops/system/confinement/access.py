@@ -1,4 +1,4 @@
-"""Internal. Gives an API the rules for runners."""
+"""Internal. Gives an API the rules for runners and projects."""
 
 from dataclasses import replace
 
@@ -8,17 +8,14 @@ from stage4_api.api.access import RunnerRules
 from stage4_api.api.routes import Context
 from stage5_ops.system.confinement.service import ConfinedService
 from stage5_ops.system.runners.rules import PAGES, ROUTES
-from stage5_ops.system.runners.service import RunnerService
 
 
 class Rules(RunnerRules):
-    """Opens some routes and pages to runners, and gives their handlers a RunnerService."""
+    """Opens some routes and pages to runners, and gives handlers a ConfinedService."""
 
     def allows(self, route: str) -> bool:
         return route in ROUTES or route in PAGES
 
     def confine(self, context: Context, token: Token | None, project: str) -> Context:
-        if token and token.role is Role.RUNNER:
-            return replace(context, service=RunnerService(context.service, token.name, token.jobs))
         rights = token.rights if token else Rights((Grant(Role.ADMIN),))
-        return replace(context, service=ConfinedService(context.service, rights, project))
+        return replace(context, service=ConfinedService(context.service, rights, project, token.name if token else ""))

@@ -1,0 +1,38 @@
+"""Internal. Tells the console which projects a visitor can choose, and which project a page is about."""
+
+from contextlib import suppress
+
+from common.domain.errors import DtsError
+from common.domain.rights import Role
+from common.service.operations import From
+from stage5_ops.console.page_request import PageRequest
+from stage5_ops.system.confinement.operations import StoreOwners
+
+_IN_PATH = {
+    "task_id": From.TASK,
+    "workflow_id": From.WORKFLOW,
+    "agent": From.AGENT,
+    "job_id": From.NAME,
+    "schedule_id": From.NAME,
+    "calendar_id": From.NAME,
+}
+
+
+def choices(visit: PageRequest) -> list[str]:
+    """Return the projects in which the visitor has a role."""
+    if visit.rights.projects(Role.VIEWER) is not None:
+        return sorted({grant.project for grant in visit.rights.grants if grant.project})
+    with suppress(DtsError):
+        return StoreOwners.on(visit.console.context.service).project_ids()
+    return []
+
+
+def subject(visit: PageRequest) -> str:
+    """Return the project of the thing that the page shows, if the visitor's roles differ by project; otherwise ''."""
+    named = [(source, visit.path[name]) for name, source in _IN_PATH.items() if name in visit.path]
+    if named and len({grant.role for grant in visit.rights.grants}) > 1:
+        with suppress(DtsError):
+            source, thing = named[0]
+            (owner,) = StoreOwners.on(visit.console.context.service).owners(source, [thing])
+            return owner.project if owner.project in visit.projects else ""
+    return ""
