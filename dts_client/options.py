@@ -58,6 +58,7 @@ class Options(_SharedOptions, total=False):
 
     task_id: str | None
     request_id: str | None
+    project: str | None
     needs: Sequence[str] | None
 
 

@@ -9,6 +9,7 @@ from pydantic_core import ErrorDetails
 
 from common.domain.durations import EXAMPLES
 from common.domain.phrases import Phrase, id_of, phrase
+from common.domain.stage5.projects import PROJECT_ID
 from common.domain.task_limits import TASK_ID_PATTERN
 from common.domain.text import UNSAFE, trimmed
 
@@ -23,6 +24,7 @@ _MEMBER = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"
 _SECRET = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$"  # noqa: S105
 _JOB_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$"
 _WORKFLOW_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,83}$"
+_PROJECT = rf"^({PROJECT_ID.pattern})?$"
 _TAG = rf"^[^{_UNSEEN}:=,]{{1,63}}$"
 _TAG_VALUE = rf"^[^{_UNSEEN}]{{0,200}}$"
 _TAG_ASKED = r"^[^:]{1,63}:[^\n]{0,200}$"
@@ -68,6 +70,9 @@ WORDS: Mapping[str, str] = {
         "document.id", "must be up to 63 letters (A to Z), digits, '.', '_' and '-', with a letter or digit first"
     ),
     _WORKFLOW_ID: "must be up to 84 letters (A to Z), digits, '.', '_' and '-', with a letter or digit first",
+    _PROJECT: phrase(
+        "field.project-id", "must be the id of a project, like billing: up to 24 small letters and digits"
+    ),
     _TAG: phrase("field.tag", "must have 1 to 63 characters, none of them ':', '=', ',' or a control character"),
     _TAG_VALUE: phrase("field.tag-value", "must have at most 200 characters and no control characters"),
     _TAG_ASKED: phrase("filter.tag", "must be name:value, like owner:Ann Lee"),
@@ -110,6 +115,7 @@ def _trimmed(value: Any) -> Any:
 Name = Annotated[str, StringConstraints(min_length=1, max_length=200), AfterValidator(_shown)]
 TaskId = Annotated[str, StringConstraints(pattern=TASK_ID_PATTERN)]
 RequestId = Annotated[str, StringConstraints(min_length=1, max_length=200)]
+ProjectId = Annotated[str, StringConstraints(pattern=_PROJECT)]
 TypeName = Annotated[
     str, StringConstraints(pattern=_TYPE), WithJsonSchema({"type": "string", "pattern": _TYPE_IN_ANY_CASE})
 ]

@@ -4,14 +4,14 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Self, TypeVar
 
-from pydantic import ValidationError, field_validator
+from pydantic import Field, ValidationError, field_validator
 from pydantic.alias_generators import to_camel
 from pydantic_core import ErrorDetails
 
 from common.domain.coercion import coerce, first_valid, parse_json
 from common.domain.documents import similar_fields
 from common.domain.errors import BadText, InvalidTask
-from common.domain.names import WORKFLOW_FIELDS, RequestId, TaskId, error_message
+from common.domain.names import WORKFLOW_FIELDS, ProjectId, RequestId, TaskId, error_message
 from common.domain.notify import NotifyValue
 from common.domain.notify_headers import check_not_hidden
 from common.domain.result import Result
@@ -19,7 +19,7 @@ from common.domain.stage5.approval import ONLY_JOBS
 from common.domain.stage5.attempt_paths import NO_PATHS, AttemptPaths
 from common.domain.stage5.files import check_projects
 from common.domain.stage5.job_run import JobRun, MayBeRun
-from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.stage5.projects import DEFAULT_PROJECT, PROJECT_FIELD, project_fields
 from common.domain.stage5.run_warnings import Warnings
 from common.domain.stage5.secret_values import NO_SECRETS, SecretValues
 from common.domain.stage5.trust import UNTRUSTED, Trust
@@ -59,6 +59,7 @@ class Submission(TaskSpec, MayBeRun):
 
     task_id: TaskId | None = None
     request_id: RequestId | None = None
+    project: ProjectId = Field("", description=PROJECT_FIELD)
 
     @field_validator("needs")
     @classmethod
@@ -75,6 +76,10 @@ class Submission(TaskSpec, MayBeRun):
     def _check_dependencies(self) -> None:
         super()._check_dependencies()
         check_projects({"": self})
+
+    def digest(self) -> str:
+        """Return a short hash that is equal for equal requests in the same project."""
+        return f"{super().digest()}@{self.project}" if project_fields(self.project) else super().digest()
 
     @classmethod
     def parse(cls, raw: bytes | str) -> Self:
@@ -173,6 +178,11 @@ class Task:
     def trusted(self) -> bool:
         """Whether an admin submitted it, or wrote what it runs."""
         return self.trust.trusted
+
+    def as_submission(self) -> Submission:
+        """Return the request for this task, with its id, project and job. Internal."""
+        own = {"task_id": self.task_id, "request_id": None, "project": self.project}
+        return Submission.trusted(vars(self.spec) | own).as_run(self.job)
 
 
 def _checked(build: Callable[[], S]) -> S:

@@ -48,7 +48,7 @@ _LATER = (
 )
 """Fields added after the first release of digests. Unused ones are left out, so that old digests stay valid."""
 _later = itemgetter(*_LATER)
-_USUALLY_LEFT_OUT = {"task_id", "request_id", "when", *_LATER}
+_USUALLY_LEFT_OUT = {"task_id", "request_id", "project", "when", *_LATER}
 
 
 class BadItem(ValueError):
@@ -299,7 +299,7 @@ class TaskSpec(BaseModel):
         if self.when == "success" and not any(_later(self.__dict__)):
             left_out = _USUALLY_LEFT_OUT
         else:
-            left_out = {"task_id", "request_id", *(name for name in _LATER if not getattr(self, name))}
+            left_out = {"task_id", "request_id", "project", *(name for name in _LATER if not getattr(self, name))}
             if self.when == "success":
                 left_out.add("when")
         body = TaskSpec.__pydantic_serializer__.to_json(self, exclude=left_out)

@@ -1,13 +1,14 @@
 """Work: what common.service.admission decides on. Internal."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Protocol
 
 from common.domain.errors import Rejected
 from common.domain.notify import NotifyValue
 from common.domain.stage5.files import bundles_of
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.task import TaskSpec
 
 
@@ -57,6 +58,8 @@ class Work:
     """The job that it defines or runs. A task can be the run of another one."""
     features: Sequence[str] = ()
     """The features that it needs beyond those of its fields."""
+    project: str = field(default=DEFAULT_PROJECT, kw_only=True)
+    """The project that it belongs to. It can use nothing of another one."""
 
     @property
     def bundles(self) -> list[str]:

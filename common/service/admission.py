@@ -4,22 +4,26 @@ What must be atomic is checked by the scripts that store the work: the limit of 
 """
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import TypeVar
 
 from common.domain.errors import InvalidSchedule, InvalidTask, InvalidWorkflow
 from common.domain.schedules.runs import PendingRun, build_run
 from common.domain.schedules.schedule import Schedule
+from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.stage5.scope import callers_project, scope
 from common.domain.status import Status
 from common.domain.task import Submission, Task
 from common.domain.versions import JOBS, STAGE_5_FEATURES, features_used
 from common.domain.work import Way, Work
 from common.domain.workflows.workflow import Workflow
 from common.service import stage5
+from common.store.projects import read_project_of
 from common.store.scheduling import DueSchedule
 from common.store.tasks import TaskStore
 from dts_client.status import Submitted
 
-Admitted = TypeVar("Admitted", bound=Sequence[Submission] | Submission | Workflow | Schedule | Work)
+Admitted = TypeVar("Admitted", bound=Sequence[Submission] | Submission | Workflow | Work)
 
 
 def admit(store: TaskStore, given: Admitted, way: Way = Way.SUBMIT) -> Admitted:
@@ -35,14 +39,37 @@ def admit(store: TaskStore, given: Admitted, way: Way = Way.SUBMIT) -> Admitted:
     return stage5.admission(store).decide_inputs(given) if isinstance(given, Workflow) else given  # type: ignore[return-value]
 
 
+def in_callers_project(submissions: Sequence[Submission]) -> Sequence[Submission]:
+    """Give the caller's project to the new tasks that name none. Raises NeedsProject."""
+    if scope() is None:
+        return submissions
+    return [task if task.project else task.in_project(callers_project()) for task in submissions]
+
+
+def with_project(store: TaskStore, workflow: Workflow) -> Workflow:
+    """Give a project to a new workflow that names none: the caller's, or for the whole server that of its jobs."""
+    if workflow.project:
+        return workflow
+    if scope() is None and workflow.jobs:
+        return workflow.in_project(read_project_of(store.redis, store.keys, workflow.jobs[0]))
+    return workflow.in_project(callers_project())
+
+
+def admit_schedule(store: TaskStore, schedule_id: str, schedule: Schedule) -> None:
+    """Call `admit` for a schedule that is about to be stored."""
+    project = read_project_of(store.redis, store.keys, schedule_id)
+    admit(store, replace(_work_of(schedule, Way.DEFINE), project=project))
+
+
 def admit_retry(store: TaskStore, task_ids: Sequence[str], way: Way = Way.RETRY) -> None:
     """Call `admit` for those of these tasks that a retry would run again."""
     again = [
-        Submission.trusted({**task.spec.__dict__, "task_id": task.task_id, "request_id": None}).as_run(task.job)
+        task.as_submission()
         for task in store.each(task_ids)
         if isinstance(task, Task) and task.status in (Status.FAILED, Status.CANCELLED)
     ]
-    admit(store, again, way)
+    for project in sorted({task.project for task in again}):
+        admit(store, [task for task in again if task.project == project], way)
 
 
 def scheduled_run(
@@ -53,6 +80,7 @@ def scheduled_run(
         run = stage5.jobs(store).scheduled_run(schedule, due.schedule_id, turn, due.trust)
     else:
         run = build_run(schedule, due.schedule_id, turn).with_trust(due.trust)
+    run = run.in_project(read_project_of(store.redis, store.keys, due.schedule_id))
     try:
         return admit(store, run, way)
     except (InvalidTask, InvalidWorkflow) as error:
@@ -61,6 +89,7 @@ def scheduled_run(
 
 def store_workflow(store: TaskStore, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
     """Like TaskStore.put_workflow, also for a workflow that names jobs. Raises InvalidWorkflow."""
+    workflow = with_project(store, workflow)
     return (stage5.jobs(store) if workflow.jobs else store).put_workflow(workflow_id, workflow, by)
 
 
@@ -78,7 +107,9 @@ def _work_of(given: Sequence[Submission] | Submission | Workflow | Schedule, way
             [given],
             job,
             [JOBS] if job or any(one.job or one.job_run for one in steps) else [],
+            project=given.project or DEFAULT_PROJECT,
         )
     submitted = [given] if isinstance(given, Submission) else given
     of_jobs = not way.is_new and any(task.job_run for task in submitted)
-    return Work(way, InvalidTask, submitted, features=[JOBS] if of_jobs else [])
+    project = next((task.project for task in submitted if task.project not in ("", DEFAULT_PROJECT)), DEFAULT_PROJECT)
+    return Work(way, InvalidTask, submitted, features=[JOBS] if of_jobs else [], project=project)

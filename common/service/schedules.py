@@ -18,7 +18,7 @@ from common.domain.work import Way
 from common.domain.workflows.workflow import Workflow
 from common.process.tokens import Role
 from common.service import stage5
-from common.service.admission import admit, scheduled_run
+from common.service.admission import admit_schedule, scheduled_run
 from common.service.audit import Audited, is_new
 from common.service.codecs import ANSWER, CHANGED, SCHEDULE, SCHEDULES, TUPLE, many
 from common.service.documents import task_document
@@ -50,9 +50,9 @@ _DELETE_MANY = Audited(
 )
 
 
-def check_schedule(store: TaskStore, _schedule_id: str, schedule: Schedule, *_: object) -> None:
+def check_schedule(store: TaskStore, schedule_id: str, schedule: Schedule, *_: object) -> None:
     """Raise Rejected unless the caller may store the schedule, and all processes can run it."""
-    admit(store, schedule, Way.DEFINE)
+    admit_schedule(store, schedule_id, schedule)
 
 
 def _check_with_jobs(store: TaskStore, schedule_id: str, schedule: Schedule, *_: object) -> None:

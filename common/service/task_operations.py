@@ -15,7 +15,7 @@ from common.domain.work import Way
 from common.process.logs import log_by_outcome
 from common.process.tokens import Role
 from common.service import codecs, stage5
-from common.service.admission import admit, admit_retry
+from common.service.admission import admit, admit_retry, in_callers_project
 from common.service.audit import Audited, is_new
 from common.service.codecs import many
 from common.service.documents import latest_decision, task_document
@@ -43,7 +43,7 @@ def _each_task(verb: str) -> Audited:
 
 
 def _admit(store: TaskStore, submissions: Sequence[Submission], _by: str) -> None:
-    admit(store, submissions)
+    admit(store, in_callers_project(submissions))
 
 
 def _admit_retry(store: TaskStore, task_ids: Sequence[str], _by: str) -> None:
@@ -80,7 +80,7 @@ class StoreTaskOperations(Operations):
 
         A submission can only be repeated safely if it has a task_id or a request_id.
         """
-        submitted = self._store.submit(submissions, by, self._ids)
+        submitted = self._store.submit(in_callers_project(submissions), by, self._ids)
         log_by_outcome(log, f"submitted by {by}", [(one.answer, one.task_id, 0) for one in submitted])
         return submitted
 

@@ -18,7 +18,7 @@ from common.domain.workflows.steps import label, listed_tasks, with_steps
 from common.domain.workflows.workflow import Workflow, check_id
 from common.process.tokens import Role
 from common.service import stage5
-from common.service.admission import admit, admit_retry, store_workflow
+from common.service.admission import admit, admit_retry, store_workflow, with_project
 from common.service.audit import Audited
 from common.service.codecs import ANSWER, SUBMITTED, TUPLE, WORKFLOW
 from common.service.operations import Document, From, Operations, changes, reads
@@ -40,7 +40,7 @@ def notify_fields(workflow: Workflow) -> list[NotifyValue | None]:
 
 
 def _admit(store: TaskStore, _workflow_id: str, workflow: Workflow, _by: str) -> None:
-    admit(store, workflow)
+    admit(store, with_project(store, workflow))
     if any(is_hidden(one["url"]) for notify in notify_fields(workflow) for one in list_receivers(notify)):
         raise InvalidWorkflow(f"notify: {HIDDEN_URL}")
 
@@ -213,6 +213,7 @@ def workflow_document(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState], 
     return {
         "workflowId": kept.workflow_id,
         "status": workflow_status(tasks),
+        "project": kept.project,
         "cancelled": kept.fields.get("cancelled") == "1",
         "createdAt": kept.fields.get("createdAt", ""),
         "createdBy": kept.fields.get("createdBy", ""),

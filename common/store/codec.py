@@ -17,7 +17,7 @@ from common.domain.phrases import decode_phrases, with_phrases
 from common.domain.result import Reason, Result
 from common.domain.stage5.approval import decode_approval, waiting_text
 from common.domain.stage5.job_run import GRANTED_VARIABLES, JobRun
-from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.stage5.projects import DEFAULT_PROJECT, project_fields
 from common.domain.stage5.run_warnings import task_warnings
 from common.domain.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
 from common.domain.stage5.steps import OPEN, UNRESOLVED, VALUES, step_text
@@ -96,6 +96,7 @@ def encode_submission(submission: Submission) -> list[str]:
         if tracestate := caller.get().tracestate:
             flat += ["tracestate", tracestate]
     flat += (submission.trust or callers_trust()).task_fields(needs=bool(submission.needs))
+    flat += project_fields(submission.project)
     if run := submission.job_run:
         # Put the job's fields first, so that scripts find them without a search.
         flat[:0] = encode_job(run)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from redis import Redis
 
 from common.domain.notify import NotifyValue
-from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership
+from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, project_of_name
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 
@@ -31,6 +31,11 @@ def read_projects(redis: Redis, keys: Keys) -> dict[str, Project]:
         name: Project(name, kept.get("notify"), kept.get("maxRunning"), kept.get("maxWaiting"), kept.get("since", ""))
         for name, kept in ({DEFAULT_PROJECT: {}} | stored).items()
     }
+
+
+def read_project_of(redis: Redis, keys: Keys, name: str) -> str:
+    """Return the project of the job, schedule, secret or calendar with this name."""
+    return project_of_name(name, read_projects(redis, keys) if "-" in name else ())
 
 
 def read_ownerships(redis: Redis, keys: Keys) -> dict[str, Ownership]:

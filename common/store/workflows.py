@@ -13,6 +13,7 @@ from common.domain.phrases import Phrase, phrase
 from common.domain.stage5.approval import WAITING, decode_approval, decode_decisions, expired_text
 from common.domain.stage5.budget import check_budget, within_budget
 from common.domain.stage5.job_run import JobRun
+from common.domain.stage5.projects import project_fields
 from common.domain.stage5.run_warnings import Warnings, task_warnings, workflow_warnings
 from common.domain.stage5.steps import CONDITION_FAILED
 from common.domain.stage5.trust import Trust, callers_trust, trust_of
@@ -116,7 +117,7 @@ class StoredWorkflow(StoredRun):
     @property
     def workflow(self) -> Workflow:
         """The workflow as it was submitted. Raises InvalidWorkflow if this version can't read it."""
-        return Workflow.parse(self.spec_json)
+        return Workflow.parse(self.spec_json).in_project(self.project)
 
     def only_steps(self) -> "StoredWorkflow":
         """Return the workflow without the items of `forEach`. Internal.
@@ -177,7 +178,7 @@ class WorkflowOperations(TaskWriter):
         args: list[Any] = [workflow_id, workflow.digest(), json.dumps(workflow.document(), ensure_ascii=False)]
         args += [json.dumps(placement) if placement else "", " ".join(names), len(members)]
         own = encode_job(run) if (run := workflow.job_run) else []
-        own += trust.workflow_fields()
+        own += [*trust.workflow_fields(), *project_fields(workflow.project)]
         if warnings := left_out_warnings(self._redis, self.keys, workflow_id, workflow, each):
             # The cause of a child run can have warnings too.
             own += ["warnings", dict(zip(own[::2], own[1::2], strict=True)).get("warnings", "") + warnings]

@@ -129,6 +129,7 @@ class WorkflowSummary(ApiModel):
     workflow_id: WorkflowId
     status: Status
     cancelled: bool
+    project: str = "default"
     created_at: str
     created_by: str
     job: JobRun | None = None

@@ -82,6 +82,10 @@ class MayBeRun(BaseModel):
         """Return a copy with this mark. With None, return it as it is."""
         return self._marked("_trust", trust)
 
+    def in_project(self, project: str) -> Self:
+        """Return a copy with this `project`. Only submissions and workflows have that field."""
+        return self.model_copy(update={"project": project})
+
     def _marked(self, name: str, mark: object) -> Self:
         if mark is None:
             return self

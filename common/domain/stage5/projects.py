@@ -7,6 +7,7 @@ from dataclasses import dataclass
 DEFAULT_PROJECT = "default"
 """It always exists, and owns everything that no other project owns. Stored data does not name it."""
 PROJECT_ID = re.compile(r"[a-z][a-z0-9]{0,23}")
+PROJECT_FIELD = "Stage 5. Its project; needed only by callers who have several."
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +23,11 @@ class Ownership:
     def serves(self, project: str) -> bool:
         """Return whether the machine may run the tasks of a project."""
         return project == self.owner or project in self.guests
+
+
+def project_fields(project: str) -> list[str]:
+    """Return the field and the value with which the hash of a task or workflow records its project."""
+    return [] if project in ("", DEFAULT_PROJECT) else ["project", project]
 
 
 def project_of_name(name: str, projects: Container[str]) -> str:

@@ -137,7 +137,7 @@ def expand_tasks(
     names, tasks = expanded_names(workflow, each), workflow.tasks_with_files()
     # Validated before: a need can stand for more tasks than a request may name. Copies, because constructing each task
     # takes three times as long as all else.
-    plain = Submission.model_construct(content="")
+    plain = Submission.model_construct(content="", project=workflow.project)
     sources = {reference.task for task in tasks.values() for reference in task.references.values()}
     for name in workflow.in_order():
         task = tasks[name]

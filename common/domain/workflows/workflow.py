@@ -12,11 +12,13 @@ from pydantic import Field, StringConstraints, field_validator, model_validator
 
 from common.domain.documents import DOCUMENT_CONFIG, BadField, DocumentReader, checking
 from common.domain.errors import InvalidWorkflow
+from common.domain.names import ProjectId
 from common.domain.notify import NotifyField
 from common.domain.phrases import Phrase, phrase
 from common.domain.stage5.fields import LATE_AFTER, LateAfter
 from common.domain.stage5.files import FILES_OF_TASKS, BundleId, check_projects, nearest_files
 from common.domain.stage5.job_run import MayBeRun
+from common.domain.stage5.projects import PROJECT_FIELD, project_fields
 from common.domain.task import MAX_NEEDS
 from common.domain.workflows.step_spec import BESIDE_JOB, MAX_ITEMS, MAX_TASKS, STEP_FIELDS, WorkflowTaskSpec
 from common.domain.workflows.value_types import check_use, returned_type
@@ -33,6 +35,7 @@ WorkflowId = Annotated[str, StringConstraints(pattern=rf"^{ID}$")]
 _NOT_IN_TASKS = {
     "taskId": "the id of a task is made of the workflow's id and the task's name",
     "requestId": "give the workflow a workflowId: repeating the request is safe then",
+    "project": "all tasks of a workflow belong to one project; write `project` beside `tasks`",
 }
 
 
@@ -47,6 +50,7 @@ class Workflow(MayBeRun):
     notify: NotifyField | None = Field(None, description="who is notified when the workflow as a whole fails")
     late_after: LateAfter | None = Field(None, description=LATE_AFTER)
     files: BundleId = Field("", description=FILES_OF_TASKS)
+    project: ProjectId = Field("", description=PROJECT_FIELD)
 
     @field_validator("tasks", mode="before")
     @classmethod
@@ -169,6 +173,7 @@ class Workflow(MayBeRun):
             for name, task in self.tasks.items()
         }
         own = {"notify": self.notify, "lateAfter": self.late_after, "files": self.files}
+        own |= {"project": self.project} if project_fields(self.project) else {}
         return {"tasks": tasks, **{name: value for name, value in own.items() if value}}
 
     def check_size(self) -> None:

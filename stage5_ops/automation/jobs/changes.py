@@ -1,10 +1,12 @@
 """The admission of a job's definition. Internal."""
 
 from dataclasses import dataclass
+from functools import partial
 
 from common.domain.versions import ALLOW_EMPTY, APPROVAL, DEFAULT, FROM_PARAMETER, HOOK, JOBS, PARAMS_0_7, features_used
 from common.domain.work import Way, Work
 from common.service.admission import admit
+from common.store.projects import read_project_of
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job, check_id
@@ -28,9 +30,10 @@ def admit_job(store: TaskStore, job_id: str, job: Job | None, way: Way, protecti
     """Raise Rejected unless the caller may store this job, or delete it for None. Stores no job."""
     # Before the change, which would hide that the old revision has protected the jobs that it names.
     current_job(store, job_id)
-    protection = protection or Protection(store)
+    project = read_project_of(store.redis, store.keys, job_id)
+    change = partial(JobChange, new=job, protection=protection or Protection(store), project=project)
     if job is None:
-        admit(store, JobChange(Way.DELETE, InvalidJob, (), (), job_id, [JOBS], new=None, protection=protection))
+        admit(store, change(Way.DELETE, InvalidJob, (), (), job_id, [JOBS]))
         return
     check_id(job_id)
     if job.job_id not in (None, job_id):
@@ -43,6 +46,4 @@ def admit_job(store: TaskStore, job_id: str, job: Job | None, way: Way, protecti
     own += [DEFAULT] if job.after and any(to.has_default for to in job.after.references.values()) else []
     own += features_used((), (), [job])
     around = [part for part in (job.workflow, job.schedule) if part]
-    admit(
-        store, JobChange(way, InvalidJob, list(job.tasks.values()), around, job_id, own, new=job, protection=protection)
-    )
+    admit(store, change(way, InvalidJob, list(job.tasks.values()), around, job_id, own))

@@ -91,7 +91,7 @@ class Resolver(stage5.Jobs):
         if not isinstance(new, Workflow):
             raise InvalidWorkflow(f"the job is not a workflow any more. Start it again: `dts run {run.job_id}`")
         # Those who chose its values can't approve it either.
-        new = new.with_trust(revision.trust.also_by(stored.trust.written_by))
+        new = new.with_trust(revision.trust.also_by(stored.trust.written_by)).in_project(stored.project)
         scheduled = SCHEDULED.fullmatch(stored.workflow_id)
         if not scheduled:
             return self._resolved(with_receivers(new, revision.job), request)

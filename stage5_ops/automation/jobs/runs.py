@@ -105,7 +105,7 @@ def build_run(revision: Revision, request: RunRequest) -> Submission | Workflow:
     if job.late_after:
         fields["late_after"] = shortest(fields["late_after"], job.late_after)
     return (
-        Submission.trusted(fields | {"task_id": request.run_id, "request_id": None})
+        Submission.trusted(fields | {"task_id": request.run_id, "request_id": None, "project": ""})
         .as_run(run)
         .with_trust(revision.trust)
     )

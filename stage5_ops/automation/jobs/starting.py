@@ -19,6 +19,7 @@ from common.domain.workflows.workflow import Workflow
 from common.service.admission import admit
 from common.service.documents import PlacementCheck, agent_documents
 from common.store.codec import StoredRun
+from common.store.projects import read_project_of
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.agent_values import agent_problems
 from stage5_ops.automation.jobs.documents import Started, started_document
@@ -154,6 +155,7 @@ class JobStarter:
             run = with_receivers(build_run(revision, request), revision.job)
         except InvalidParams as error:
             return {"answer": INVALID, "problems": error.problems}
+        run = run.in_project(read_project_of(self._store.redis, self._store.keys, revision.job_id))
         # The admission would refuse it too, but a form shows each problem at its field.
         if problems := agent_problems(self._store, run.job_run):
             return {"answer": INVALID, "problems": problems}

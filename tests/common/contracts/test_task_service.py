@@ -105,7 +105,7 @@ def test_a_submitted_task_is_returned_with_all_its_fields(harness: ServiceHarnes
     assert found
     assert (found.status, found.spec) == (
         Status.PENDING,
-        TaskSpec(**wish.model_dump(exclude={"task_id", "request_id"})),
+        TaskSpec(**wish.model_dump(exclude={"task_id", "request_id", "project"})),
     )
     assert [entry["by"] for entry in harness.service.history("t")] == ["api/me"]
 

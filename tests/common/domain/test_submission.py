@@ -442,7 +442,7 @@ def test_the_digest_includes_every_field_of_a_request() -> None:
             "retry_on",
         )
     }
-    assert set(Submission.model_fields) - set(TaskSpec.model_fields) == {"task_id", "request_id"}
+    assert set(Submission.model_fields) - set(TaskSpec.model_fields) == {"task_id", "request_id", "project"}
 
 
 def test_a_spec_from_trusted_values_equals_a_validated_one() -> None:

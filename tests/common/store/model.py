@@ -495,4 +495,4 @@ def _not_running(
 
 
 def _body(asked: Submission) -> dict[str, Any]:
-    return asked.model_dump(exclude={"task_id", "request_id"})
+    return asked.model_dump(exclude={"task_id", "request_id", "project"})

@@ -37,7 +37,7 @@ def read_back(submission: Submission) -> TaskSpec:
 def test_each_field_is_read_as_it_was_submitted(values: dict[str, Any]) -> None:
     assert set().union(*UNUSUAL) == set(TaskSpec.model_fields)
     submission = Submission(**{"content": "true", **values})
-    assert read_back(submission).model_dump() == submission.model_dump(exclude={"task_id", "request_id"})
+    assert read_back(submission).model_dump() == submission.model_dump(exclude={"task_id", "request_id", "project"})
 
 
 def test_each_field_of_a_tasks_state_is_read_into_its_own_attribute() -> None:

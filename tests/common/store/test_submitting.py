@@ -30,7 +30,7 @@ def test_a_new_task_is_pending_and_has_all_submitted_fields(driver: TaskDriver) 
     )  # fmt: skip
     (submitted,) = driver.store.submit([asked], "tester", driver.ids)
     task = driver.task(submitted.task_id)
-    assert task.spec.model_dump() == asked.model_dump(exclude={"task_id", "request_id"})
+    assert task.spec.model_dump() == asked.model_dump(exclude={"task_id", "request_id", "project"})
     assert (task.status, task.attempt, task.request_id) == (Status.PENDING, 0, "r 1")
     assert task.created_at == task.updated_at != ""
     assert (task.result, task.started_at, task.finished_at) == (None, "", "")

@@ -35,8 +35,7 @@ class Binder:
         self._task = task = step.task
         self._stored = step.fields
         self._job = Job.parse(step.plan.named) if step.plan.named else None
-        fields = {**vars(task.spec), "task_id": task.task_id, "request_id": None}
-        self._template = Submission.trusted(fields).as_run(task.job).with_trust(task.trust)
+        self._template = task.as_submission().with_trust(task.trust)
 
     def bind(self, values: Mapping[str, Any]) -> Submission:
         """Return the task with these parameters, for `admit`. Raises InvalidWorkflow."""

@@ -116,6 +116,7 @@ class MachineTasks:
         own = {
             "task_id": task_id_of(run_id, self._names[step]),
             "request_id": None,
+            "project": original.project,
             "needs": list(dict.fromkeys([*original.spec.needs, *added])),
             "labels": {**original.spec.labels, AGENT_LABEL: self._machine},
             **{name: Submission.model_fields[name].default for name in ("delay", "start_at", "start_by")},

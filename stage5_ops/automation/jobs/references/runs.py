@@ -42,7 +42,7 @@ class ResolvedWorkflow(Workflow):
     written: Workflow
 
     def document(self) -> dict[str, Any]:
-        return self.written.document()
+        return self.written.in_project(self.project).document()
 
 
 def find(lookup: Lookup, job_id: str) -> Revision:
@@ -96,6 +96,7 @@ def resolve_workflow(lookup: Lookup, workflow: Workflow, request: RunRequest) ->
         tasks=tasks,
         notify=workflow.notify,
         late_after=workflow.late_after,
+        project=workflow.project,
         written=workflow.model_copy(update={"tasks": written}),
     )
     return resolved.as_run(outer).with_trust(workflow.trust)
@@ -168,7 +169,7 @@ def _task_of(revision: Revision, named: WorkflowTaskSpec, request: RunRequest) -
     run, outer = task.job_run, named.job_run
     if run and outer and outer.approval:
         run = replace(run, approval=combined(run.approval, outer.approval))
-    fields = {name: value for name, value in task if name not in ("task_id", "request_id")}
+    fields = {name: value for name, value in task if name not in ("task_id", "request_id", "project")}
     fields |= {name: getattr(named, name) for name in BESIDE_JOB - {"job", "params", "labels"}}
     if run and named.late_names:
         # The server builds the run again from these.
