@@ -17,14 +17,23 @@ class Tokens:
     _http: Http
 
     def create_token(
-        self, name: str, role: str, *, jobs: str | Iterable[str] = (), days: int | None = None
+        self,
+        name: str,
+        role: str,
+        *,
+        jobs: str | Iterable[str] = (),
+        days: int | None = None,
+        projects: str | Iterable[str] = (),
     ) -> Document:
         """Create a token, and return it with its secret as `token`. Never sent twice.
 
         `role` is viewer, operator, admin or runner. A runner needs `jobs`: their ids, with * for any text.
+        With `projects`, it has its role only there.
         """
         patterns = [jobs] if isinstance(jobs, str) else list(jobs)
         body = {"name": name, "role": role, "days": days, **({"jobs": patterns} if patterns else {})}
+        if names := [projects] if isinstance(projects, str) else list(projects):
+            body["projects"] = names
         return self._http.ask("POST", PATH, body, again=False)
 
     def tokens(self) -> list[Document]:

@@ -67,33 +67,49 @@ def token() -> None:
     help="viewer: read only · operator: also tasks · admin: also agents and tokens · runner: only runs of some jobs.",
 )
 @click.option("--job", "jobs", multiple=True, metavar="PATTERN", help="A job of the runner; * is any text. Repeatable.")
+@click.option("--project", "projects", multiple=True, metavar="ID", help="Give the role only there. Repeatable.")
 @click.option("--days", type=click.IntRange(1, 36_500), help="Days until it expires.  [default: never]")
 @_place_options
 @json_option
-def new(name: str, role: str, jobs: tuple[str, ...], days: int | None, as_json: bool, **where: Any) -> None:
+def new(
+    name: str,
+    role: str,
+    *,
+    jobs: tuple[str, ...],
+    projects: tuple[str, ...],
+    days: int | None,
+    as_json: bool,
+    **where: Any,
+) -> None:
     """Create a token for NAME and print it. It can't be shown again. Clients send it as `Authorization: Bearer …`;
     `dts` gets it from `dts login` or DTS_API_TOKEN.
+
+    The admin of a project makes tokens of that project, with names like ci@billing.
 
     \b
     Examples:
       dts token new ci --role operator --days 90
       dts token new sales --role runner --job 'report*' --job export
+      dts token new billing-lead --role admin --project billing
       export DTS_API_TOKEN="$(dts token new me --role admin --file tokens)"
 
     \b
     Exit codes: 0 created · 2 the name is invalid or taken, or the file can't be written · 4 not allowed ·
     5 no server
     """
+    from common.domain.stage5.projects import PROJECT_ID
     from common.process.tokens import NAME, jobs_of_role
 
     if not NAME.fullmatch(name):
         raise click.BadParameter(f"{name!r} is not a valid name: use up to 64 letters, digits, '.', '_' and '-'.")
+    if not all(map(PROJECT_ID.fullmatch, projects)):
+        raise click.UsageError("--project: write one id, with small letters and digits; repeat the option for more")
     try:
         jobs = jobs_of_role(role, jobs)
     except ValueError as error:
         raise click.UsageError(f"--job: {error}") from None
     with _open(**where) as place:
-        created = place.create(name, role, days, jobs)
+        created = place.create(name, role, days, jobs, projects)
         # Printed before anything else can fail, because this is the only copy.
         if as_json:
             print_json(created)
@@ -104,7 +120,9 @@ def new(name: str, role: str, jobs: tuple[str, ...], days: int | None, as_json: 
     until = f" until {created['until']}" if created["until"] else ""
     # The patterns are shown, because the shell may have replaced a * by names of files.
     who = f"a runner of {', '.join(jobs)}" if jobs else f"{'a' if role == 'viewer' else 'an'} {role}"
-    print_note(f"A token for {who}{until}. It can't be shown again.")
+    who += f" in {', '.join(created['projects'])}" if created.get("projects") else ""
+    named = "" if created["name"] == name else f" Its full name is {created['name']}."
+    print_note(f"A token for {who}{until}.{named} It can't be shown again.")
     if "warning" in created:
         print_note(f"Warning: {created['warning']}")
 
@@ -152,7 +170,7 @@ def link(name: str, url: str, as_json: bool, **where: Any) -> None:
 @json_option
 def list_tokens(as_json: bool, links: bool, **where: Any) -> None:
     """List the tokens, without their secrets. In a pipe the columns are: name, role, until; for the store also: last
-    used, created, created by. With runners, the last column has their jobs. The last use can be a minute behind.
+    used, created, created by. Jobs and projects follow if a token has some. The last use can be a minute behind.
     With --links they are: token, link or session, created by, used, expires. --json always has the links.
 
     \b
@@ -170,8 +188,9 @@ def list_tokens(as_json: bool, links: bool, **where: Any) -> None:
     elif links:
         print_table(("token", "kind", "by", "used", "expires"), (row for one in tokens for row in _link_rows(one)))
     else:
-        columns = {**place.columns, **({"jobs": "jobs"} if any(one.get("jobs") for one in tokens) else {})}
-        rows = [{**one, "jobs": ",".join(one.get("jobs") or ())} for one in tokens]
+        lists = [field for field in ("jobs", "projects") if any(one.get(field) for one in tokens)]
+        columns = {**place.columns, **{field: field for field in lists}}
+        rows = [{**one, **{field: ",".join(one.get(field) or ()) for field in lists}} for one in tokens]
         print_table(tuple(columns.values()), ([one[field] or "" for field in columns] for one in rows))
     for complaint in complaints:
         print_note(complaint)

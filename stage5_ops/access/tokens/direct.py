@@ -26,8 +26,10 @@ class RedisTokens:
     def __init__(self, service: TaskService, *, guarded: bool) -> None:
         self._service, self._guarded = service, guarded
 
-    def create(self, name: str, role: str, days: int | None, jobs: Sequence[str] = ()) -> PublicToken:
-        return operations.issue(self._service, name, role, days, "cli", jobs=jobs)
+    def create(
+        self, name: str, role: str, days: int | None, jobs: Sequence[str] = (), projects: Sequence[str] = ()
+    ) -> PublicToken:
+        return operations.issue(self._service, name, role, days, "cli", jobs=jobs, projects=projects)
 
     def warning(self) -> str:
         if self._guarded:

@@ -13,6 +13,8 @@ class TokenRecord(TypedDict):
     createdAt: str
     createdBy: str
     jobs: list[str]
+    projects: list[str]
+    """Where it has its role, if that begins with store.IN_PROJECTS. Removed projects are left out."""
 
 
 class PublicLink(TypedDict):
@@ -32,6 +34,7 @@ class PublicToken(TypedDict):
     createdAt: str | None
     createdBy: str | None
     jobs: list[str] | None
+    projects: list[str] | None
     lastUsedAt: NotRequired[str | None]
     expired: NotRequired[bool]
     links: NotRequired[list[PublicLink]]
@@ -39,11 +42,20 @@ class PublicToken(TypedDict):
     warning: NotRequired[str]
 
 
+class WantedRights(TypedDict):
+    """What a new token may do, and where."""
+
+    role: str
+    jobs: list[str]
+    projects: list[str]
+
+
 class TokenCreation(TypedDict):
     """The Answer of the store, and the token if it exists now."""
 
     answer: str
     token: PublicToken | None
+    projects: NotRequired[list[str]]
 
 
 class LinkCreation(TypedDict):

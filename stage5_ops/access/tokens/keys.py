@@ -3,7 +3,7 @@
 from common.store.keys import Keys
 
 KEYS = {
-    "tokens": ("hash", "name of a token → JSON with its role, its last day and the hash of its secret"),
+    "tokens": ("hash", "name of a token → JSON with its role, its projects, its last day and the hash of its secret"),
     "tokens:used": ("hash", "name of a token → when it was last used"),
     "tokens:links": (
         "hash",

@@ -12,17 +12,18 @@ from flask import Response, request
 
 from common.domain.errors import DtsError, Unavailable, UnknownMethod
 from common.domain.status import Answer
-from common.process.tokens import NAME, hash_secret
+from common.process.tokens import hash_secret
 from common.service.operations import retry_once, role_of
 from stage4_api.api.access import is_local
 from stage4_api.api.problems import UNAUTHENTICATED, Problem
 from stage5_ops.access.tokens.access import MAX_CALLS
 from stage5_ops.access.tokens.operations import StoreTokens, issue_link
+from stage5_ops.access.tokens.places import STORED_NAME
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import log_in, origin
 from stage5_ops.console.sessions import LASTS_BY_LINK, LINK_PATH, Session, new_session
 
-_SECRET = re.compile(rf"({NAME.pattern})\.[0-9a-f]{{48}}")
+_SECRET = re.compile(rf"({STORED_NAME.pattern})\.[0-9a-f]{{48}}")
 _CALLS = BoundedSemaphore(MAX_CALLS)
 """Anybody can send a link, so only a few threads may wait for a task-manager to check one."""
 
@@ -90,7 +91,7 @@ def _check_creator(visit: PageRequest, tokens: StoreTokens, name: str, link: str
         # Task-managers of 0.9.0 record no creators.
         return
     # People and commands on the server have no token.
-    if NAME.fullmatch(creator):
+    if STORED_NAME.fullmatch(creator):
         visit.console.access.admin_named(creator)
 
 

@@ -2,8 +2,10 @@
 
 import secrets
 from collections.abc import Sequence
+from datetime import UTC, date, datetime, timedelta
 
 from common.domain.errors import Rejected, Unanswered, Unavailable, UnknownMethod
+from common.domain.stage5.scope import scope
 from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.process.tokens import NAME, Role, hash_secret, jobs_of_role
@@ -11,19 +13,38 @@ from common.service.audit import Audited
 from common.service.codecs import ANSWER
 from common.service.operations import From, Operations, changes, reads, retry_once
 from common.service.tasks import TaskService
+from common.store.projects import read_projects
 from stage5_ops.access.exposure import ExposureWarning, exposure_warning
-from stage5_ops.access.tokens.documents import LinkCreation, NewLink, PublicToken, TokenCreation, TokenRecord
+from stage5_ops.access.tokens.documents import (
+    LinkCreation,
+    NewLink,
+    PublicToken,
+    TokenCreation,
+    TokenRecord,
+    WantedRights,
+)
+from stage5_ops.access.tokens.ownership import allowed_until, checked_projects, full_name, manages
 from stage5_ops.access.tokens.places import PATH, lost_secret
-from stage5_ops.access.tokens.store import CREATED, MAX_DAYS, TokenStore, new_secret, token_of, why_refused
+from stage5_ops.access.tokens.store import (
+    CREATED,
+    IN_PROJECTS,
+    MAX_DAYS,
+    Bounds,
+    TokenStore,
+    new_secret,
+    token_of,
+    why_refused,
+)
 from stage5_ops.console.sessions import LINK_PATH
 
-_CREATED = Audited(CREATED, changed=lambda name, result: [name] if result["answer"] == Answer.OK else [])
+_CREATED = Audited(CREATED, lambda _, result: [result["token"]["name"]] if result["answer"] == Answer.OK else [])
+_LINKED = Audited("token.link", changed=lambda name, result: [name] if result["answer"] == Answer.OK else [])
 
 
 class StoreTokens(Operations):
     """The operations on tokens."""
 
-    @reads(Role.ADMIN, f"GET {PATH}", project=From.SERVER)
+    @reads(Role.ADMIN, f"GET {PATH}", project=From.SCOPE)
     def list_tokens(self) -> list[PublicToken]:
         """List the tokens in the store, with their last use and login links. Tokens in a token file are not listed."""
         tokens, now = TokenStore(self._store), self._store.now()
@@ -32,29 +53,51 @@ class StoreTokens(Operations):
             _public(record)
             | {"lastUsedAt": used.get(record["name"]), "expired": bool((one := token_of(record)) and one.expired(now))}
             | {"links": links.get(record["digest"], [])}
-            for record in tokens.records()
+            for record in self.token_hashes()
         ]
 
-    @reads(Role.ADMIN, project=From.SERVER)
+    @reads(Role.ADMIN, project=From.SCOPE)
     def token_hashes(self) -> list[TokenRecord]:
         """Return the tokens with their hashes, for the APIs that check them."""
-        return TokenStore(self._store).records()
+        return list(filter(manages, TokenStore(self._store).records()))
 
-    @changes(_CREATED, Role.ADMIN, f"POST {PATH}", project=From.SERVER)
+    @reads(Role.ADMIN, project=From.SCOPE)
+    def full_token_name(self, name: str) -> str:
+        """Return `ci@billing` for `ci` if that is the only such token in the caller's projects, or else `name`."""
+        names = [record["name"] for record in self.token_hashes() if record["name"].partition("@")[0] == name]
+        return names[0] if len(names) == 1 and scope() is not None else name
+
+    @changes(_CREATED, Role.ADMIN, f"POST {PATH}", project=From.SCOPE)
     def create_token(self, name: str, role: str, digest: str, days: int | None, by: str) -> TokenCreation:
         """Store the hash of a new token. Raises Rejected if an argument is invalid."""
         return self._create(name, role, digest, days, by, jobs=())
 
     # Not an argument of create_token, whose call has to stay the same for APIs and task-managers of 0.3.0.
-    @changes(_CREATED, Role.ADMIN, project=From.SERVER)
+    @changes(_CREATED, Role.ADMIN, project=From.SCOPE)
     def create_runner_token(
         self, name: str, jobs: Sequence[str], digest: str, days: int | None, by: str
     ) -> TokenCreation:
         """Like `create_token`, for a runner with these job patterns."""
         return self._create(name, Role.RUNNER, digest, days, by, jobs=jobs)
 
+    # An older task-manager must refuse this call, and not make a token for the whole server.
+    @changes(_CREATED, Role.ADMIN, project=From.SCOPE)
+    def create_project_token(
+        self, name: str, rights: WantedRights, digest: str, days: int | None, by: str
+    ) -> TokenCreation:
+        """Like `create_token`, for a token that has its role only in some projects."""
+        return self._create(name, rights["role"], digest, days, by, jobs=rights["jobs"], projects=rights["projects"])
+
     def _create(
-        self, name: str, role: str, digest: str, days: int | None, by: str, *, jobs: Sequence[str]
+        self,
+        name: str,
+        role: str,
+        digest: str,
+        days: int | None,
+        by: str,
+        *,
+        jobs: Sequence[str],
+        projects: Sequence[str] = (),
     ) -> TokenCreation:
         if not NAME.fullmatch(name) or role not in list(Role) or not (days is None or 1 <= days <= MAX_DAYS):
             raise Rejected("the name, role or days of the token are invalid; see `dts token new --help`")
@@ -62,22 +105,35 @@ class StoreTokens(Operations):
             jobs = jobs_of_role(role, jobs)
         except ValueError as error:
             raise Rejected(str(error)) from None
+        store, tokens = self._store, TokenStore(self._store)
+        projects = checked_projects(projects, role, jobs, read_projects(store.redis, store.keys))
+        until = str(datetime.fromtimestamp(store.now(), UTC).date() + timedelta(days)) if days else ""
+        bounds = Bounds(projects, allowed_until(until, by, tokens.records()))
+        if (stored_name := full_name(name, projects)) != name and self._named(name):
+            return {"answer": str(Answer.CONFLICT), "token": None}
         by = f"{by}/{user}" if (user := caller.get().user) else by
-        answer, record = TokenStore(self._store).create(name, Role(role), digest, days, by, jobs=jobs)
-        return {"answer": str(answer), "token": _public(record) if record else None}
+        answer, record = tokens.create(stored_name, Role(role), digest, days, by, jobs=jobs, bounds=bounds)
+        return {"answer": str(answer), "token": _public(record) if record else None, "projects": projects}
 
-    @changes("token.revoke", Role.ADMIN, f"DELETE {PATH}/{{name}}", project=From.SERVER, result=ANSWER)
+    def _named(self, name: str) -> TokenRecord | None:
+        return next((record for record in self.token_hashes() if record["name"] == name), None)
+
+    @changes("token.revoke", Role.ADMIN, f"DELETE {PATH}/{{name}}", project=From.SCOPE, result=ANSWER)
     def revoke_token(self, name: str, digest: str, by: str) -> Answer:
         """Revoke the token with this name and hash. Returns OK, SAME or NOT_FOUND."""
-        return TokenStore(self._store).revoke(name, digest, by)
+        tokens = TokenStore(self._store)
+        if any(record["name"] == name and not manages(record) for record in tokens.records()):
+            return Answer.NOT_FOUND
+        return tokens.revoke(name, digest, by)
 
-    @changes(Audited("token.link", _CREATED.changed), Role.ADMIN, f"POST {PATH}/{{name}}/link", project=From.SERVER)
+    @changes(_LINKED, Role.ADMIN, f"POST {PATH}/{{name}}/link", project=From.SCOPE)
     def create_login_link(self, name: str, link: str, by: str) -> LinkCreation:
         """Store the hash of a token's login link, in place of its earlier one."""
         tokens = TokenStore(self._store)
-        token = next((token_of(record) for record in tokens.records() if record["name"] == name), None)
+        token = token_of(record) if (record := self._named(name)) else None
         if token is None or token.expired(self._store.now()):
             return {"answer": str(Answer.NOT_FOUND), "expiresAt": ""}
+        allowed_until(str(token.until or date.max), by, tokens.records())
         answer, expires = tokens.create_link(name, token.digest, link, by)
         return {"answer": str(answer), "expiresAt": expires}
 
@@ -117,13 +173,20 @@ OPERATIONS = [StoreTokens]
 class TokenRefused(Rejected):
     """The store did not create a token. `answer` is CONFLICT, TERMINAL or FULL."""
 
-    def __init__(self, answer: Answer, name: str) -> None:
-        super().__init__(why_refused(answer, name))
+    def __init__(self, answer: Answer, name: str, *, in_project: bool = False) -> None:
+        super().__init__(why_refused(answer, name, in_project=in_project))
         self.answer = answer
 
 
 def issue(
-    service: TaskService, name: str, role: str, days: int | None, by: str, *, jobs: Sequence[str] = ()
+    service: TaskService,
+    name: str,
+    role: str,
+    days: int | None,
+    by: str,
+    *,
+    jobs: Sequence[str] = (),
+    projects: Sequence[str] = (),
 ) -> PublicToken:
     """Create a token, and return it with its secret as `token`. Raises Rejected, Unavailable and Unanswered.
 
@@ -135,6 +198,9 @@ def issue(
     warning = exposure_warning(service, [Role.OPERATOR]) if role == Role.OPERATOR else ExposureWarning()
 
     def create() -> TokenCreation:
+        if projects:
+            rights = WantedRights(role=role, jobs=list(jobs), projects=list(projects))
+            return tokens.create_project_token(name, rights, hash_secret(secret), days, by)
         if role == Role.RUNNER:
             return tokens.create_runner_token(name, list(jobs), hash_secret(secret), days, by)
         return tokens.create_token(name, role, hash_secret(secret), days, by)
@@ -142,16 +208,18 @@ def issue(
     try:
         result = retry_once(create)
     except UnknownMethod as error:
-        raise Unavailable("a task-manager is too old for the role runner; upgrade all of them") from error
+        feature = "projects" if projects else "the role runner"
+        raise Unavailable(f"a task-manager is too old for {feature}; upgrade all of them") from error
     except Unanswered as error:
         raise Unanswered(f"{error}. {lost_secret(name)}") from error
     if not result["token"]:
-        raise TokenRefused(Answer(result["answer"]), name)
+        raise TokenRefused(Answer(result["answer"]), name, in_project=bool(result.get("projects")))
     return {"token": secret, **result["token"], **warning}
 
 
 def issue_link(service: TaskService, name: str, by: str) -> NewLink | None:
     """Internal. Create a login link; None if there is no valid token with this name. Raises like `revoke`."""
+    name, _ = _find(StoreTokens.on(service), name)
     # Hexadecimal, because chat programs cut punctuation off the end of a link.
     secret = f"{name}.{secrets.token_hex(24)}"
     try:
@@ -167,16 +235,25 @@ def revoke(service: TaskService, name: str, by: str) -> bool:
     """Revoke the token with this name. Returns whether it existed. Raises Unavailable and Unanswered."""
     tokens = StoreTokens.on(service)
     # With the hash, a repeated or late call can't revoke a newer token of the same name.
-    digest = next((record["digest"] for record in tokens.token_hashes() if record["name"] == name), None)
+    name, digest = _find(tokens, name)
     return digest is not None and retry_once(lambda: tokens.revoke_token(name, digest, by)) is not Answer.NOT_FOUND
+
+
+def _find(tokens: StoreTokens, name: str) -> tuple[str, str | None]:
+    """Return the full name of a token, and its hash if it exists."""
+    digests = {record["name"]: record["digest"] for record in tokens.token_hashes()}
+    if any(known.startswith(f"{name}@") for known in digests):
+        name = tokens.full_token_name(name)
+    return name, digests.get(name)
 
 
 def _public(record: TokenRecord) -> PublicToken:
     return {
         "name": record["name"],
-        "role": record["role"] or None,
+        "role": (record["role"].removeprefix(IN_PROJECTS) if record["projects"] else record["role"]) or None,
         "until": record["until"] or None,
         "createdAt": record["createdAt"] or None,
         "createdBy": record["createdBy"] or None,
         "jobs": record["jobs"] or None,
+        "projects": record["projects"] or None,
     }

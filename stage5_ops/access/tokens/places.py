@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from common.domain.errors import Rejected, Unanswered
-from common.process.tokens import NAME, Role, Token, append_token, new_token, read_tokens, remove_token
+from common.process.tokens import Role, Token, append_token, new_token, read_tokens, remove_token
 
 if TYPE_CHECKING:
     from dts_client.http import Http
@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 Row = Mapping[str, Any]
 """A token, with the fields that its place has."""
 PATH = "/api/v1/tokens"
+STORED_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
+"""The name of a token in the store. If a project's admin has made the token, it is like ci@billing."""
 FILE_COLUMNS: Mapping[str, str] = {"name": "name", "role": "role", "until": "until"}
 STORE_COLUMNS: Mapping[str, str] = {
     **FILE_COLUMNS,
@@ -31,7 +33,9 @@ class Place(Protocol):
     columns: Mapping[str, str]
     """The fields of listed tokens, and their headings."""
 
-    def create(self, name: str, role: str, days: int | None, jobs: Sequence[str] = ()) -> Row:
+    def create(
+        self, name: str, role: str, days: int | None, jobs: Sequence[str] = (), projects: Sequence[str] = ()
+    ) -> Row:
         """Create a token, and return it with its secret as `token`."""
 
     def warning(self) -> str:
@@ -55,7 +59,11 @@ class FileTokens:
     def __init__(self, path: Path) -> None:
         self._path, self.title = path, str(path)
 
-    def create(self, name: str, role: str, days: int | None, jobs: Sequence[str] = ()) -> Row:
+    def create(
+        self, name: str, role: str, days: int | None, jobs: Sequence[str] = (), projects: Sequence[str] = ()
+    ) -> Row:
+        if projects:
+            raise Rejected("only tokens in the store have projects; leave out --file, and unset DTS_API_TOKENS")
         until = datetime.now(UTC).date() + timedelta(days=days) if days else None
         secret, token = new_token(name, Role(role), until, jobs)
         append_token(self._path, token)
@@ -87,12 +95,13 @@ class ApiTokens:
     def __init__(self, api: "Http") -> None:
         self._api = api
 
-    def create(self, name: str, role: str, days: int | None, jobs: Sequence[str] = ()) -> Row:
+    def create(
+        self, name: str, role: str, days: int | None, jobs: Sequence[str] = (), projects: Sequence[str] = ()
+    ) -> Row:
+        limits = {field: list(names) for field, names in (("jobs", jobs), ("projects", projects)) if names}
         try:
             # Not repeated: a second request would only find the name taken.
-            return self._ask(
-                "POST", {"name": name, "role": role, "days": days} | ({"jobs": list(jobs)} if jobs else {})
-            )
+            return self._ask("POST", {"name": name, "role": role, "days": days} | limits)
         except Unanswered as error:
             # The API's own answer has this advice already.
             raise error if error.api_code == "UNANSWERED" else Unanswered(f"{error}. {lost_secret(name)}") from None
@@ -108,7 +117,7 @@ class ApiTokens:
 
         try:
             # Not repeated: a second request would report that there is no such token.
-            return bool(NAME.fullmatch(name) and self._api.ask("DELETE", f"{PATH}/{name}", again=False))
+            return bool(STORED_NAME.fullmatch(name) and self._api.ask("DELETE", f"{PATH}/{name}", again=False))
         except Refused as error:
             if error.status != 404 or isinstance(error, Misdirected):
                 raise
@@ -119,11 +128,16 @@ class ApiTokens:
     def link(self, name: str, console: str) -> Row | None:
         from dts_client.http import Refused
 
-        if not any(token["name"] == name and not token["expired"] for token in self.read()[0]):
+        tokens = self.read()[0]
+        if not any(
+            name in (token["name"], token["name"].partition("@")[0]) and not token["expired"] for token in tokens
+        ):
             return None
         try:
             link = self._api.ask("POST", f"{PATH}/{name}/link")
         except Refused as error:
+            if error.status == 404 and all(token["name"] != name for token in tokens):
+                return None
             if error.status in (404, 405):
                 raise Rejected(f"this API may be too old for login links; upgrade it. It says: {error}") from error
             raise
@@ -139,9 +153,10 @@ class ApiTokens:
         except Refused as error:
             if error.code == "NOT_FOUND":
                 raise Rejected("this API is too old for tokens in the store; upgrade it, or use --file") from error
-            if error.code == "INVALID_BODY" and "jobs" in (body or ()):
+            if error.code == "INVALID_BODY" and body and body.keys() & {"jobs", "projects"}:
                 # The command has checked the body already.
-                raise Rejected(f"this API is too old for the role runner; upgrade it. It says: {error}") from error
+                feature = "projects" if "projects" in body else "the role runner"
+                raise Rejected(f"this API is too old for {feature}; upgrade it. It says: {error}") from error
             raise
 
 

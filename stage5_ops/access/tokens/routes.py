@@ -1,27 +1,33 @@
 """Tokens in the REST API: create, list and revoke them."""
 
-from typing import Literal
+from typing import Annotated, Literal
 
 from pydantic import Field
 
+from common.domain.errors import NeedsAdmin, NeedsProject, Rejected
+from common.domain.stage5.projects import PROJECT_ID
 from common.process.tokens import NAME, jobs_of_role
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, OPEN_API, TOKEN_REFUSED, Problem
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec
-from stage5_ops.access.tokens.operations import StoreTokens, TokenRefused, issue, issue_link, revoke
+from stage5_ops.access.tokens.operations import StoreTokens, issue, issue_link, revoke
+from stage5_ops.access.tokens.places import STORED_NAME
 from stage5_ops.access.tokens.store import MAX_DAYS
 
-_NAME = f"^{NAME.pattern}$"
+_NAME = f"^{STORED_NAME.pattern}$"
 
 
 class NewToken(ApiModel):
     """A token to create."""
 
-    name: str = Field(pattern=_NAME, description="who uses it; shown in the audit log")
+    name: str = Field(pattern=f"^{NAME.pattern}$", description="who uses it; shown in the audit log")
     role: Literal["viewer", "operator", "admin", "runner"]
     jobs: list[str] | None = Field(None, description="for a runner: the ids of its jobs, with * for any text")
     days: int | None = Field(None, ge=1, le=MAX_DAYS, description="days until it expires; by default never")
+    projects: list[Annotated[str, Field(pattern=f"^{PROJECT_ID.pattern}$")]] | None = Field(
+        None, min_length=1, max_length=100, description="where it has its role; by default where the caller is an admin"
+    )
 
 
 class TokenFields(ApiModel):
@@ -31,6 +37,8 @@ class TokenFields(ApiModel):
     role: str | None
     jobs: list[str] | None = None
     """The job patterns of a runner; null for other roles."""
+    projects: list[str] | None = None
+    """Where it has its role; null for the whole server."""
     until: str | None
     """Its last day, in UTC; null if it never expires."""
     created_at: str | None
@@ -94,8 +102,18 @@ def create_token(context: Context, request: Request) -> Reply:
     except ValueError as error:
         raise Problem(INVALID_BODY, f"jobs: {error}") from None
     try:
-        created = issue(context.service, wanted.name, wanted.role, wanted.days, request.by, jobs=jobs)
-    except TokenRefused as error:
+        created = issue(
+            context.service,
+            wanted.name,
+            wanted.role,
+            wanted.days,
+            request.by,
+            jobs=jobs,
+            projects=wanted.projects or (),
+        )
+    except (NeedsAdmin, NeedsProject):
+        raise
+    except Rejected as error:
         raise Problem(TOKEN_REFUSED, str(error)) from None
     return Reply(created, 201, {"Cache-Control": "no-store"})
 

@@ -6,14 +6,16 @@ import secrets
 from collections.abc import Sequence
 from datetime import date
 from itertools import count
-from typing import Any
+from typing import Any, NamedTuple
 
 from common.clock import SystemClock
 from common.domain.errors import Rejected
+from common.domain.rights import Grant
 from common.domain.status import Answer
 from common.domain.timestamps import to_seconds
 from common.process.tokens import Role, Token, hash_secret, jobs_of_role
 from common.service.audit import AuditRecorder, audit_entry
+from common.store.projects import read_projects
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
@@ -25,6 +27,10 @@ SECRET = re.compile(r"dts_st_[A-Za-z0-9_-]{43}")
 """The form of a stored token's secret. Secrets in token files are shorter, so the API never asks the store for them."""
 MAX_TOKENS = 1000
 """Each API keeps all tokens in memory, and reads them again while it has requests."""
+MAX_OF_PROJECT = 100
+"""How many tokens each project can have besides those."""
+IN_PROJECTS = "project-"
+"""The prefix of a stored role that holds only in projects. Older APIs don't know such a role, and refuse the token."""
 MAX_DAYS = 36_500
 CREATED = "token.create"
 """The verb in the audit log."""
@@ -37,18 +43,33 @@ _CLOCK_ERROR = 3600
 _LOGOUT_FOR = int(LASTS_BY_LINK) + _CLOCK_ERROR
 
 
+class Bounds(NamedTuple):
+    """Internal. The projects of a new token, and its last day if it has no number of days."""
+
+    projects: Sequence[str] = ()
+    until: str = ""
+
+
 class TokenStore:
     """Internal. Thread-safe; raises the errors of TaskStore. Every change can be repeated."""
 
     def __init__(self, store: TaskStore) -> None:
-        self._redis, self._keys = store.redis, TokenKeys(store.keys)
+        self._store, self._redis, self._keys = store, store.redis, TokenKeys(store.keys)
         self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
 
     def records(self) -> list[TokenRecord]:
         """Return all tokens with their hashes, sorted by name. Writes nothing, so it works when the disk is full."""
         with redis_errors():
             stored: dict[Any, Any] = self._redis.hgetall(self._keys.tokens)
-        return [_record(name, text) for name, text in sorted(stored.items())]
+        records = [_record(name, text) for name, text in sorted(stored.items())]
+        if limited := [record for record in records if record["projects"]]:
+            known = read_projects(self._redis, self._store.keys)
+            for record in limited:
+                created = record["createdAt"]
+                record["projects"] = [
+                    name for name in record["projects"] if name in known and created >= known[name].since
+                ]
+        return records
 
     def last_uses(self) -> dict[str, str]:
         """Return when each token was last used, by name."""
@@ -57,10 +78,20 @@ class TokenStore:
         return used
 
     def create(
-        self, name: str, role: Role, digest: str, days: int | None, by: str, *, jobs: Sequence[str] = ()
+        self,
+        name: str,
+        role: Role,
+        digest: str,
+        days: int | None,
+        by: str,
+        *,
+        jobs: Sequence[str] = (),
+        bounds: Bounds | None = None,
     ) -> tuple[Answer, TokenRecord | None]:
         """Store a token. Returns the answer of create_token.lua, and the record if the token exists now."""
-        arguments = (name, str(role), digest, days or 0, MAX_TOKENS, ",".join(jobs))
+        projects, until = bounds or Bounds()
+        stored_role, most = (IN_PROJECTS + role, MAX_OF_PROJECT) if projects else (str(role), MAX_TOKENS)
+        arguments = (name, stored_role, digest, days or 0, most, ",".join(jobs), ",".join(projects), until)
         answer, *stored = self._call("create_token", by, digest, *arguments)
         return Answer(answer), _record(name, stored[0]) if stored else None
 
@@ -143,10 +174,11 @@ def create_admin_token(store: TaskStore, secret: str = "") -> str:
     return secret
 
 
-def why_refused(answer: Answer, name: str) -> str:
+def why_refused(answer: Answer, name: str, *, in_project: bool = False) -> str:
     """Return the message for an answer of `TokenStore.create` other than OK and SAME."""
     if answer is Answer.FULL:
-        return f"the store has {MAX_TOKENS} tokens, which is the limit; revoke those that are no longer used"
+        place, most = ("project", MAX_OF_PROJECT) if in_project else ("store", MAX_TOKENS)
+        return f"the {place} has {most} tokens, which is the limit; revoke those that are no longer used"
     if answer is Answer.TERMINAL:
         return f"the token {name!r} was revoked in the meantime; create a new one"
     return f"a token named {name!r} exists already; choose another name, or revoke it first: dts token revoke {name}"
@@ -156,9 +188,13 @@ def token_of(record: TokenRecord) -> Token | None:
     """Return the token of a record, or None if the record is damaged or has a role of a later version."""
     try:
         until = date.fromisoformat(record["until"]) if record["until"] else None
+        projects = record.get("projects") or ()
+        # A token that has lost all its projects keeps the prefix, and is invalid.
+        role = Role(record["role"].removeprefix(IN_PROJECTS) if projects else record["role"])
         # A task-manager of 0.3.0 leaves out the jobs. A runner's token is then invalid.
-        jobs = jobs_of_role(record["role"], record.get("jobs") or ())
-        return Token(record["name"], Role(record["role"]), record["digest"], until, stored=True, jobs=jobs)
+        jobs = jobs_of_role(role, record.get("jobs") or ())
+        grants = tuple(Grant(role, project, jobs) for project in projects)
+        return Token(record["name"], role, record["digest"], until, stored=True, jobs=jobs, grants=grants)
     except ValueError:
         return None
 
@@ -186,4 +222,5 @@ def _record(name: str, text: str) -> TokenRecord:
         "createdAt": text_of("createdAt"),
         "createdBy": text_of("createdBy"),
         "jobs": text_of("jobs").split(",") if text_of("jobs") else [],
+        "projects": text_of("projects").split(",") if text_of("projects") else [],
     }

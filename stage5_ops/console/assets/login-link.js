@@ -3,7 +3,7 @@
 {
   // With a fragment, a browser loads the page again only if the rest of the address changes.
   const load = () => location.replace(location.pathname + (location.search ? "" : "?again") + location.hash);
-  const field = document.getElementById("link"), name = /^#([\w.-]{1,64})\.\w+$/.exec(location.hash)?.[1];
+  const field = document.getElementById("link"), name = /^#([\w.@-]{1,64})\.\w+$/.exec(location.hash)?.[1];
   addEventListener("hashchange", () => location.hash.includes(".") && load());
   if ("again" in document.currentScript.dataset) load();
   else if (field && name) {

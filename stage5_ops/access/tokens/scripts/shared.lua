@@ -1,5 +1,5 @@
--- Returns the entries of tokens:links or tokens:sessions by their fields. Damaged entries are left out.
-local function link_entries(key)
+-- Returns the entries of tokens, tokens:links or tokens:sessions by their fields. Damaged entries are left out.
+local function json_entries(key)
   local stored, entries = redis.call('HGETALL', key), {}
   for i = 1, #stored, 2 do
     local ok, entry = pcall(cjson.decode, stored[i + 1])
@@ -19,12 +19,12 @@ end
 -- Ends the login links that an admin has created, and their sessions. KEYS[11] is tokens:links.
 -- `creator` is the end of their `createdBy`: a slash and a token's name, or a tilde and a person's id.
 local function end_links_of(creator, seconds)
-  for name, link in pairs(link_entries(KEYS[11])) do
+  for name, link in pairs(json_entries(KEYS[11])) do
     if string.sub(link.createdBy or '', -#creator) == creator then
       redis.call('HDEL', KEYS[11], name)
     end
   end
-  for id, session in pairs(link_entries(KEYS[12])) do
+  for id, session in pairs(json_entries(KEYS[12])) do
     if string.sub(session.createdBy or '', -#creator) == creator then
       end_session(id, seconds)
     end

@@ -12,7 +12,7 @@ if link.session then
 end
 link.session, link.expiresAt = ARGV[6], iso(now + ARGV[7] * 1000)
 redis.call('HSET', KEYS[11], ARGV[3], cjson.encode(link))
-for id, old in pairs(link_entries(KEYS[12])) do
+for id, old in pairs(json_entries(KEYS[12])) do
   if (old.expiresAt or '') <= stamp then
     redis.call('HDEL', KEYS[12], id)
   end

@@ -1,0 +1,75 @@
+"""Internal. Which tokens an admin may make and manage. A token's rights say whose it is, never its name."""
+
+from collections.abc import Container, Sequence
+
+from common.domain.errors import NeedsAdmin, NeedsProject, Rejected
+from common.domain.phrases import phrase
+from common.domain.rights import EVERYWHERE, Role
+from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.stage5.scope import callers_project, in_scope, is_admin_of, scope
+from stage5_ops.access.tokens.documents import TokenRecord
+from stage5_ops.access.tokens.places import STORED_NAME
+from stage5_ops.base.project_refusals import lacks_role
+
+
+def manages(record: TokenRecord) -> bool:
+    """Return whether a token exists for the caller, who must be an admin wherever the token has its role."""
+    projects = record["projects"]
+    return scope() is None or (
+        any(map(in_scope, projects or [DEFAULT_PROJECT])) and all(map(is_admin_of, projects or [EVERYWHERE]))
+    )
+
+
+def checked_projects(wanted: Sequence[str], role: str, jobs: Sequence[str], known: Container[str]) -> list[str]:
+    """Return the projects of a new token. They default to the caller's project. Raises NeedsAdmin and Rejected."""
+    projects = sorted(set(wanted)) or ([] if scope() is None else [callers_project()])
+    for project in projects:
+        if not is_admin_of(project):
+            raise lacks_role(Role.ADMIN, project)
+        if project not in known:
+            english = "there is no project {}; `dts project list` shows the projects"
+            raise NeedsProject(phrase("token.project", english, repr(project)))
+    if role == Role.ADMIN and DEFAULT_PROJECT in projects:
+        english = "the project default has no admin of its own; name no project to make an admin of the server"
+        raise Rejected(phrase("token.default", english))
+    for pattern in jobs if projects and DEFAULT_PROJECT not in projects else ():
+        if not any(_can_begin_with(pattern, f"{project}-") for project in projects):
+            english = "the pattern {} matches no job of the token's project, whose names begin with {}"
+            raise Rejected(phrase("token.pattern", english, repr(pattern), f"{projects[0]}-"))
+    return projects
+
+
+def full_name(name: str, projects: Sequence[str]) -> str:
+    """Return the name under which a new token is stored. Raises Rejected.
+
+    The token `ci` of billing's admin is `ci@billing`, so that it can't reveal, block or pass for a foreign token.
+    """
+    if _is_server_admin():
+        return name
+    if not STORED_NAME.fullmatch(name := f"{name}@{'.'.join(projects)}"):
+        raise Rejected(phrase("token.long", "the name {} has more than 64 characters; choose a shorter one", name))
+    return name
+
+
+def allowed_until(until: str, by: str, records: Sequence[TokenRecord]) -> str:
+    """Return the last day that the caller may give a token, or '' for any. Raises NeedsAdmin if `until` is later."""
+    name = by.partition("/")[2]
+    # People have no token.
+    if _is_server_admin() or not STORED_NAME.fullmatch(name):
+        return ""
+    own = next((record["until"] for record in records if record["name"] == name), None)
+    if own is None:
+        raise NeedsAdmin(phrase("access.unknown", "unknown token"))
+    if own and until > own:
+        english = "your token is valid until {}, so it can't make or link one that lasts longer; ask the server's admin"
+        raise NeedsAdmin(phrase("token.outlasts", english, own))
+    return own
+
+
+def _is_server_admin() -> bool:
+    return scope() is None or is_admin_of(EVERYWHERE)
+
+
+def _can_begin_with(pattern: str, prefix: str) -> bool:
+    start, star, _ = pattern.partition("*")
+    return start.startswith(prefix) or (bool(star) and prefix.startswith(start))

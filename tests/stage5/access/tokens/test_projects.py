@@ -1,0 +1,122 @@
+"""Tokens that have their role only in some projects."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from common.domain.errors import NeedsAdmin, NeedsProject
+from common.domain.timestamps import from_ms, to_ms
+from common.process.tokens import Role
+from stage5_ops.access.tokens.operations import issue
+from stage5_ops.access.tokens.store import TokenStore, token_of
+from tests.stage5.access.tokens.conftest import PATH, ask
+from tests.stage5.access.tokens.test_api import create, listed
+from tests.stage5.access.tokens.test_command import dts
+from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend
+from tests.stage5.projects import add_projects, member
+
+
+@pytest.fixture
+def lead(api: ConsoleApp, admin: str, backend: ConsoleBackend) -> str:
+    """The secret of billing's admin."""
+    add_projects(backend.store, "billing", "shop")
+    return create(api, admin, "lead", "admin", projects=["billing"])
+
+
+def test_a_projects_admin_makes_links_and_revokes_tokens_of_it(api: ConsoleApp, admin: str, lead: str) -> None:
+    create(api, admin, "ci")
+    env = {"DTS_API_URL": api.serve(), "DTS_API_TOKEN": lead}
+    assert "an operator in billing. Its full name is ci@billing" in dts("new ci --role operator", **env).stderr
+    assert listed(api, admin)["ci@billing"]["projects"] == ["billing"]
+    assert "exists already" in dts("new ci --role viewer", **env).stderr
+    assert "exists already" in dts("new lead --role viewer", **env).stderr
+    assert "#ci@billing." in dts("link ci", **env).stdout
+    assert [dts("revoke ci", **env).exit_code for _ in range(2)] == [0, 3]
+    assert list(listed(api, admin)) == ["admin", "ci", "lead"]
+
+
+def test_the_servers_admin_needs_the_full_name(api: ConsoleApp, admin: str, lead: str) -> None:
+    create(api, lead, "ci")
+    assert [ask(api, admin, "DELETE", f"{PATH}/{name}").status_code for name in ("ci", "ci@billing")] == [404, 200]
+
+
+@pytest.mark.parametrize("projects", [None, ["shop"], ["default"], ["billing", "shop"]])
+def test_a_token_with_other_rights_does_not_exist_whatever_its_name(
+    api: ConsoleApp, admin: str, lead: str, projects: list[str] | None
+) -> None:
+    def answers() -> list[str]:
+        requests = [("DELETE", f"{PATH}/billing-ci"), ("POST", f"{PATH}/billing-ci/link")]
+        return [ask(api, lead, *request).json["detail"] for request in requests]
+
+    missing = answers()
+    create(api, admin, "billing-ci", projects=projects)
+    assert (answers(), list(listed(api, lead))) == (missing, ["lead"])
+    create(api, lead, "billing-ci")
+
+
+@pytest.mark.parametrize(
+    ("body", "why"),
+    [
+        ({"projects": ["billing", "shop"]}, "needs the role admin in the project shop"),
+        ({"projects": ["unknown"]}, "needs the role admin in the project unknown"),
+        ({"projects": ["default"]}, "on the whole server"),
+        ({"projects": [""]}, "projects"),
+        ({"role": "runner", "jobs": ["*", "shop-*"]}, "'shop-*' matches no job"),
+        ({"name": "x" * 64}, "choose a shorter one"),
+        ({"name": "ci@shop"}, "name"),
+    ],
+)
+def test_nobody_gives_more_rights_than_they_have(api: ConsoleApp, lead: str, body: dict[str, Any], why: str) -> None:
+    answer = ask(api, lead, "POST", **{"name": "ci", "role": "viewer", **body})
+    assert 400 <= answer.status_code < 500
+    assert why in answer.json["detail"]
+
+
+@pytest.mark.usefixtures("lead")
+def test_a_token_does_not_outlast_its_maker(api: ConsoleApp, admin: str, backend: ConsoleBackend) -> None:
+    guest = create(api, admin, "guest", "admin", projects=["billing"], days=3)
+    create(api, guest, "ci")
+    assert listed(api, guest)["ci@billing"]["until"] == listed(api, guest)["guest"]["until"]
+    assert ask(api, guest, "POST", name="long", role="admin", days=5).status_code == 403
+    assert [ask(api, guest, "POST", f"{PATH}/{name}/link").status_code for name in ("ci", "lead")] == [201, 403]
+    with pytest.raises(NeedsAdmin, match="unknown token"):
+        issue(member(backend.service, billing="admin"), "late", "admin", None, "api/revoked")
+
+
+@pytest.mark.usefixtures("lead")
+def test_wrong_projects_are_refused(api: ConsoleApp, admin: str, backend: ConsoleBackend, tmp_path: Path) -> None:
+    env = {"DTS_API_URL": api.serve(), "DTS_API_TOKEN": admin}
+    for options, why in {
+        "--project biling": "there is no project 'biling'",
+        "--project default": "no admin of its own",
+        "--project billing,shop": "repeat the option",
+        f"--project billing --file {tmp_path}/tokens": "leave out --file",
+    }.items():
+        result = dts(f"new ci --role admin {options}", **env)
+        assert (result.exit_code, why in result.stderr, "too old" in result.stderr) == (2, True, False), result.stderr
+    with pytest.raises(NeedsProject, match="several projects"):
+        issue(member(backend.service, billing="admin", shop="admin"), "ci", "viewer", None, "api")
+
+
+def test_each_project_has_its_own_limit(
+    api: ConsoleApp, admin: str, lead: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for limit in ("MAX_TOKENS", "MAX_OF_PROJECT"):
+        monkeypatch.setattr(f"stage5_ops.access.tokens.store.{limit}", 2)
+    create(api, lead, "second")
+    assert "the project has 2 tokens" in ask(api, lead, "POST", name="third", role="viewer").json["detail"]
+    create(api, admin, "shop", projects=["shop"])
+    create(api, admin, "everywhere")
+
+
+@pytest.mark.usefixtures("lead")
+def test_a_projects_token_never_becomes_one_of_the_server(backend: ConsoleBackend) -> None:
+    store, tokens = backend.store, TokenStore(backend.store)
+    record = tokens.records()[1]
+    assert record["role"] not in list(Role), "older APIs would accept it"
+    store.redis.hdel(store.keys.projects, "billing")
+    assert token_of(tokens.records()[1]) is None
+    store.redis.hset(store.keys.projects, "billing", json.dumps({"since": from_ms(to_ms(record["createdAt"]) + 1)}))
+    assert token_of(tokens.records()[1]) is None
