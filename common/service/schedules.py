@@ -11,6 +11,7 @@ from common.domain.schedules.decision import backfill_runs, initial_decision, ma
 from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import format_time, parse_time
+from common.domain.stage5.scope import scope
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.domain.tracing import acting_as
@@ -25,6 +26,7 @@ from common.service.documents import task_document
 from common.service.operations import Document, From, Operations, changes, reads
 from common.service.schedule_documents import command_of, outcomes, run_document, schedule_document, written_document
 from common.service.schedule_merging import merged
+from common.store.names import Names
 from common.store.results import LastResult, last_known_state, run_id_of
 from common.store.scheduling import ScheduleChange, ScheduleChangeResult, ScheduleWrite, StoredSchedule
 from common.store.tasks import TaskStore
@@ -135,31 +137,32 @@ class StoreSchedules(Operations):
         (record,) = self._store.schedules([schedule_id])
         if record is None:
             return None
-        runs = outcomes(self._store.schedule_history(schedule_id, 10 * RUNS_SHOWN), RUNS_SHOWN)
+        names, history = Names(self._store, scope()), self._store.schedule_history(schedule_id, 10 * RUNS_SHOWN)
+        runs = [run for run in outcomes(history, RUNS_SHOWN) if names.saw(schedule_id, run.get("at", ""))]
         states = self._store.run_states(map(run_id_of, runs))
         runs = [run_document(run, last_known_state(states[run_id_of(run)], run, record.fields)) for run in runs]
         # It has no `lastResult`, because 0.2.0 reads this document back as a definition and refuses unknown fields.
         return _documents(self._store, [record], explained=True)[0] | {"runs": runs}
 
-    @reads(Role.VIEWER, "GET /api/v1/schedules", project=From.SERVER, result=TUPLE)
+    @reads(Role.VIEWER, "GET /api/v1/schedules", project=From.SCOPE, result=TUPLE)
     def schedules(self, limit: int, cursor: str = "") -> tuple[list[Document], str]:
         """List the schedules, sorted by id.
 
         Returns up to `limit` of them after `cursor`, and the next cursor ('' after the last one). The `lastResult` of
         each is its newest run that has ended, or a later time that was missed, or None.
         """
-        ids = sorted(one for one in self._store.schedule_ids() if one > cursor)
+        ids = [one for one in visible_schedules(self._store) if one > cursor]
         found = listed_schedules(self._store, [record for record in self._store.schedules(ids[:limit]) if record])
         return found, ids[limit - 1] if len(ids) > limit else ""
 
-    @reads(Role.VIEWER, project=From.SERVER, fresh=2.0)
+    @reads(Role.VIEWER, project=From.SCOPE, fresh=2.0)
     def find_schedules(self, search: str, failing: bool, limit: int, cursor: str = "") -> Document:
         """Return a page of `schedules` whose id, name or command has the words in `search`, for the console.
 
         `total` is how many match, and `failing` how many of those failed or missed their last run, can't start one, or
         are stuck. With the argument `failing`, only these are listed. `cursor` is that of the next page, or ''.
         """
-        found, bad = matching_schedules(self._store, sorted(self._store.schedule_ids()), search)
+        found, bad = matching_schedules(self._store, visible_schedules(self._store), search)
         rest = [record for record in (bad if failing else found) if record.fields.get("scheduleId", "") > cursor]
         page = listed_schedules(self._store, rest[:limit])
         following = page[-1]["scheduleId"] if len(rest) > limit else ""
@@ -316,11 +319,24 @@ class StoreSchedules(Operations):
 def _documents(store: TaskStore, stored: Sequence[StoredSchedule], *, explained: bool = False) -> list[Document]:
     # A schedule lists a run until the leader checks it again, which may be long after the run's end.
     now, states = store.now(), store.run_states(run_id for record in stored for run_id in record.runs)
-    calendars = stage5.stored_calendars(store.redis, store.keys)
+    calendars, names = stage5.stored_calendars(store.redis, store.keys), Names(store)
     return [
         schedule_document(record, now, calendars, explained=explained)
-        | {"running": [one for one in record.runs if not states[one].ended]}
+        | {"running": [one for one in record.runs if not states[one].ended], **names.field(record.schedule_id)}
         for record in stored
+    ]
+
+
+def visible_schedules(store: TaskStore) -> list[str]:
+    """Return the ids of the schedules in the caller's projects, sorted. Internal."""
+    return Names(store, scope()).listed(store.keys.schedules, "zset")
+
+
+def _last_results(store: TaskStore, stored: Sequence[StoredSchedule]) -> list[LastResult | None]:
+    names, results = Names(store, scope()), store.last_results([record.fields for record in stored])
+    return [
+        result if result and names.saw(record.schedule_id, result.entry.get("at", "")) else None
+        for record, result in zip(stored, results, strict=True)
     ]
 
 
@@ -330,7 +346,7 @@ def matching_schedules(
     """Return those of the schedules that match the search, and those of them that are failing. Internal."""
     stored = store.schedules(ids)
     found = [record for record in stored if record and _matches(record, search)]
-    results = store.last_results([record.fields for record in found])
+    results = _last_results(store, found)
     stuck = stage5.STUCK_IDS.target(store, "schedules")
     bad = [record for record, result in zip(found, results, strict=True) if _is_failing(record, result, stuck)]
     return found, bad
@@ -338,7 +354,7 @@ def matching_schedules(
 
 def listed_schedules(store: TaskStore, stored: Sequence[StoredSchedule]) -> list[Document]:
     """Return the documents of schedules, each with its `lastResult`. Internal."""
-    results = store.last_results([record.fields for record in stored])
+    results = _last_results(store, stored)
     return [
         document | {"lastResult": run_document(*result) if result else None}
         for document, result in zip(_documents(store, stored), results, strict=True)

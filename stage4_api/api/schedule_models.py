@@ -132,6 +132,7 @@ class ScheduleDocument(BaseModel):
     running: list[str]
     waiting: list[str]
     trouble: str | None
+    project: str = "default"
 
 
 class ScheduleShown(ScheduleDocument):

@@ -1,5 +1,7 @@
 """The JSON objects that the operations on calendars return, and the REST API sends. Internal."""
 
+from typing import NotRequired
+
 from typing_extensions import TypedDict
 
 from stage5_ops.automation.calendars.model import Weekday
@@ -9,6 +11,7 @@ class CalendarListed(TypedDict):
     """A calendar without its days. `schedules` are those that use it."""
 
     calendarId: str
+    project: NotRequired[str]
     description: str
     weekend: list[Weekday]
     validUntil: str | None

@@ -21,7 +21,9 @@ WEEKDAYS: tuple[Weekday, ...] = get_args(Weekday)
 MOST_DAYS = 5000
 """How many days `holidays` and `workdays` may have each, with all days of their ranges."""
 LARGEST = 2_500_000
-RESPONSE_FIELDS = frozenset({"revision", "source", "createdAt", "updatedAt", "updatedBy", "schedules", "warnings"})
+RESPONSE_FIELDS = frozenset(
+    {"revision", "source", "createdAt", "updatedAt", "updatedBy", "schedules", "warnings", "project"}
+)
 """The fields that answers have beside the definition."""
 Name = Annotated[str, StringConstraints(max_length=200)]
 Listed = list[Days] | dict[Days, Name | None]

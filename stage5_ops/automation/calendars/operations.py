@@ -9,6 +9,8 @@ from common.domain.errors import InvalidCalendar, InvalidSchedule
 from common.domain.phrases import phrase
 from common.domain.responses import ChangeResult
 from common.domain.schedules.schedule import Timetable
+from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.stage5.scope import scope
 from common.domain.status import Answer
 from common.domain.versions import CALENDAR
 from common.process.tokens import Role
@@ -16,12 +18,14 @@ from common.service.codecs import CHANGED
 from common.service.operations import Document, From, Operations, changes, reads
 from common.service.schedule_documents import preview_document
 from common.service.stage5 import with_calendar
+from common.store.names import Names
 from common.store.tasks import TaskStore
 from stage5_ops.automation.calendars.documents import CalendarListed, CalendarShown
 from stage5_ops.automation.calendars.expiry import expiry_warning, utc_day
 from stage5_ops.automation.calendars.model import Calendar, check_name
 from stage5_ops.automation.calendars.moved_runs import MovedRuns
 from stage5_ops.automation.calendars.store import CalendarStore, StoredCalendar
+from stage5_ops.automation.calendars.working_days import no_calendar
 
 PATH = "/api/v1/calendars"
 NAMED = 5
@@ -37,7 +41,9 @@ def check_calendar(store: TaskStore, name: str, fields: Mapping[str, Any], *_: o
 
 
 def still_used(schedules: Sequence[str]) -> str:
-    """Return why a calendar can't be deleted."""
+    """Return why a calendar can't be deleted. `schedules` are those of its users that the caller may see."""
+    if not schedules:
+        return phrase("calendar.used-elsewhere", "schedules of other projects use it; ask an admin of the server")
     names = ", ".join(schedules[:NAMED]) + (f" + {len(schedules) - NAMED}" if schedules[NAMED:] else "")
     text = "these schedules use it: {}. Remove their field `calendar`, or delete them first"
     return phrase("calendar.used", text, names)
@@ -46,16 +52,18 @@ def still_used(schedules: Sequence[str]) -> str:
 class StoreCalendars(Operations):
     """The operations on calendars."""
 
-    @reads(Role.VIEWER, f"GET {PATH}", project=From.SERVER, fresh=1.0)
+    @reads(Role.VIEWER, f"GET {PATH}", project=From.SCOPE, fresh=1.0)
     def calendars(self) -> list[CalendarListed]:
         """List the calendars, sorted by name, without their days."""
         calendars, today = CalendarStore(self._store), utc_day(self._store.now())
-        return [_without_days(self._calendar_document(one, today)) for one in calendars.read(calendars.names())]
+        return [
+            _without_days(self._calendar_document(one, today)) for one in calendars.read(calendars.names(_readable()))
+        ]
 
-    @reads(Role.VIEWER, f"GET {PATH}/{{calendarId}}", project=From.SERVER)
+    @reads(Role.VIEWER, f"GET {PATH}/{{calendarId}}", project=From.SCOPE)
     def calendar(self, name: str) -> CalendarShown | None:
         """Get a calendar, the schedules that use it, and warnings."""
-        found = CalendarStore(self._store).read([name])
+        found = CalendarStore(self._store).read(Names(self._store, _readable()).among([name]))
         return self._calendar_document(found[0], utc_day(self._store.now())) if found else None
 
     @changes(
@@ -85,12 +93,16 @@ class StoreCalendars(Operations):
         Returns OK, NOT_FOUND, or FENCED with the `schedules` that use it.
         """
         answer, users = CalendarStore(self._store).delete(name, by)
+        users = Names(self._store, scope()).among(users)
         return ChangeResult(answer, {"schedules": users} if answer is Answer.FENCED else None)
 
-    @reads(Role.VIEWER, project=From.SERVER)
+    @reads(Role.VIEWER, project=From.SCOPE)
     def calendar_preview(self, fields: Mapping[str, Any], after: int, count: int) -> Document:
         """Return when a schedule with these fields would run, and which days its calendar skips."""
-        return preview_document(with_calendar(self._store, Timetable.of(fields)), after, count)
+        timetable = Timetable.of(fields)
+        if timetable.calendar and not Names(self._store, _readable()).among([timetable.calendar]):
+            raise InvalidSchedule(no_calendar(timetable.calendar))
+        return preview_document(with_calendar(self._store, timetable), after, count)
 
     def _calendar_document(self, stored: StoredCalendar, today: date) -> CalendarShown:
         try:
@@ -101,6 +113,7 @@ class StoreCalendars(Operations):
         written = calendar.model_dump(mode="json")
         return {
             "calendarId": stored.name,
+            **Names(self._store).field(stored.name),
             "description": calendar.description,
             "holidays": written["holidays"],
             "workdays": written["workdays"],
@@ -111,7 +124,7 @@ class StoreCalendars(Operations):
             "updatedAt": stored.updated_at,
             "updatedBy": stored.updated_by,
             "source": stored.source or None,
-            "schedules": CalendarStore(self._store).schedules(stored.name),
+            "schedules": CalendarStore(self._store).schedules(stored.name, scope()),
             "warnings": [warning] if warning else [],
         }
 
@@ -119,10 +132,15 @@ class StoreCalendars(Operations):
 OPERATIONS = [StoreCalendars]
 
 
+def _readable() -> frozenset[str] | None:
+    """Return the projects whose calendars the caller may read. Everybody may read those of `default`."""
+    return None if (projects := scope()) is None else projects | {DEFAULT_PROJECT}
+
+
 def _change_warnings(store: TaskStore, name: str, new: Calendar) -> Iterator[str]:
     """Yield a warning for each schedule that would repeat or lose a moved run with the `new` calendar."""
     calendars = CalendarStore(store)
-    users = filter(None, store.schedules(calendars.schedules(name)))
+    users = filter(None, store.schedules(calendars.schedules(name, scope())))
     # Reading all definitions would be slow.
     moving = [user for user in users if '"onDayOff"' in user.spec_json and user.next]
     # A damaged calendar must stay replaceable.

@@ -3,7 +3,9 @@
 from pydantic import BaseModel, ConfigDict, Field
 from typing_extensions import TypedDict
 
+from common.domain.rights import Role
 from common.domain.schedules.schedule import ID
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Answer
 from stage4_api.api import problems
 from stage4_api.api.operation_routes import plain_route, route_for
@@ -12,6 +14,7 @@ from stage4_api.api.routes import ApiModel, Body, Context, Reply, Request, Respo
 from stage5_ops.automation.calendars.documents import CalendarListed, CalendarShown
 from stage5_ops.automation.calendars.model import LARGEST, Calendar
 from stage5_ops.automation.calendars.operations import PATH, StoreCalendars, still_used
+from stage5_ops.base.project_refusals import lacks_role
 
 IDS = {"calendarId": (rf"^{ID}$", "calendar")}
 LOCATION = {"Location": "its address"}
@@ -62,6 +65,9 @@ def delete_calendar(context: Context, request: Request) -> Reply:
         detail = f"the calendar {name!r} was not deleted; {still_used(users)}"
         raise Problem(problems.CALENDAR_IN_USE, detail, schedules=users)
     if changed.answer is Answer.NOT_FOUND:
+        # Every project can read the calendars of `default`, so "there is none" would be wrong.
+        if StoreCalendars.on(context.service).calendar(name):
+            raise lacks_role(Role.OPERATOR, DEFAULT_PROJECT)
         raise unknown(name)
     return Reply({"calendarId": name})
 

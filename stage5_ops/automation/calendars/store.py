@@ -13,6 +13,7 @@ from common.domain.status import Answer
 from common.store.field_reads import read_row
 from common.store.fields import text_field
 from common.store.keys import Keys
+from common.store.names import Names
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
@@ -60,10 +61,9 @@ class CalendarStore:
     def __init__(self, store: TaskStore) -> None:
         self._store, self._redis, self._keys = store, store.redis, CalendarKeys(store.keys)
 
-    def names(self) -> list[str]:
-        """Return the names of all calendars, sorted."""
-        with redis_errors():
-            return sorted(map(str, self._redis.zrange(self._keys.all, 0, -1)))
+    def names(self, projects: frozenset[str] | None = None) -> list[str]:
+        """Return the names of all calendars, or of those in some projects, sorted."""
+        return Names(self._store, projects).listed(self._keys.all, "zset")
 
     def read(self, names: Sequence[str]) -> list[StoredCalendar]:
         """Return those of the calendars that exist."""
@@ -74,10 +74,9 @@ class CalendarStore:
             if isinstance(one, dict) and StoredCalendar.revision.name in one
         ]
 
-    def schedules(self, name: str) -> list[str]:
-        """Return the ids of the schedules that use a calendar, sorted."""
-        with redis_errors():
-            return sorted(map(str, self._redis.smembers(self._keys.schedules(name))))
+    def schedules(self, name: str, projects: frozenset[str] | None = None) -> list[str]:
+        """Return the ids of the schedules that use a calendar, sorted. With `projects`, only theirs."""
+        return Names(self._store, projects).listed(self._keys.schedules(name), "set")
 
     def in_use(self, valid_until: date = date.max) -> list[Validity]:
         """Return the calendars that schedules use and that are valid at most until this day, the earliest first."""

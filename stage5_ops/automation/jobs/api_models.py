@@ -149,6 +149,7 @@ class JobFields(JobRevision):
     """What all answers show of a job. `next`, `paused` and `trouble` are about its own schedule."""
 
     job_id: JobId
+    project: str = "default"
     kind: Literal["task", "workflow"]
     description: str
     source: str | None

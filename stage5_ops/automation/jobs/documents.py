@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Any, NotRequired, TypedDict
 
+from common.store.names import InProject
 from dts_client.run_names import RunId
 from stage5_ops.base.runs import BriefRunDocument, Kind, RunDocument, RunRef
 
@@ -32,7 +33,7 @@ class Origin(RevisionDocument):
     createdAt: str
 
 
-class _Job(Origin, Timetable):
+class _Job(Origin, Timetable, InProject):
     jobId: str
     kind: Kind
     description: str

@@ -54,6 +54,7 @@ RESPONSE_FIELDS = frozenset(
         "runs",
         "allowedAgents",
         "lastSkip",
+        "project",
     }
 )
 """The fields that answers have beside the definition."""

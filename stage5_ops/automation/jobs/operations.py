@@ -3,11 +3,13 @@
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any, cast
 
 from common.domain.notify_headers import hide_headers, restore_headers
 from common.domain.responses import ChangeResult
 from common.domain.stage5.job_patterns import matches
+from common.domain.stage5.scope import scope
 from common.domain.status import Answer
 from common.domain.tracing import acting_as
 from common.domain.work import Way
@@ -17,6 +19,7 @@ from common.service.audit import Audited, AuditRecorder
 from common.service.codecs import ANSWER, CHANGED, Codec
 from common.service.operations import Document, From, Operations, changes, reads
 from common.store.features import only_checking
+from common.store.names import Names
 from common.store.tasks import TaskStore
 from dts_client.run_names import RunId
 from stage5_ops.automation.jobs import documents
@@ -55,7 +58,7 @@ class StoreJobs(Operations):
         self._jobs, self._runs = JobStore(store), RunReader(store)
         self._starter = JobStarter(store)
 
-    @reads(Role.VIEWER, "GET /api/v1/jobs", project=From.SERVER, fresh=0.5)
+    @reads(Role.VIEWER, "GET /api/v1/jobs", project=From.SCOPE, fresh=0.5)
     def jobs(
         self,
         limit: int,
@@ -70,7 +73,7 @@ class StoreJobs(Operations):
         is how many match, and `failing` how many of those failed last, are stuck, or did not start a scheduled run.
         With the argument `failing`, only these are listed. With `patterns`, other jobs are treated as missing.
         """
-        ids = [one for one in self._jobs.ids() if patterns is None or matches(patterns, one)]
+        ids = [one for one in self._jobs.ids(scope()) if patterns is None or matches(patterns, one)]
         if words := search.casefold().split():
             ids = [one.job_id for one in self._jobs.summaries(ids) if _has_words(one, words)]
         bad = self._runs.failing(ids, stage5.STUCK_IDS.target(self._store, "jobs"))
@@ -78,7 +81,7 @@ class StoreJobs(Operations):
         page = self._jobs.summaries(rest[:limit])
         runs = self._runs.newest([one.job_id for one in page], whole=False)
         return {
-            "jobs": list(map(_brief, page, self._jobs.timetables(page), runs)),
+            "jobs": list(map(partial(_brief, Names(self._store)), page, self._jobs.timetables(page), runs)),
             "cursor": rest[limit - 1] if len(rest) > limit else "",
             "total": len(ids),
             "failing": len(bad),
@@ -97,6 +100,7 @@ class StoreJobs(Operations):
         (timetable,) = self._jobs.timetables([current])
         runs = [run.document() for run in self._runs.newest([job_id], whole=True)[0]]
         found = {"jobId": job_id, **_definition(stored.job), **_origin(stored), **timetable, "runs": runs}
+        found.update(Names(self._store).field(job_id))
         if agents := allowed_agents(self._store, stored.job.params):
             found["allowedAgents"] = agents
         if stored.last_skip_json and stored.job.after:
@@ -197,10 +201,13 @@ def _origin(stored: StoredJob) -> documents.Origin:
     return {"revision": stored.revision, "source": source, "createdAt": created, "updatedAt": updated, "updatedBy": by}
 
 
-def _brief(stored: StoredJob, timetable: documents.Timetable, runs: Sequence[Run]) -> documents.BriefJobDocument:
+def _brief(
+    names: Names, stored: StoredJob, timetable: documents.Timetable, runs: Sequence[Run]
+) -> documents.BriefJobDocument:
     summary = stored.summary
     return {
         "jobId": stored.job_id,
+        **names.field(stored.job_id),
         "kind": summary.get("kind", "task"),
         "description": summary.get("description", ""),
         "hasParams": summary.get("hasParams", False),

@@ -12,6 +12,7 @@ from common.domain.formatting import compact_json
 from common.domain.phrases import Phrase
 from common.domain.status import Answer
 from common.service.operations import Document
+from common.store.names import Names
 from common.store.scheduling import StoredSchedule
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
@@ -102,10 +103,9 @@ class JobStore:
         self._store, self._redis, self._keys = store, store.redis, JobKeys(store.keys)
         self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
 
-    def ids(self) -> list[str]:
-        """Return the ids of all jobs, sorted."""
-        with redis_errors():
-            return sorted(map(str, self._redis.smembers(self._keys.all)))
+    def ids(self, projects: frozenset[str] | None = None) -> list[str]:
+        """Return the ids of all jobs, or of those in some projects, sorted."""
+        return Names(self._store, projects).listed(self._keys.all, "set")
 
     def get(self, job_id: str) -> StoredJob | None:
         """Return a job; None if it does not exist."""

@@ -5,10 +5,12 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Literal, TypedDict
 
+from common.domain.stage5.scope import scope
 from common.process.tokens import Role
 from common.service.operations import Document, From, Operations, reads
 from common.service.schedule_documents import command_of, run_document
-from common.service.schedules import listed_schedules, matching_schedules
+from common.service.schedules import listed_schedules, matching_schedules, visible_schedules
+from common.store.names import InProject, Names
 from common.store.results import last_known_state, run_id_of
 from common.store.scheduling import StoredSchedule
 from stage5_ops.automation.jobs.documents import BriefJobDocument
@@ -56,7 +58,7 @@ class JobRow(BriefJobDocument, Plan):
     """A job in the list."""
 
 
-class ScheduleRow(TypedDict):
+class ScheduleRow(InProject, TypedDict):
     """A schedule that is not part of a job."""
 
     scheduleId: str
@@ -85,11 +87,12 @@ class Listing(TypedDict):
 class StoreJobListing(Operations):
     """Jobs and schedules in one list."""
 
-    @reads(Role.VIEWER, project=From.SERVER, fresh=0.5)
+    @reads(Role.VIEWER, project=From.SCOPE, fresh=0.5)
     def jobs_and_schedules(self, limit: int, cursor: str, search: str, failing: bool) -> Listing:
         """Like `jobs`, with the schedules that are not part of a job between them, for the console."""
         jobs = StoreJobs(self._store).jobs(limit + 1, cursor, search, failing)
-        found, bad = matching_schedules(self._store, list(read_json(self._store, "separate_schedules")), search)
+        among = [] if scope() is None else [json.dumps(visible_schedules(self._store))]
+        found, bad = matching_schedules(self._store, list(read_json(self._store, "separate_schedules", *among)), search)
         briefs = {job["jobId"]: job for job in jobs["jobs"]}
         records = {record.schedule_id + _AFTER_JOB: record for record in (bad if failing else found)}
         rest = sorted(place for place in (*briefs, *records) if place > cursor)
@@ -109,12 +112,15 @@ class StoreJobListing(Operations):
         }
 
     def _schedule_rows(self, records: Sequence[StoredSchedule]) -> list[ScheduleRow]:
-        schedules = listed_schedules(self._store, records)
-        return [_schedule_row(schedule, runs) for schedule, runs in zip(schedules, self._runs(records), strict=True)]
+        schedules, names = listed_schedules(self._store, records), Names(self._store, scope())
+        return [
+            {**_schedule_row(schedule, runs), **names.field(schedule["scheduleId"])}
+            for schedule, runs in zip(schedules, self._runs(records, names), strict=True)
+        ]
 
-    def _runs(self, records: Sequence[StoredSchedule]) -> list[list[BriefRunDocument]]:
+    def _runs(self, records: Sequence[StoredSchedule], names: Names) -> list[list[BriefRunDocument]]:
         """Return the newest runs of each schedule."""
-        fired = [self._fired(record.schedule_id) for record in records]
+        fired = [self._fired(record.schedule_id, names) for record in records]
         states = self._store.run_states(run_id_of(entry) for entries in fired for entry in entries)
 
         def run_of(entry: Document, record: StoredSchedule) -> Run | None:
@@ -128,8 +134,9 @@ class StoreJobListing(Operations):
             for record, entries in zip(records, fired, strict=True)
         ]
 
-    def _fired(self, schedule_id: str) -> list[Document]:
+    def _fired(self, schedule_id: str, names: Names) -> list[Document]:
         history = self._store.schedule_history(schedule_id, 3 * RUNS_SHOWN)
+        history = [entry for entry in history if names.saw(schedule_id, entry.get("at", ""))]
         fired = [entry for entry in reversed(history) if entry.get("outcome") == "fired"]
         return fired[: WORKFLOWS_SHOWN if any("workflowId" in entry for entry in fired) else RUNS_SHOWN]
 

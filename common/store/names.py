@@ -1,0 +1,60 @@
+"""Names: whose the jobs, schedules, secrets and calendars are. Only stage 5 has projects. Internal."""
+
+from collections.abc import Iterable
+from functools import cached_property
+from typing import Literal, NotRequired, TypedDict
+
+from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
+from common.store.projects import Project, read_projects
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+
+SCANNED = 5000
+"""How many names Redis compares with a prefix in one command."""
+
+
+class InProject(TypedDict):
+    """A definition of `default` lacks the field, because older clients read it back and refuse unknown fields."""
+
+    project: NotRequired[str]
+
+
+class Names:
+    """The names in a scope, which is None for the whole server. Use it for one call. Raises Unavailable."""
+
+    def __init__(self, store: TaskStore, scope: frozenset[str] | None = None) -> None:
+        self._store, self._scope = store, scope
+
+    def project(self, name: str) -> str:
+        """Return the project that owns a name."""
+        return project_of_name(name, self._projects) if "-" in name else DEFAULT_PROJECT
+
+    def field(self, name: str) -> InProject:
+        """Return what the document of a definition says about its project."""
+        return {} if (project := self.project(name)) == DEFAULT_PROJECT else {"project": project}
+
+    def among(self, names: Iterable[str]) -> list[str]:
+        """Return those of the names that are in the scope."""
+        return [name for name in names if self._scope is None or self.project(name) in self._scope]
+
+    def listed(self, key: str, kind: Literal["set", "zset"]) -> list[str]:
+        """Return the members of an index that are in the scope, sorted. Redis leaves out those of other prefixes."""
+        redis, found = self._store.redis, set[object]()
+        with redis_errors():
+            if self._scope is None or DEFAULT_PROJECT in self._scope:
+                found.update(redis.smembers(key) if kind == "set" else redis.zrange(key, 0, -1))
+            else:
+                for pattern in (f"{project}-*" for project in self._scope):
+                    if kind == "set":
+                        found.update(redis.sscan_iter(key, pattern, SCANNED))
+                    else:
+                        found.update(name for name, _ in redis.zscan_iter(key, pattern, SCANNED))
+        return sorted(self.among(map(str, found)))
+
+    def saw(self, name: str, at: str) -> bool:
+        """Return whether the scope includes what a definition did at a time. Before an adoption, that is default's."""
+        return self._scope is None or DEFAULT_PROJECT in self._scope or at >= self._projects[self.project(name)].since
+
+    @cached_property
+    def _projects(self) -> dict[str, Project]:
+        return read_projects(self._store.redis, self._store.keys)
