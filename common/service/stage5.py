@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, cast
 from redis import Redis
 
 from common.domain.errors import DtsError
-from common.domain.overview import ExpiringCalendar, UnreachableAgent
+from common.domain.overview import ExpiringCalendar, Overview, UnreachableAgent
 from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule, Timetable
 from common.domain.schedules.timing import WorkingDays
@@ -92,6 +92,7 @@ _JOBS = Hook[Callable[[TaskStore], Jobs]]("jobs")
 _READ_CALENDAR = Hook[Callable[[Redis, Keys, str], WorkingDays]]("read_calendar")
 EXPIRING_CALENDARS = Hook[Callable[[TaskStore], list[ExpiringCalendar]]]("expiring_calendars")
 UNREACHABLE_AGENTS = Hook[Callable[[Redis, Keys], list[UnreachableAgent]]]("unreachable_agents")
+PROJECT_OVERVIEW = Hook[Callable[..., Overview]]("project_overview")
 STUCK_IDS = Hook[Callable[[TaskStore, Literal["jobs", "schedules"]], Collection[str]]]("stuck_ids")
 """Returns the jobs or schedules whose runs can't go on, according to the last scan for problems."""
 SLOT_HOLDERS = Hook[Callable[[TaskStore, str], str]]("slot_holders")

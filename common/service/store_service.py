@@ -11,6 +11,7 @@ from common.clock import SystemClock
 from common.domain.audit import AuditEntry, AuditQuery
 from common.domain.ids import IdGenerator
 from common.domain.overview import Activity, Agent, Cluster, HandledLetters, Health, Overview, UpcomingRun
+from common.domain.stage5.scope import scope
 from common.domain.status import Answer
 from common.messaging.dead_letters import AllDeadLetters, DeadLetter, DeadLetters
 from common.process.plugins import plugin_modules
@@ -174,10 +175,12 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
         log.info("%d dead letters %s", done, what)
         return {"done": done, "left": len(able) - len(now), "cut": len(found) - len(able), "queues": queues}
 
-    @reads(Role.VIEWER, project=From.SERVER, fresh=0.4)
+    @reads(Role.VIEWER, project=From.SCOPE, fresh=0.4)
     def overview(self) -> Overview:
         """Return the state of the whole system, for the console."""
         store, cluster = self._store, self._cluster() if self._cluster else _UNKNOWN.copy()
+        if (projects := scope()) is not None:
+            return stage5.PROJECT_OVERVIEW.target(self, store, cluster, projects)
         loads = cluster.pop("loads", None) or {}
         if cluster["letters"]:
             handled = frozenset(self._handled)

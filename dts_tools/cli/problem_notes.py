@@ -8,8 +8,8 @@ from dts_client.problems import PATH, why_stuck
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.output.console import print_note
 
-NO_RECEIVER = (
-    "warning: if a machine is lost or a job stops running, nobody is notified, except by a job's own `notify`. "
+_NOBODY = "warning: if a machine is lost or a job stops running, nobody is notified, except by a job's own `notify`. "
+NO_RECEIVER = _NOBODY + (
     "Set DTS_NOTIFY_URL for the server, restart it, and run `dts notify test`. `dts docs notifications` lists the URLs."
 )
 
@@ -33,9 +33,16 @@ def note_stuck(documents: Iterable[Mapping[str, Any]]) -> None:
 
 def warn_without_receiver(place: TaskConnection) -> None:
     """Print a warning on stderr if the server is known to send its problems to nobody."""
-    found = _read(place)
-    if found.get("checkedAt") and not found["hasReceiver"]:
-        print_note(NO_RECEIVER)
+    note_no_receiver(_read(place))
+
+
+def note_no_receiver(found: Mapping[str, Any]) -> None:
+    """Like `warn_without_receiver`, for a list of problems that was read already."""
+    if not found.get("checkedAt") or found["hasReceiver"]:
+        return
+    advice = "As an admin, run `dts project set {} --notify URL`, then `dts notify test`."
+    for note in [_NOBODY + advice.format(name) for name in found.get("withoutReceiver", ())] or [NO_RECEIVER]:
+        print_note(note)
 
 
 def _may_be_stuck(job: Mapping[str, Any]) -> bool:

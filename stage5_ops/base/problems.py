@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import NotRequired, Self, TypedDict
 
+from common.domain.stage5.projects import DEFAULT_PROJECT, PROJECT_ID
 from dts_client.run_names import RunId
 from stage5_ops.base.runs import RunRef
 
@@ -82,6 +83,7 @@ class ProblemDocument(TypedDict):
     schedules: list[str]
     jobs: list[str]
     silencedUntil: str | None
+    project: NotRequired[str | None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,9 +104,16 @@ class Problem:
     schedules: Sequence[str] = ()
     jobs: Sequence[str] = ()
     silenced_until: str = ""
+    project: str = ""
+    """Whose problem it is; '' for the server's. A project's problem names nothing of another project."""
 
     @property
     def id(self) -> str:
+        return full_id(self.project, self.local_id)
+
+    @property
+    def local_id(self) -> str:
+        """Its id within its project."""
         return f"{self.kind}:{self.subject}" if self.subject else self.kind.value
 
     def document(self) -> ProblemDocument:
@@ -120,6 +129,7 @@ class Problem:
             "schedules": list(self.schedules),
             "jobs": list(self.jobs),
             "silencedUntil": self.silenced_until or None,
+            "project": self.project or None,
         }
 
     @classmethod
@@ -135,7 +145,19 @@ class Problem:
             schedules=tuple(document["schedules"]),
             jobs=tuple(document["jobs"]),
             silenced_until=document["silencedUntil"] or "",
+            project=document.get("project") or "",
         )
+
+
+def full_id(project: str, local_id: str) -> str:
+    """Return an id like billing/agent-lost:db1. Those of the server and of `default` name no project."""
+    return local_id if project in ("", DEFAULT_PROJECT) else f"{project}/{local_id}"
+
+
+def split_id(problem_id: str) -> tuple[str, str]:
+    """Return the project that an id names, or '', and the rest of the id."""
+    project, slash, rest = problem_id.partition("/")
+    return (project, rest) if slash and PROJECT_ID.fullmatch(project) else ("", problem_id)
 
 
 class SilenceDocument(TypedDict):
@@ -152,6 +174,7 @@ class ProblemListDocument(TypedDict):
     checkedAt: str | None
     hasReceiver: bool
     silences: NotRequired[list[SilenceDocument]]
+    withoutReceiver: NotRequired[list[str]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,25 +187,31 @@ class ProblemList:
     has_receiver: bool
     """Whether DTS_NOTIFY_URL of the task-managers has a receiver that gets problems."""
     silences: Sequence[SilenceDocument] = ()
+    without_receiver: Sequence[str] = ()
+    """In the list of some projects, those whose problems are sent to nobody."""
 
     def document(self) -> ProblemListDocument:
         problems = [problem.document() for problem in self.problems]
-        return {
+        document: ProblemListDocument = {
             "problems": problems,
             "checkedAt": self.checked_at or None,
             "hasReceiver": self.has_receiver,
             "silences": list(self.silences),
         }
+        if self.without_receiver:
+            document["withoutReceiver"] = list(self.without_receiver)
+        return document
 
     @classmethod
     def of(cls, document: ProblemListDocument) -> Self:
         problems, silences = list(map(Problem.of, document["problems"])), document.get("silences", ())
-        return cls(problems, document["checkedAt"] or "", document["hasReceiver"], silences)
+        unheard = document.get("withoutReceiver", ())
+        return cls(problems, document["checkedAt"] or "", document["hasReceiver"], silences, unheard)
 
 
 def why_not_silenced(problem_id: str) -> str:
     """Return the error for an id that names no problem, and none that can be silenced before it begins."""
-    kind = problem_id.partition(":")[0]
+    kind = split_id(problem_id)[1].partition(":")[0]
     if kind == ProblemKind.STORE_DOWN:
         return "store-down can't be silenced, because silences are kept in the store"
     if kind not in list(ProblemKind):

@@ -53,7 +53,7 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     Exit codes: 0 no problems · 1 problems, also silenced ones · 2 the server is too old, or not of stage 5 ·
     4 not allowed · 5 no server
     """
-    from dts_tools.cli.problem_notes import NO_RECEIVER
+    from dts_tools.cli.problem_notes import note_no_receiver
 
     with _open(ctx, redis_url, data) as place:
         found = _ask(place.api) if place.api else _operations(place).problems().document()
@@ -73,8 +73,7 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     for silenced in () if as_json else found.get("silences", ()):
         if silenced["problemId"] not in present:
             print_note(f"{silenced['problemId']} is silenced until {silenced['silencedUntil']}.")
-    if found["checkedAt"] and not found["hasReceiver"]:
-        print_note(NO_RECEIVER)
+    note_no_receiver(found)
     ctx.exit(ExitCode.FAILED if problems else ExitCode.OK)
 
 

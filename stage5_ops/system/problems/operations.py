@@ -7,6 +7,7 @@ from dataclasses import replace
 from common.clock import SystemClock
 from common.domain.errors import Rejected
 from common.domain.phrases import phrase
+from common.domain.stage5.scope import scope
 from common.domain.status import Answer
 from common.process.tokens import Role
 from common.service.audit import AuditRecorder
@@ -14,6 +15,7 @@ from common.service.codecs import ANSWER
 from common.service.operations import From, Operations, changes, reads
 from common.store.tasks import TaskStore
 from stage5_ops.base.problems import LONGEST_SILENCE, Problem, ProblemKind, ProblemList
+from stage5_ops.system.problems.project_view import problems_of
 from stage5_ops.system.problems.rpc_form import PROBLEM_LIST
 from stage5_ops.system.problems.store import ABANDONED, ProblemStore, silencing_ids
 from stage5_ops.system.problems.subjects import can_begin
@@ -34,19 +36,19 @@ class StoreProblems(Operations):
         super().__init__(store, recorder)
         self._current = current
 
-    @reads(Role.VIEWER, "GET /api/v1/problems", project=From.SERVER, fresh=0.4, result=PROBLEM_LIST)
+    @reads(Role.VIEWER, "GET /api/v1/problems", project=From.SCOPE, fresh=0.4, result=PROBLEM_LIST)
     def problems(self) -> ProblemList:
         """List what needs a person now, causes first, including problems that are silenced or too new for a message.
 
         If that can't be checked, the list has a problem of the kind `check-failing`. Outside a task-manager, this
         blocks for some seconds, until one has scanned.
         """
-        return self._current() if self._current else self._from_next_scan()
+        return problems_of(self._store, self._current() if self._current else self._from_next_scan(), scope())
 
-    @reads(Role.VIEWER, project=From.SERVER, result=PROBLEM_LIST)
+    @reads(Role.VIEWER, project=From.SCOPE, result=PROBLEM_LIST)
     def stored_problems(self) -> ProblemList:
         """Return the list of the last scan at once, however old it is."""
-        return ProblemStore(self._store).read().listed()
+        return problems_of(self._store, ProblemStore(self._store).read().listed(), scope())
 
     @changes("problem.silence", Role.ADMIN, "POST /api/v1/problems:silence", project=From.SERVER, result=ANSWER)
     def silence_problem(self, problem_id: str, seconds: float, by: str) -> Answer:

@@ -25,6 +25,7 @@ class ProblemShown(ApiModel):
     schedules: list[str]
     jobs: list[str]
     silenced_until: str | None
+    project: str | None = Field(None, description="null for a problem of the server")
 
 
 class SilenceShown(ApiModel):
@@ -39,8 +40,9 @@ class ProblemsShown(ApiModel):
 
     problems: list[ProblemShown]
     checked_at: str | None
-    has_receiver: bool = Field(description="whether DTS_NOTIFY_URL has a receiver that gets problems")
+    has_receiver: bool = Field(description="whether DTS_NOTIFY_URL or the project has a receiver for problems")
     silences: list[SilenceShown]
+    without_receiver: list[str] = Field([], description="the caller's projects whose problems are sent to nobody")
 
 
 class Silence(ApiModel):

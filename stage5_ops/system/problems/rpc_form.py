@@ -5,7 +5,7 @@ an API still shows its summary and advice. Later APIs take the kind and the subj
 """
 
 from common.service.codecs import Codec
-from stage5_ops.base.problems import ProblemKind, ProblemList, ProblemListDocument
+from stage5_ops.base.problems import ProblemKind, ProblemList, ProblemListDocument, split_id
 
 KINDS_OF_0_8 = frozenset({
     "store-down", "server-down", "on-hold", "no-leader", "clock-jumped", "disk-full", "memory-full", "agent-lost",
@@ -25,7 +25,7 @@ def _write(found: ProblemList) -> ProblemListDocument:
 
 def _read(document: ProblemListDocument) -> ProblemList:
     for problem in document["problems"]:
-        problem["kind"], _, problem["subject"] = problem["problemId"].partition(":")
+        problem["kind"], _, problem["subject"] = split_id(problem["problemId"])[1].partition(":")
     return ProblemList.of(document)
 
 

@@ -1,0 +1,45 @@
+"""What a team sees of the state of the server."""
+
+import json
+
+from redis import Redis
+
+from common.clock import SystemClock
+from common.domain.ids import IdGenerator
+from common.domain.overview import Letter, Member
+from common.service.store_service import StoreService
+from common.store.keys import Keys
+from common.store.tasks import TaskStore
+from stage5_ops.base.overview import FullCluster, full_overview
+from stage5_ops.base.problems import Problem, ProblemList
+from stage5_ops.base.problems import ProblemKind as Kind
+from stage5_ops.base.runs import RunRef
+from stage5_ops.system.problems.rpc_form import PROBLEM_LIST
+from tests.stage5.projects import add_projects, member
+
+
+def test_a_team_learns_that_nothing_starts_but_sees_nothing_else_of_the_server(redis: Redis) -> None:
+    store = TaskStore(redis, Keys())
+    add_projects(store, "billing", "shop")
+    problems = [
+        Problem(Kind.NO_LEADER, "", "hidden", "hidden", runs=[RunRef("task", "hidden")], jobs=["hidden", "billing-a"]),
+        Problem(Kind.TOKEN_EXPIRES, "hidden", "", ""),
+        Problem(Kind.AGENT_LOST, "hidden", "", "", project="shop"),
+        Problem(Kind.AGENT_FULL, "db1", "", "", project="billing"),
+    ]
+    found = ProblemList(problems, "now", False, [{"problemId": "shop/agent-lost:hidden", "silencedUntil": "2999"}])
+    members = [Member(name="hidden", boot=None, host=None, pid=None, url=None)]
+    letters = [Letter(key="", queue="", at="", reason="", id="", body="hidden", whole=True)]
+    state = FullCluster(
+        leader=None, schedulers=members, managers=members, apis=[], traffic=[], letters=letters, health=[]
+    )
+    state["problems"] = PROBLEM_LIST.read(PROBLEM_LIST.write(found)).document()
+    service = StoreService(store, IdGenerator(SystemClock()), state.copy, "hidden")
+
+    seen = full_overview(member(service, billing="admin").overview())
+
+    assert "hidden" not in json.dumps(seen)
+    shown = [(problem["problemId"], problem["jobs"]) for problem in seen["problems"]["problems"]]
+    assert shown == [("no-leader", ["billing-a"]), ("billing/agent-full:db1", [])]
+    assert seen["problems"]["withoutReceiver"] == ["billing"]
+    assert service.overview()["letters"] == letters
