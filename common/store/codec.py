@@ -87,7 +87,7 @@ def encode_submission(submission: Submission) -> list[str]:
     if submission.limits or submission.notify:
         # When the task leaves its agent, other tasks may start, or somebody is notified (scripts/dependencies.lua).
         flat += ["linked", "1"]
-    if stage_5_fields_used(submission):
+    if (project := project_fields(submission.project)) or stage_5_fields_used(submission):
         # The agent of stage 1 must not claim this task.
         flat += ["stage5", "1"]
     if traceparent := caller.get().traceparent:
@@ -96,7 +96,7 @@ def encode_submission(submission: Submission) -> list[str]:
         if tracestate := caller.get().tracestate:
             flat += ["tracestate", tracestate]
     flat += (submission.trust or callers_trust()).task_fields(needs=bool(submission.needs))
-    flat += project_fields(submission.project)
+    flat += project
     if run := submission.job_run:
         # Put the job's fields first, so that scripts find them without a search.
         flat[:0] = encode_job(run)

@@ -1,0 +1,47 @@
+"""Lists what work refers to by name. All of that must stay within its project. Internal."""
+
+from collections.abc import Iterable, Iterator
+from typing import Literal, NamedTuple
+
+from common.domain.notify import secrets_of_receivers
+from common.domain.schedules.schedule import Schedule, Timetable
+from common.domain.task import TaskSpec
+from common.domain.workflows.workflow import WorkflowTaskSpec
+from stage5_ops.automation.jobs.model import Job
+
+
+class Reference(NamedTuple):
+    """A name in a definition. That of a "task" is an id in `needs`, and that of a "limit" is a key of `limits`."""
+
+    kind: Literal["job", "secret", "calendar", "task", "limit"]
+    name: str
+
+
+def references_of(name: str, definition: Job | Schedule) -> list[Reference]:
+    """Return what the job or schedule with this name refers to, sorted."""
+    workflow = definition.workflow
+    parts = [definition, definition.task, workflow, *(workflow.tasks.values() if workflow else ())]
+    if not isinstance(definition, Job):
+        return references_in(parts)
+    return [found for found in references_in([*parts, definition.schedule]) if found != ("job", name)]
+
+
+def references_in(parts: Iterable[object]) -> list[Reference]:
+    """Return the references in the own fields of these tasks, workflows, schedules and jobs, sorted."""
+    return sorted({reference for part in parts if part for reference in _of_part(part)})
+
+
+def _of_part(part: object) -> Iterator[Reference]:
+    if notify := vars(part).get("notify"):
+        yield from (Reference("secret", name) for name in secrets_of_receivers(notify))
+    if job_id := vars(part).get("job"):
+        yield Reference("job", job_id)
+    if isinstance(part, TaskSpec):
+        yield from (Reference("secret", name) for name in (*part.secrets.values(), *part.secret_files.values()))
+        yield from (Reference("limit", key) for key in part.limits)
+        yield from (Reference("task", need) for need in part.needs if not isinstance(part, WorkflowTaskSpec))
+    elif isinstance(part, Timetable) and part.calendar:
+        yield Reference("calendar", part.calendar)
+    elif isinstance(part, Job):
+        yield from [Reference("job", part.after.job)] if part.after else ()
+        yield from [Reference("secret", part.hook.secret)] if part.hook else ()
