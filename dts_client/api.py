@@ -274,7 +274,8 @@ def _submitted(result: Mapping[str, Any]) -> Submitted:
         return Submitted(result["taskId"], Answer.OK if result["status"] == 201 else Answer.SAME)
     problem = result["problem"]
     if problem["code"] in _REFUSED:
-        return Submitted(result["taskId"], _REFUSED[problem["code"]])
+        answer = _REFUSED[problem["code"]]
+        return Submitted(result["taskId"], answer, problem.get("detail", "") if answer is Answer.FULL else "")
     raise Unanswered(problem["detail"])
 
 

@@ -109,7 +109,7 @@ class Tasks(Api[T]):
         if submitted.answer is Answer.NOT_FOUND:
             raise Rejected(f"there is no task {submitted.task_id}, which this one needs; nothing was submitted")
         if submitted.answer is Answer.FULL:
-            raise Rejected("the task queue is full; nothing was submitted. Try again later")
+            raise Rejected(submitted.reason or "the task queue is full; nothing was submitted. Try again later")
         return self._stored(submitted.task_id)
 
     def task(self, task_id: TaskOrId) -> T:

@@ -1,7 +1,7 @@
 """The statuses of tasks, and the answers to requests."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
@@ -59,6 +59,8 @@ class Submitted:
 
     task_id: str
     answer: Answer
+    reason: str = field(default="", compare=False, repr=False)
+    """With FULL, it can say which quota or limit is reached."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -85,7 +85,10 @@ LOG = Codec(_log, _log_of)
 PROGRESS = Codec(read=lambda payload: payload and Progress(Status(payload[0]), *payload[1:]))
 COUNTS = Codec(dict, lambda payload: {Status(status): count for status, count in payload.items()})
 SUBMISSION = Codec(lambda one: one.model_dump(by_alias=True, exclude_defaults=True), _submission)
-SUBMITTED = Codec(lambda one: [one.task_id, one.answer], lambda payload: Submitted(payload[0], Answer(payload[1])))
+SUBMITTED = Codec(
+    lambda one: [one.task_id, one.answer, one.reason] if one.reason else [one.task_id, one.answer],
+    lambda payload: Submitted(payload[0], Answer(payload[1]), *payload[2:3]),
+)
 ATTEMPT = Codec(lambda one: [one.task_id, one.attempt], lambda payload: Attempt(*payload))
 GRANT = Codec(read=lambda payload: (Answer(payload[0]), payload[1]))
 CHANGED = Codec(

@@ -177,7 +177,7 @@ class StoreWorkflows(Operations):
             if submitted.answer is Answer.OK:
                 return f"{first}-{following}"
             if submitted.answer is Answer.FULL:
-                raise QueueFull("too many tasks wait already; try again when some have run")
+                raise QueueFull(submitted.reason or "too many tasks wait already; try again when some have run")
         raise InvalidWorkflow(f"{TRIES} runs of {first!r} exist already; submit it with another workflowId")
 
     def _put_copy(self, workflow_id: str, stored: StoredWorkflow, by: str) -> Submitted:

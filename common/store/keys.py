@@ -39,6 +39,7 @@
     projects:all               hash     project -> JSON with its receiver and quotas
     project:<id>:tasks:<index> zset     a project's part of tasks:<STATUS> or tasks:all; the project default has none
     project:<id>:workflows:all zset     the same for workflows:all
+    projects:lanes             hash     project -> the number of its range of scores in queue:pending
     agents:projects            hash     agent -> JSON with its owner and guests, unless only the project default uses it
     agents:joined              hash     joined agent -> the hash of its credential; no direct agent can have its name
     agents:drained             set      ids of drained agents
@@ -100,6 +101,7 @@ class Keys:
         self.delayed = f"{namespace}queue:delayed"
         self.known_agents = f"{namespace}agents:known"
         self.seen_agents = f"{namespace}agents:seen"
+        self.project_lanes = f"{namespace}projects:lanes"
         self.projects, self.agent_projects = f"{namespace}projects:all", f"{namespace}agents:projects"
         self.joined_agents = f"{namespace}agents:joined"
         self.agent_credentials = f"{namespace}agents:credentials"

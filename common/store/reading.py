@@ -13,11 +13,12 @@ from common.domain.errors import CorruptTask
 from common.domain.phrases import Phrase, decode_phrases, phrase
 from common.domain.query import Query
 from common.domain.responses import LogPage, Page
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.steps import OPEN, UNRESOLVED, VALUES, step_text
 from common.domain.status import IN_PROGRESS, Status
 from common.domain.task import UNPLACEABLE, Task
 from common.domain.timestamps import from_ms, to_seconds_or_none
-from common.store.agents import AgentReader, scored_members
+from common.store.agents import AgentReader
 from common.store.attempt_logs import LogReader
 from common.store.codec import decode_task
 from common.store.dependencies import limit_text, needs_text
@@ -154,18 +155,29 @@ class TaskReader(AgentReader):
             return bool(self._redis.exists(*(self.keys.index(status) for status in statuses)))
 
     def next_waits(self) -> float:
-        """Return for how many seconds the next task in the queue has been ready; 0 if the queue is empty."""
+        """Return for how many seconds the next task in the queue has been ready; 0 if the queue is empty.
+
+        Each project has a next task, unless it is at its quota. The longest of their waits counts.
+        """
         with redis_errors():
-            found = self._redis.zrange(self.keys.pending, 0, 0, withscores=True)
-            if not found:
-                return 0.0
-            (task_id, turn), *_ = scored_members(found)
-            priority = self._redis.hget(self.keys.task(task_id), "priority")
-            seconds, micros = self._redis.time()
+            ids = self._redis.zrange(self.keys.pending, 0, 0)
+            if ids and (projects := self._redis.hkeys(self.keys.projects)):
+                keys = [self.keys.pending, self.keys.task_prefix]
+                ids = [task_id for task_id, _ in self._scripts.call("ready", "", keys, [len(projects) + 1, "status"])]
+            return max((self._ready_for(str(task_id)) for task_id in ids), default=0.0)
+
+    def _ready_for(self, task_id: str) -> float:
+        with self._redis.pipeline(transaction=False) as pipe:
+            pipe.zscore(self.keys.pending, task_id)
+            pipe.hget(self.keys.task(task_id), "priority")
+            pipe.time()
+            turn, priority, (seconds, micros) = pipe.execute()
+        if turn is None:
+            return 0.0
         # The task's score is the time since which it is ready, minus a minute per level of priority above 4 (see
-        # `ready` in prelude.lua). A large run adds a multiple of 10**13 (stage5/turns.lua).
+        # `ready` in prelude.lua). A project or a large run adds a multiple of 10**13 (stage5/turns.lua).
         since = turn % 10**13 / 1000 + (int(priority or 4) - 4) * 60
-        return max(0.0, seconds + micros / 1_000_000 - since)
+        return max(0.0, float(seconds + micros / 1_000_000 - since))
 
     def unplaceable(self, limit: int = 1000) -> list[Task]:
         """Return up to `limit` waiting tasks that no agent can run, oldest first.
@@ -236,12 +248,16 @@ class TaskReader(AgentReader):
             )
             pipe.zscore(self.keys.delayed, task_id)
             pipe.exists(self.keys.hold)
-            pipe.hget(self.keys.task(task_id), UNRESOLVED)
-            (word, ids, started_at, need, workflow, key), due, held, phase = pipe.execute()
+            pipe.hmget(self.keys.task(task_id), UNRESOLVED, "project")
+            pipe.zscore(self.keys.pending, task_id)
+            pipe.exists(self.keys.projects)
+            (word, ids, started_at, need, workflow, key), due, held, (phase, project), turn, projects = pipe.execute()
         if held and (hold := self.hold()):
             return _decision({"because": hold.reason, "hold": hold.since})
         if need:
             return _decision({"because": needs_text(str(need), str(workflow or "")), "needs": need})
+        if projects and turn is not None and (quota := self.running_quota(project or DEFAULT_PROJECT)):
+            return _decision({"because": quota})
         if need == "":
             return _decision({"because": needs_text("", "")})
         if key:
@@ -257,6 +273,12 @@ class TaskReader(AgentReader):
         )
         until = from_ms(due)
         return _decision({"because": because, "until": until})
+
+    def running_quota(self, project: str) -> str:
+        """Return why the ready tasks of a project wait, if it has reached its quota maxRunning; else ''. Internal."""
+        most = self._scripts.call("at_quota", "", [], [project])
+        english = "the project {} is at its quota (maxRunning: {}); an admin of the server can raise it"
+        return phrase("quota.running", english, project, most) if most else ""
 
     def _limited_by(self, key: str) -> dict[str, Any]:
         """Return the reason for a task that waits under this limit, with the tasks that hold the limit's places."""

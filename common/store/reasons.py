@@ -8,7 +8,8 @@ from typing import Any
 
 from pydantic_core import to_json
 
-from common.domain.phrases import Phrase, decode_phrase, id_of, values_of
+from common.domain.errors import QueueFull
+from common.domain.phrases import Phrase, decode_phrase, decode_phrases, id_of, values_of
 
 
 def encode_choice_id(why: str) -> bytes:
@@ -34,3 +35,15 @@ def load_phrase(load: str) -> str:
     """Return the load of an agent, like "3/4" or "3/4 busy 50%". The second form becomes a Phrase with an id."""
     tasks, *busy = load.split()
     return Phrase(load, "load", tasks, busy[-1]) if busy else load
+
+
+def quota_reason(encoded: str) -> str:
+    """Read the reason with which a script refuses tasks for a quota (scripts/stage5/quotas.lua)."""
+    return decode_phrases(encoded)[0]
+
+
+def within_quota(answer: str | list[str]) -> str:
+    """Return the answer of a script. Raises QueueFull if it comes with the reason of a quota."""
+    if isinstance(answer, list):
+        raise QueueFull(quota_reason(answer[1]))
+    return answer

@@ -36,6 +36,7 @@ from common.domain.workflows.workflow import Workflow
 from common.store.codec import StoredRun, decode_error, decode_job, encode_job, encode_submission
 from common.store.fields import Field, mark_field, optional_field, text_field
 from common.store.left_out import agent_of, joined_agents, left_out_warnings, returning_agents
+from common.store.reasons import quota_reason
 from common.store.writing import NOTIFIES, TaskWriter, decode_answers
 from common.transports.redis.client import redis_errors
 from dts_client.status import Submitted
@@ -157,8 +158,8 @@ class WorkflowOperations(TaskWriter):
             return Submitted(workflow_id, Answer.SAME)
         shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring]
         shared += [keys.workflows, keys.task_prefix, keys.workflow_prefix]
-        answer, found = self._scripts.call("workflow", by, shared, [self.pending_bound, self.run_budget, *args])
-        return Submitted(found, within_budget(answer, self.run_budget))
+        answer, found, *why = self._scripts.call("workflow", by, shared, [self.pending_bound, self.run_budget, *args])
+        return Submitted(found, within_budget(answer, self.run_budget), *map(quota_reason, why))
 
     def workflow_args(self, workflow_id: str, workflow: Workflow) -> list[Any]:
         """Return the arguments that create a workflow (scripts/create_workflow.lua). Raises InvalidWorkflow."""

@@ -18,6 +18,7 @@ from common.store import BATCH as BATCH  # noqa: PLC0414
 from common.store.codec import encode_submission
 from common.store.keys import Keys
 from common.store.reading import TaskReader, decode_valid_tasks
+from common.store.reasons import quota_reason, within_quota
 from dts_client.status import Submitted
 
 T = TypeVar("T")
@@ -116,7 +117,9 @@ class TaskWriter(TaskReader):
 
         shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring]
         answers = self._batch("submit", by, shared, [self._limits.pending], items())
-        return [Submitted(task_id, Answer(answer)) for answer, task_id in answers]
+        return [
+            Submitted(task_id, Answer(answer), quota_reason(*why) if why else "") for answer, task_id, *why in answers
+        ]
 
     def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
         """Cancel tasks.
@@ -221,8 +224,8 @@ class _Prefetcher(Generic[T]):
 
 
 def decode_answers(texts: Iterable[str]) -> list[Answer]:
-    """Convert the answers of a script, one per item."""
-    return [Answer(text) for text in texts]
+    """Convert the answers of a script, one per item. Raises QueueFull if a quota has refused a retry."""
+    return [Answer(within_quota(text)) for text in texts]
 
 
 def milliseconds(seconds: float) -> int:

@@ -42,7 +42,7 @@ class Intake(Service):
     def __init__(self, queue: Queue[Submission], store: TaskStore, agent: str, ids: IdGenerator) -> None:
         self._queue, self._store, self._agent, self._ids = queue, store, agent, ids
         self._waiting: Sequence[Message[Submission]] = []
-        self._full = False
+        self._full, self._why = False, ""
         self.interrupt = interrupt_of(queue)
 
     def step(self) -> float:
@@ -74,6 +74,7 @@ class Intake(Service):
                 self._queue.reject(message, f"it needs the task {submitted.task_id!r}, which does not exist")
             elif submitted.answer is Answer.FULL:
                 full.append(message)
+                self._why = submitted.reason or "the task queue is full"
         return full
 
     def _admitted(self, message: Message[Submission]) -> bool:
@@ -91,7 +92,7 @@ class Intake(Service):
     def _log_if_full_changed(self) -> None:
         if bool(self._waiting) != self._full:
             self._full = not self._full
-            log.warning("pushed tasks wait: the task queue is full" if self._full else "the task queue has room again")
+            log.warning(f"pushed tasks wait: {self._why}" if self._full else "the task queue has room again")
 
 
 def pushed_tasks(resources: Resources, redis: Redis, consumer: str) -> Queue[Submission]:

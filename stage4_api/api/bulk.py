@@ -50,7 +50,7 @@ def submit_batch(context: Context, request: Request) -> Reply:
         elif answered.answer is Answer.SAME:
             results.append(_done(200, answered.task_id))
         else:
-            results.append(_failed(REFUSED["submit", answered.answer].problem(), answered.task_id))
+            results.append(_failed(REFUSED["submit", answered.answer].problem(answered.reason), answered.task_id))
     return Reply({"results": results, "nextCursor": None})
 
 

@@ -135,8 +135,9 @@ class StoreProblem:
     kind: ProblemType
     detail: str
 
-    def problem(self, **more: Any) -> Problem:
-        return Problem(self.kind, self.detail, **more)
+    def problem(self, reason: str = "", /, **more: Any) -> Problem:
+        """Return the problem. If the store has given a `reason`, that replaces the usual text."""
+        return Problem(self.kind, reason or self.detail, **more)
 
 
 REFUSED: Mapping[tuple[str, Answer], StoreProblem] = {

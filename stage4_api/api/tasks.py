@@ -55,7 +55,7 @@ def submit_task(context: Context, request: Request) -> Reply:
         raise Problem(UNANSWERED, f"{error}. The task may exist{advice}", taskId=task_id) from error
     log_outcomes("submitted", request, [(submitted.answer, submitted.task_id)])
     if submitted.answer not in (Answer.OK, Answer.SAME):
-        raise REFUSED["submit", submitted.answer].problem(taskId=submitted.task_id)
+        raise REFUSED["submit", submitted.answer].problem(submitted.reason, taskId=submitted.task_id)
     new = submitted.answer is Answer.OK or (submitted.task_id == task_id and request.body.task_id is None)
     status = Status.PENDING if new else context.progress(submitted.task_id).status
     location = {"Location": f"/api/v1/tasks/{submitted.task_id}"}

@@ -43,7 +43,7 @@ def submit_workflow(context: Context, request: Request) -> Reply:
         kind = "workflow" if submitted.task_id == workflow_id else "task"
         raise Problem(ID_TAKEN, f"there is a {kind} {submitted.task_id!r} that says something else")
     if not submitted.answer.done:
-        raise REFUSED["submit", submitted.answer].problem()
+        raise REFUSED["submit", submitted.answer].problem(submitted.reason)
     # If the id was created in this request, the workflow is new to the client, even if the store answers SAME.
     new = submitted.answer is Answer.OK or workflow.workflow_id is None
     document: Document = {"workflowId": workflow_id, "status": Status.PENDING}

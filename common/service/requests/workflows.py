@@ -6,7 +6,7 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from common.domain.errors import InvalidWorkflow
+from common.domain.errors import InvalidWorkflow, QueueFull
 from common.domain.status import Answer, Status
 from common.service.requests.calls import check_calls
 from dts_client.http import Document, Refused
@@ -37,8 +37,12 @@ class ApiWorkflows(Workflows):
     def submit_workflow(self, workflow_id: str, workflow: "Workflow", by: str = "") -> Submitted:
         """Create all its tasks, or none: OK, SAME, CONFLICT or FULL. An API uses the token's name instead of `by`."""
         check_calls(workflow.tasks.values())
-        answer, made = _answer(self._submit_workflow, {"workflowId": workflow_id, **workflow.document()})
-        return Submitted(workflow_id, Answer.SAME if made and made.get("existed") else answer)
+        try:
+            made = self._submit_workflow({"workflowId": workflow_id, **workflow.document()})
+        except Refused as refused:
+            answer = _refusal(refused)
+            return Submitted(workflow_id, answer, str(refused) if answer is Answer.FULL else "")
+        return Submitted(workflow_id, Answer.SAME if made and made.get("existed") else Answer.OK)
 
     def workflows(self, limit: int = 50, cursor: str = "") -> tuple[list[Document], str]:
         """Return a page of workflows, newest first, and the next cursor ('' after the last)."""
@@ -63,8 +67,14 @@ def _answer(request: Callable[..., T], *args: Any, **kwargs: Any) -> tuple[Answe
     try:
         return Answer.OK, request(*args, **kwargs)
     except Refused as refused:
-        if refused.code == "INVALID_WORKFLOW":
-            raise InvalidWorkflow(str(refused)) from refused
-        if refused.code not in _REFUSED:
-            raise
-        return _REFUSED[refused.code], None
+        if refused.code == "QUEUE_FULL":
+            raise QueueFull(str(refused)) from refused
+        return _refusal(refused), None
+
+
+def _refusal(refused: Refused) -> Answer:
+    if refused.code == "INVALID_WORKFLOW":
+        raise InvalidWorkflow(str(refused)) from refused
+    if refused.code not in _REFUSED:
+        raise refused
+    return _REFUSED[refused.code]

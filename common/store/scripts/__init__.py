@@ -18,7 +18,7 @@ from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 from common.transports.redis.replication import ReplicatedClient, run_script
 
-READING = frozenset({"leader", "summaries", "outline", "inspect", "members", "watch"})
+READING = frozenset({"leader", "summaries", "outline", "inspect", "members", "watch", "at_quota"})
 """Scripts that write nothing that a replica must have."""
 
 SHARED = {
@@ -45,6 +45,7 @@ STAGE_5 = tuple(
         "groups",
         "items",
         "project_indexes",
+        "quotas",
         "rollbacks",
         "runs",
         "schedules",

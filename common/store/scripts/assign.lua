@@ -7,7 +7,7 @@
 --         OK           assigned
 --         SAME         it is assigned to this boot already
 --         FENCED       the epoch is old, or another boot has the lease
---         FULL         the agent has as many tasks as it may have
+--         FULL         the agent, or the task's project, has as many tasks as it may have
 --         SHUT         the agent is drained or in quarantine, or the system is on hold
 --         STALE_STATE  the task is not ready any more, or waits for a limit or for stage 5
 --         TERMINAL     the task has ended, or has just missed its start deadline
@@ -54,7 +54,7 @@ local function assign(task, history, lease, held, id, agent, boot, limit, why, w
     return { 'FENCED', attempt }
   elseif given.shut then
     return { 'SHUT', attempt }
-  elseif given.holds >= tonumber(limit) then
+  elseif given.holds >= tonumber(limit) or stage5.at_max_running(stage5.project_of_task(id)) then
     return { 'FULL', attempt }
   end
   local its_turn = found[9] and redis.call('ZSCORE', KEYS[9], id)

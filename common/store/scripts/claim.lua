@@ -29,6 +29,9 @@ while #granted <= limit and parked < PARKED_AT_MOST do
     elseif found[1] == 'PENDING' and found[7] then
       stage5.leave_to_its_agents(task, id)
       parked = parked + 1
+    elseif found[1] == 'PENDING' and stage5.at_max_running(stage5.project_of_task(id)) then
+      redis.call('ZADD', space .. 'queue:delayed', now + LOOK_AGAIN, id)
+      parked = parked + 1
     elseif found[1] == 'PENDING' and found[6] and not take_places(task, id, found[6], popped[i + 1]) then
       parked = parked + 1
     elseif found[1] == 'PENDING' then

@@ -5,10 +5,10 @@
 --         id, digest, spec (JSON), which agents got a task of their own (JSON or ''), names of its tasks separated by
 --         blanks, number of tasks, number of its fields for stage 5, field, value, ...
 --         then per task, after those that it needs: id, digest, number of fields, field, value, ...
--- Returns {answer, id}
+-- Returns {answer, id}, and the reason if a quota of stage 5 answers FULL. For a child run, the caller checks the quota.
 --         OK; SAME: it exists, with the same spec; CONFLICT: a workflow or task with this id exists; FULL: there is no
 --         room for all its tasks; STALE_STATE: from `stage5.refuse_workflow`
-local function create_workflow(all, tasks, workflows, room, at)
+local function create_workflow(all, tasks, workflows, room, at, is_child_run)
   local id, digest, spec, each, names, count = unpack(ARGV, at, at + 5)
   local workflow = workflows .. id
   local known = redis.call('HGET', workflow, 'digest')
@@ -25,6 +25,7 @@ local function create_workflow(all, tasks, workflows, room, at)
   local first = at + 7
   at = first + tonumber(ARGV[at + 6])
   local refusal = stage5.refuse_workflow(id, first, at, tonumber(count))
+  refusal = refusal or not is_child_run and stage5.refuse_over_quota(id, first, at - 1, tonumber(count))
   if refusal then
     return refusal
   end

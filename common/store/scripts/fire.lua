@@ -156,11 +156,16 @@ local function start(one, task, task_history, from)
     -- The time stays first in line, and the leader builds the run again at once.
     return
   elseif digest ~= '' then
+    one.over_quota = stage5.over_max_waiting(stage5.project_in_args(from + 3, from + 2 + count), 1)
+    if one.over_quota then
+      return
+    end
     create(task, task_history, run, digest, '', from + 3, from + 2 + count)
     room = room - 1
   else
-    local answer, other = unpack(create_workflow(KEYS[17], KEYS[15], KEYS[18], room, from + 3))
+    local answer, other, reason = unpack(create_workflow(KEYS[17], KEYS[15], KEYS[18], room, from + 3))
     if answer == 'FULL' or answer == 'STALE_STATE' then
+      one.over_quota = reason
       return
     elseif answer ~= 'OK' then
       table.remove(one.waiting, 1)
@@ -224,6 +229,10 @@ local function fire(schedule, history, task, task_history)
   redis.call('LTRIM', history, -KEPT, -1)
   -- Check again soon if a run waits, or at once if it could start.
   local again = one.waiting[1] and ((#one.runs == 0 or overlap == 'allow') and now or now + 100)
+  if one.over_quota then
+    redis.call('HSET', schedule, 'trouble', decoded(one.over_quota)[1][1], 'troubleId', one.over_quota)
+    again = now + math.min(AFTER_TROUBLE, 500 + math.floor(math.max(0, now - since) / 2))
+  end
   again = math.min(again or math.huge, tonumber(look) or math.huge)
   redis.call('ZADD', KEYS[14], ARGV[at + 13] ~= '' and now + AFTER_TROUBLE or again, id)
   if ARGV[3] == '' then

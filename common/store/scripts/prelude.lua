@@ -140,6 +140,7 @@ end
 -- Removes a task from its agent's list.
 local function let_go(held, id)
   redis.call('ZREM', held, id)
+  stage5.free_quota(id)
 end
 
 -- Returns whether an agent is in quarantine, which means that it gets no new tasks for a while.

@@ -18,7 +18,7 @@ local function look_at_limit(id, key)
   redis.call('ZREM', place .. ':waiting', id)
   redis.call('HDEL', task, 'limitedBy')
   redis.call('ZREM', KEYS[8], id)
-  ready_at(KEYS[9], KEYS[10], id, turn or now)
+  ready_at(KEYS[9], KEYS[10], id, turn or stage5.in_lane(id, now))
 end
 
 follow_hints(limit)

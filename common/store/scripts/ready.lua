@@ -12,7 +12,8 @@ local limit = tonumber(ARGV[3])
 local ids = KEYS[10] and {} or stage5.ready_by_lanes(KEYS[8], limit) or redis.call('ZRANGE', KEYS[8], 0, limit - 1)
 for k = 10, #KEYS do
   local id = string.sub(KEYS[k], #KEYS[9] + 1)
-  ids[#ids + 1] = redis.call('ZSCORE', KEYS[8], id) and id or nil
+  ids[#ids + 1] = redis.call('ZSCORE', KEYS[8], id) and not stage5.at_max_running(stage5.project_of_task(id)) and id
+    or nil
 end
 for _, id in ipairs(ids) do
   local found = fields(KEYS[9] .. id, unpack(names))

@@ -10,7 +10,8 @@
 --         then optionally 'together': retry all of them, or none; then the round of a step that retries its child run
 -- Returns per task OK; SAME: it waits already because of a retry; STALE_STATE: it has not ended, or a task that needs
 --         it or a follower is ready or running, or `stage5.parent_refuses`; TERMINAL: it succeeded; NOT_FOUND;
---         ARCHIVED: stage 5 must bring it or a follower back first; FULL: there is no room for it, or for its workflow
+--         ARCHIVED: stage 5 must bring it or a follower back first; FULL: there is no room for it, or for its workflow;
+--         or, if ARGV[4] is 0, {FULL, the reason} for a quota of stage 5
 local count = (#KEYS - 11) / 2
 local together = ARGV[count + 5] == 'together'
 local named = {}
@@ -207,8 +208,12 @@ local function retry(ids)
       return 'ARCHIVED'
     end
   end
+  -- A retry of one run needs only one free place, or a run that is larger than the quota could never be retried.
+  local over_quota = first and not (has_room or ARGV[count + 6]) and stage5.over_max_waiting(stage5.project_of_task(first), 1)
   if ids[1] and stage5.parent_refuses(key_of(ids[1]), ARGV[count + 6]) then
     return 'STALE_STATE'
+  elseif over_quota then
+    return { 'FULL', over_quota }
   elseif first and has_room and not has_room(first, #ids + #followers) then
     return 'FULL'
   elseif first and ARGV[count + 6] then

@@ -1,4 +1,5 @@
--- Included after the prelude in retry: keeps a bulk retry under three quarters of the bound of waiting tasks.
+-- Included after the prelude in retry: keeps a bulk retry under three quarters of the bound of waiting tasks, and of
+-- the quota maxWaiting of stage 5.
 -- A workflow is taken or left whole, although its tasks can be spread over many calls and requests. So its first task
 -- reserves room for all, and the workflow's field `bulkRetry` keeps that decision for the next calls, as JSON:
 --   {"ends": ms, "reserved": for how many more tasks} or {"ends": ms, "refused": the id of that first task}
@@ -75,8 +76,8 @@ local function retry_room(bound, ids)
       room = room + (redis.call('HGET', RESERVED, workflow) or 0) - (decisions[workflow].reserved or 0)
     end
   end
-  local function take(count)
-    local fits = count <= room
+  local function take(count, id)
+    local fits = count <= room and stage5.retry_fits_quota(id, count, RESERVED, workflows[id])
     room = fits and room - count or room
     return fits
   end
@@ -84,11 +85,11 @@ local function retry_room(bound, ids)
     local workflow = workflows[id]
     local key, decision = space .. 'workflow:' .. (workflow or ''), decisions[workflow or '']
     if not decision or redis.call('EXISTS', key) == 0 then
-      return take(count)
+      return take(count, id)
     elseif not decision.refused and (decision.reserved or 0) < count then
       room = room + (decision.reserved or 0)
       local all = math.max(count, count_retryable(workflow, room))
-      decision = take(all) and { reserved = all } or { refused = id }
+      decision = take(all, id) and { reserved = all } or { refused = id }
       decisions[workflow] = decision
     end
     keep_decision(workflow, decision, count)

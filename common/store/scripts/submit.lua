@@ -3,7 +3,7 @@
 --         then per task: hash, history, request (without a requestId: the hash again)
 -- ARGV    3 the most tasks that may wait
 --         then per task: id, digest, requestId or '', number of fields, field, value, ...
--- Returns per task {answer, task id}
+-- Returns per task {answer, task id}, and the reason if a quota of stage 5 answers FULL
 --         OK; SAME: it exists, with the same body; CONFLICT: it exists, with another body; FULL: too many tasks wait;
 --         NOT_FOUND: it needs a task that does not exist, and the id is that task's;
 --         STALE_STATE: from `stage5.refuse_task`
@@ -49,6 +49,7 @@ while at <= #ARGV do
     answer = { 'FULL', id }
   end
   answer = answer or stage5.refuse_task(id, at + 4) or unknown_need(task, id, at + 4, at + 3 + count)
+  answer = answer or stage5.refuse_over_quota(id, at + 4, at + 3 + count, 1)
   if not answer then
     create(task, history, id, digest, request_id, at + 4, at + 3 + count)
     if request_id ~= '' then

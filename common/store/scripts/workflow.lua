@@ -1,12 +1,12 @@
 -- workflow: creates a workflow with all its tasks, or nothing.
 -- KEYS  8-12 as in create_task.lua  13 workflows:all  14 the prefix of task hashes  15 the prefix of workflows
 -- ARGV  3 how many tasks may wait  4 the budget of a run, then the workflow as in create_workflow.lua
--- Returns {answer, id}
+-- Returns {answer, id}, and the reason if a quota of stage 5 answers FULL
 --         OK; SAME: it exists with this body; CONFLICT: a workflow or task with the returned id exists with another
 --         body; FULL: too many tasks wait; OVER_BUDGET: from `stage5.room_for_child`
 local bound = tonumber(ARGV[3])
-local room, over_budget = stage5.room_for_child(5, bound, tonumber(ARGV[4]))
-if over_budget then
-  return { 'OVER_BUDGET', ARGV[5] }
+local room, refusal = stage5.room_for_child(5, bound, tonumber(ARGV[4]))
+if refusal then
+  return refusal
 end
-return create_workflow(KEYS[13], KEYS[14], KEYS[15], room or bound - redis.call('ZCARD', index.PENDING), 5)
+return create_workflow(KEYS[13], KEYS[14], KEYS[15], room or bound - redis.call('ZCARD', index.PENDING), 5, room ~= nil)

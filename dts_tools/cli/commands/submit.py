@@ -236,7 +236,7 @@ def _refuse(submitted: "Submitted", *, as_json: bool) -> None:
             f"task {submitted.task_id} has that id, and was submitted with other fields; nothing was submitted. "
             f"`dts get {submitted.task_id}` shows it; to run this one, choose another id"
         )
-    raise Refused("the task queue is full; nothing was submitted. Try again later")
+    raise Refused(submitted.reason or "the task queue is full; nothing was submitted. Try again later")
 
 
 def _print_id(place: "TaskConnection", submitted: "Submitted", *, as_json: bool) -> None:

@@ -99,7 +99,7 @@ def submit(
                 f"{submitted.task_id} exists and says something else; nothing was submitted. Use another id: --id"
             )
         if submitted.answer is Answer.FULL:
-            raise Refused("the task queue is full; nothing was submitted. Try again later")
+            raise Refused(submitted.reason or "the task queue is full; nothing was submitted. Try again later")
         # If an id made here is taken, an earlier try of this command took it.
         answer = submitted.answer if given_id else Answer.OK
         if answer is Answer.SAME:

@@ -102,6 +102,8 @@ class Started(RunId):
 
     answer: str
     problems: NotRequired[Mapping[str, str]]
+    quota: NotRequired[str]
+    """The reason, if the answer is FULL because of a quota."""
     warning: NotRequired[str]
     each: NotRequired[Mapping[str, Any]]
 

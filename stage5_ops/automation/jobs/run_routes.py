@@ -91,7 +91,7 @@ def _run_of(started: Started, job_id: str) -> RunRef:
         detail = "this requestId has started a run with other parameters; use a new requestId for a new run"
         raise Problem(problems.ID_TAKEN, detail)
     if started["answer"] == Answer.FULL:
-        raise problems.REFUSED["submit", Answer.FULL].problem()
+        raise problems.REFUSED["submit", Answer.FULL].problem(started.get("quota", ""))
     return RunRef.of(started)
 
 

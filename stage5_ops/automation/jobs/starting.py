@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from common.clock import SystemClock
-from common.domain.errors import DtsError, InvalidJob, Rejected, Unavailable
+from common.domain.errors import DtsError, InvalidJob, QueueFull, Rejected, Unavailable
 from common.domain.ids import IdGenerator
 from common.domain.phrases import phrase
 from common.domain.schedules.runs import PendingRun
@@ -120,6 +120,7 @@ class JobStarter:
         """Start a child run or a follower, at most once for its cause. Raises Rejected if it may not run.
 
         OK; FULL; STALE_STATE if a job was changed meanwhile; CONFLICT if the cause is used up or withdrawn.
+        Raises QueueFull if it has to wait for the quota of its project.
         """
         revision = find(self._jobs(cause), start.job_id)
         if start.revision not in (0, revision.number):
@@ -144,6 +145,8 @@ class JobStarter:
         started = self._create(revision, request, cause)
         if started["answer"] == INVALID:
             raise InvalidJob(phrase("trouble.job", "job {}: {}", repr(start.job_id), message_of(started["problems"])))
+        if "quota" in started:
+            raise QueueFull(started["quota"])
         return Answer(started["answer"])
 
     def _jobs(self, cause: Cause | None) -> Lookup:
@@ -170,14 +173,16 @@ class JobStarter:
             if cause and cause.untrusted and revision.job.workflow and not revision.job.any_input:
                 run = with_untrusted_params(run, revision.job.workflow, cause.untrusted)
             run = admit(self._store, with_time(run, *cause.scheduled) if cause and cause.scheduled else run, Way.RUN)
-            answer = self._store.put_workflow(request.run_id, run, request.started_by).answer
+            stored = self._store.put_workflow(request.run_id, run, request.started_by)
         else:
             run = admit(self._store, run, Way.RUN)
-            answer = self._store.submit([run], request.started_by, self._ids)[0].answer
+            (stored,) = self._store.submit([run], request.started_by, self._ids)
+        answer = stored.answer
         if answer is Answer.OK:
             return self._started(run, request.run_id)
         # Only `_earlier` can tell whether what has this id is a run of this job.
-        return {"answer": Answer.CONFLICT if answer is Answer.SAME else answer}
+        answer = Answer.CONFLICT if answer is Answer.SAME else answer
+        return {"answer": answer, "quota": stored.reason} if stored.reason else {"answer": answer}
 
     def _started(self, run: Submission | Workflow, run_id: str) -> Started:
         """Return OK, with the `warning` of a task or the `each` of a workflow, as their submissions do."""

@@ -151,7 +151,7 @@ class HookReceiver:
             return self._settle(start, RunRef.of(run), request)
         if run["answer"] == INVALID:
             return _failed(INVALID_PARAMS, _invalid(hook, run["problems"]))
-        return _failed("QUEUE_FULL", _FULL) if run["answer"] == Answer.FULL else None
+        return _failed("QUEUE_FULL", run.get("quota", _FULL)) if run["answer"] == Answer.FULL else None
 
     def _settle(self, start: Start, run: RunRef, request: str) -> Document:
         answer = self._hooks.settle(start.job_id, start.digest, request, run)

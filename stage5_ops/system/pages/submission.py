@@ -49,7 +49,7 @@ def submit(visit: PageRequest) -> Response:
         return _form(visit, given, request_id, wrong, 503)
     if submitted.answer not in (Answer.OK, Answer.SAME):
         refused = REFUSED["submit", submitted.answer]
-        return _form(visit, given, request_id, {"": refused.detail}, refused.kind.status)
+        return _form(visit, given, request_id, {"": submitted.reason or refused.detail}, refused.kind.status)
     warning = visit.context.warning(submission) if submitted.answer is Answer.OK else None
     notes = visit.warnings(warnings_about(submission))
     if warning:

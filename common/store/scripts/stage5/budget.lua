@@ -55,11 +55,11 @@ local function spend_budget(id, count, budget)
   return true
 end
 
--- Returns how many tasks a step may add to those that wait, of which there may be `bound`. A run leaves as many places
+-- Returns how many tasks a step may add to the `waiting` ones, of which there may be `bound`. A run leaves as many places
 -- to others as it has tasks, up to half of the bound. Each level further inside leaves fewer, down to a tenth, so that
 -- waiting items don't take the places that their own child runs need.
-local function room_for(id, bound, is_child_run)
-  local nesting, room = nesting_of(id), bound - redis.call('ZCARD', index.PENDING)
+local function room_under(bound, waiting, id, is_child_run)
+  local nesting, room = nesting_of(id), bound - waiting
   if not nesting then
     return room
   end
@@ -67,9 +67,19 @@ local function room_for(id, bound, is_child_run)
   return room - math.floor(math.min(task_count(nesting), bound / 2) * (0.2 + 0.8 / level))
 end
 
+-- Returns the room of a step under the server's bound and its project's maxWaiting. If the quota leaves less, the second
+-- value is the project.
+local function room_for(id, bound, is_child_run)
+  local room, project = room_under(bound, redis.call('ZCARD', index.PENDING), id, is_child_run), project_of_task(id)
+  local most = quota_of(project, 'maxWaiting')
+  local own = most and room_under(most, count_in_project(project, 'PENDING'), id, is_child_run) or room
+  return math.min(room, own), own < room and project
+end
+
 -- Returns whether a step may start a child run of `count` tasks now. If there is no room, an outermost run can still have
 -- one more child run at each depth. Otherwise, steps that fill the queue would wait for each other for ever.
--- With these extra child runs, all runs together exceed the bound by at most another bound for each depth.
+-- With these extra child runs, all runs together exceed the bound by at most another bound for each depth. The same
+-- holds for maxWaiting.
 local function has_room_for_child(id, count, bound)
   local nesting = nesting_of(id)
   if not nesting then
@@ -77,8 +87,10 @@ local function has_room_for_child(id, count, bound)
   end
   local waiting, field = space .. 'run:' .. nesting.run .. ':full', 'extraChild:' .. nesting.depth
   if count > room_for(id, bound, true) then
-    local other = fields(nesting.key, field)[1] or id
+    local other, project = fields(nesting.key, field)[1] or id, project_of_task(id)
+    local most = quota_of(project, 'maxWaiting')
     if other ~= id and fields(space .. 'task:' .. other, 'unresolved')[1] == 'open'
+      or most and count_in_project(project, 'PENDING') + count > most * (2 + nesting.depth)
       or redis.call('ZCARD', index.PENDING) + count > bound * (2 + nesting.depth) then
       redis.call('ZADD', waiting, nesting.depth, id)
       redis.call('PEXPIRE', waiting, 600000)
@@ -105,7 +117,7 @@ local function pass_room_on(id)
 end
 
 -- Returns the room for the workflow whose arguments begin at ARGV[at] (create_workflow.lua), if it is a child run. The
--- second value is true if it exceeds the budget.
+-- second value is the script's answer if the run exceeds the budget or a quota.
 local function room_for_child(at, bound, budget)
   local count, from = tonumber(ARGV[at + 5]), at + 7
   if ARGV[from] ~= 'job' or ARGV[from + 4] ~= 'parent' then
@@ -113,7 +125,10 @@ local function room_for_child(at, bound, budget)
   elseif cause_is_gone(from) then
     return count -- `refuse_workflow` refuses it.
   elseif not spend_budget(ARGV[from + 5], count, budget) then
-    return 0, true
+    return 0, { 'OVER_BUDGET', ARGV[at] }
+  elseif has_room_for_child(ARGV[from + 5], count, bound) then
+    return count
   end
-  return has_room_for_child(ARGV[from + 5], count, bound) and count or 0
+  local _, project = room_for(ARGV[from + 5], bound, true)
+  return 0, project and { 'FULL', ARGV[at], quota_reason(project, count) }
 end

@@ -1,4 +1,4 @@
--- Outermost runs (budget.lua) take turns, so that a large run slows only itself.
+-- Projects and outermost runs (budget.lua) take turns, so that a large one slows only itself.
 
 -- Returns the score with which a step joins steps:due: one round after the last due step of its run, or else in the
 -- present round. A round counts as 2 ms from the time when the queue was last empty.
@@ -31,40 +31,75 @@ local function lane_of(id)
   return nesting and nesting.lane or 0
 end
 
+-- Each project but `default` has PROJECT_LANES lanes below 0, so that neither its backlog nor its priorities delay another
+-- project. The first is for its usual tasks, and the others for its large runs. The hash projects:lanes numbers the
+-- projects. From the 113th on, scores are too large to keep each millisecond, which only blurs the order a little.
+local PROJECT_LANES = 8
+
 -- Returns the score in queue:pending of a task with this turn.
 local function in_lane(id, at)
-  local lane = lane_of(id)
+  local lane, project = lane_of(id), project_of_task(id)
+  if project and project ~= 'default' then
+    local key = space .. 'projects:lanes'
+    local number = redis.call('HGET', key, project)
+    if not number then
+      number = #redis.call('HKEYS', key) + 1
+      redis.call('HSET', key, project, number)
+    end
+    lane = (lane > 0 and lane % (PROJECT_LANES - 1) + 1 or 0) - number * PROJECT_LANES
+  end
   return lane == 0 and at or string.format('%.0f', lane * LANE + at)
 end
 
--- Returns the first ids and scores of each lane that has tasks.
+-- Returns a list of lanes for each project that has ready tasks. A lane has its first ids and scores in `found`.
 local function read_lanes(pending, limit)
-  local lanes, from = {}, '-inf'
+  local projects, from, last = {}, '-inf', nil
   while true do
     local first = redis.call('ZRANGEBYSCORE', pending, from, '(' .. (LANES + 1) * LANE, 'WITHSCORES', 'LIMIT', 0, 1)[2]
     if not first then
-      return lanes
+      return projects
     end
-    local base = math.max(0, math.floor(first / LANE)) * LANE
-    from = string.format('%.0f', base + LANE)
-    local found = redis.call('ZRANGEBYSCORE', pending, first, '(' .. from, 'WITHSCORES', 'LIMIT', 0, limit)
-    lanes[#lanes + 1] = { base = base, found = found, at = 1 }
+    local lane = math.max(-1e6, math.floor(first / LANE))
+    local number = math.min(0, math.floor(lane / PROJECT_LANES))
+    from = string.format('%.0f', (lane + 1) * LANE)
+    if number ~= last then
+      projects[#projects + 1], last = {}, number
+    end
+    table.insert(projects[#projects], { base = lane * LANE, usual = lane == number * PROJECT_LANES, at = 1,
+      found = redis.call('ZRANGEBYSCORE', pending, first, '(' .. from, 'WITHSCORES', 'LIMIT', 0, limit) })
   end
 end
 
--- Returns the next ready tasks, one of each lane in turn; nothing if no large run has any. The first lane is random,
--- because often only one slot is free. A task of a large run never overtakes one of lane 0 with an earlier turn.
+-- Returns the next ready tasks of one project, one of each lane in turn, from the lane `number` on.
+-- A task of a large run never overtakes a usual task with an earlier turn.
+local function merge_lanes(lanes, limit, number)
+  local ids, passed = {}, 0
+  while #ids < limit and passed < #lanes do
+    local lane, first = lanes[number % #lanes + 1], lanes[1]
+    local score, rival = lane.found[lane.at + 1], first.usual and first.found[first.at + 1]
+    number, passed = number + 1, passed + 1
+    if score and not (rival and rival - first.base < score - lane.base) then
+      ids[#ids + 1], lane.at, passed = lane.found[lane.at], lane.at + 2, 0
+    end
+  end
+  return ids
+end
+
+-- Returns the next ready tasks, one of each project in turn; nothing if there is only lane 0. Projects at their maxRunning
+-- are left out. The first project and the first lane are random, because often only one slot is free.
 local function ready_by_lanes(pending, limit)
-  if redis.call('ZCOUNT', pending, LANE, '+inf') == 0 then
+  if not has_project_indexes() and redis.call('ZCOUNT', pending, LANE, '+inf') == 0 then
     return
   end
-  local lanes, ids, number, passed = read_lanes(pending, limit), {}, tonumber(clock[2]), 0
-  while #ids < limit and passed < #lanes do
-    local lane, usual = lanes[number % #lanes + 1], lanes[1]
-    local score, rival = lane.found[lane.at + 1], usual.base == 0 and usual.found[usual.at + 1]
-    number, passed = number + 1, passed + 1
-    if score and not (rival and tonumber(rival) < score - lane.base) then
-      ids[#ids + 1], lane.at, passed = lane.found[lane.at], lane.at + 2, 0
+  local projects, lines, ids, random = read_lanes(pending, limit), {}, {}, tonumber(clock[2])
+  for _, lanes in ipairs(projects) do
+    if not at_max_running(lanes[1].found[1] and project_of_task(lanes[1].found[1])) then
+      lines[#lines + 1] = merge_lanes(lanes, limit, math.floor(random / #projects))
+    end
+  end
+  for place = 0, limit * #lines - 1 do
+    if #ids < limit then
+      ids[#ids + 1] = lines[(random + place) % #lines + 1][math.floor(place / #lines) + 1]
     end
   end
   return ids
@@ -79,9 +114,14 @@ local function large_cancel_goes_on()
   end
 end
 
--- Returns after how many ms to check a task that a hint will wake. Such checks are only for repairs. Large runs get about
--- 500 of them a second, or they would keep `promote` from all other tasks.
+-- Returns whether more than a thousand tasks of a project wait.
+local function has_backlog(project)
+  return project and count_in_project(project, 'PENDING') > 1000
+end
+
+-- Returns after how many ms to check a task that a hint will wake. Such checks are only for repairs. Large runs and
+-- backlogs get about 500 of them a second, or they would keep `promote` from all other tasks.
 local function repair_after(id, usual)
   local spread = usual >= LOOK_AGAIN and 2 * redis.call('ZCARD', space .. 'queue:delayed') or 0
-  return spread > usual and lane_of(id) > 0 and spread or usual
+  return spread > usual and (lane_of(id) > 0 or has_backlog(project_of_task(id))) and spread or usual
 end

@@ -84,7 +84,7 @@ def _after_start(visit: PageRequest, job: JobDocument, form: RunForm, started: S
         raise unknown(job["jobId"])
     if answer is Answer.FULL:
         refused = REFUSED["submit", answer]
-        return _show(visit, job, replace(form, error=refused.detail), refused.kind.status)
+        return _show(visit, job, replace(form, error=started.get("quota", refused.detail)), refused.kind.status)
     form = form.with_errors(started.get("problems") or {})
     return _show(visit, job, form, 422) if form.focus else _show(visit, job, replace(form, note="jobs.changed"), 409)
 

@@ -8,7 +8,7 @@ import hashlib
 import json
 from dataclasses import replace
 
-from common.domain.errors import InvalidWorkflow, NeedsAdmin
+from common.domain.errors import InvalidWorkflow, NeedsAdmin, QueueFull
 from common.domain.formatting import compact_json
 from common.domain.phrases import phrase
 from common.domain.schedules.runs import PendingRun
@@ -123,7 +123,10 @@ class ChildRuns:
         # The step of a machine that was added later has a starter of its own.
         starter = (step.stored if parent.added_machines else parent).job_started_by or parent.created_by
         start = Start(step.plan.job, step.values, starter, digest=_digest(step))
-        answer = self._starter.start_caused(start, self._cause(step, parent))
+        try:
+            answer = self._starter.start_caused(start, self._cause(step, parent))
+        except QueueFull as quota:
+            return Wait(phrase("nested.quota", "its child run can't start yet: {}", str(quota)))
         failpoint("child-run-created")
         if answer is Answer.FULL:
             return Wait(phrase("nested.full", "its child run can't start yet, because too many tasks wait"))

@@ -41,6 +41,8 @@ class ForEach:
                 return Wait(str(error)) if progress.goes_on else End(Status.FAILED, str(error))
             if progress.answer is Answer.OK and progress.made < count:
                 return Wait(again=True)
+        if progress.quota:
+            return Wait(phrase("items-quota", "{} of {} items are created; {}", progress.made, count, progress.quota))
         if progress.answer is Answer.FULL:
             english = "{} of {} items are created; the others wait for room in the task queue"
             return Wait(phrase("items-full", english, progress.made, count))

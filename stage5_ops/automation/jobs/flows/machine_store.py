@@ -14,6 +14,7 @@ from common.domain.tracing import caller
 from common.domain.workflows.expansion import AGENT_LABEL, MACHINE, Agent, task_id_of
 from common.domain.workflows.steps import step_name
 from common.store.codec import encode_submission
+from common.store.reasons import within_quota
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
@@ -80,7 +81,8 @@ class MachineTasks:
                 fields += replace(plan, groups={**plan.groups, **sizes}).fields()
             args += [task.task_id or "", original["taskId"], gate, str(len(fields)), *fields]
         shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring, keys.workflow(run.workflow_id)]
-        return Answer(Scripts(self._store.redis, keys, f"{__package__}.scripts").call("add_machine", by, shared, args))
+        answer = Scripts(self._store.redis, keys, f"{__package__}.scripts").call("add_machine", by, shared, args)
+        return Answer(within_quota(answer))
 
     def _strictest_rule(self, steps: set[str]) -> str:
         """Return the strictest approval of these steps and their child runs as JSON, or '' if they have none."""

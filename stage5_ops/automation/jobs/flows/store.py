@@ -12,6 +12,7 @@ from common.domain.stage5.budget import within_budget
 from common.domain.stage5.gaps import encode_gaps
 from common.domain.stage5.steps import OPEN, VALUES
 from common.domain.status import Answer, Status
+from common.store.reasons import quota_reason
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
@@ -31,6 +32,8 @@ class ItemProgress(NamedTuple):
     answer: Answer
     made: int
     goes_on: bool
+    quota: str = ""
+    """The reason, if the answer is FULL because of a quota."""
 
 
 class Turn(NamedTuple):
@@ -102,8 +105,8 @@ class StepStore:
         args: list[str | int] = [step.task_id, step.stored.created_at, step.round, made, bound, budget]
         for fields in items:
             args += [len(fields), *fields]
-        answer, made, goes_on = self._scripts.call("add_items", self._by, shared, args)
-        return ItemProgress(within_budget(answer, budget), made, bool(goes_on))
+        answer, made, goes_on, *why = self._scripts.call("add_items", self._by, shared, args)
+        return ItemProgress(within_budget(answer, budget), made, bool(goes_on), *map(quota_reason, why))
 
     def ended_items(self, item_ids: Sequence[str]) -> list[StoredTask]:
         """Return the status, cause, title, trust and gaps of each item."""

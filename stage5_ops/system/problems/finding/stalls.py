@@ -57,8 +57,10 @@ class StallCheck:
 
     def _lines(self, survey: Survey) -> dict[tuple[str, ...], list[Waiting]]:
         ready_for, taken = cache(self._agents.fleet.ready_for), cache(SurveyStore(survey.store).places_taken)
-        lines = defaultdict(list)
+        lines, at_quota = defaultdict(list), cache(survey.store.running_quota)
         for waiting in self._agents.placeable:
+            if at_quota(waiting.task.project):
+                continue
             # A task leaves the queue for its limit only when an agent has room for it.
             if all(taken(key) < places for key, places in waiting.task.spec.limits.items()):
                 lines[ready_for(waiting.requirements)].append(waiting)

@@ -4,7 +4,7 @@
 --         The script numbers the items, so it builds their keys.
 -- ARGV    3 the step's id  4-6 its createdAt, stepRound and itemsMade, as the caller read them  7 the most tasks that may wait
 --         8 the budget of a run, then per item: number of fields, field, value, ...
--- Returns {answer, how many items exist, 1 if some have not ended, else 0}
+-- Returns {answer, how many items exist, 1 if some have not ended, else 0}, and the reason if a quota answers FULL
 --         OK; FULL: there was no room for all; STALE_STATE: the step has changed; CONFLICT: another task has the next id;
 --         OVER_BUDGET: the whole list does not fit into the budget of the outermost run
 local step, step_id, made = KEYS[13], ARGV[3], tonumber(ARGV[6])
@@ -62,7 +62,8 @@ elseif not ARGV[9] and fields(step, 'waiting')[1] then
 end
 
 -- There is always room for one item. Otherwise, steps that fill the queue would wait for each other for ever.
-local room = math.max(room_for(step_id, tonumber(ARGV[7])), group_is_open(step_id) and 0 or 1)
+local room, at_quota = room_for(step_id, tonumber(ARGV[7]))
+room = math.max(room, group_is_open(step_id) and 0 or 1)
 local answer, names, at = 'OK', {}, 9
 while ARGV[at] and answer == 'OK' do
   local id, last = step_id .. '.' .. made, at + tonumber(ARGV[at])
@@ -83,4 +84,4 @@ if names[1] then
   redis.call('HINCRBY', step, 'stepWakes', 1)
   redis.call('ZADD', KEYS[11], now + LOOK_AGAIN, step_id)
 end
-return { answer, made, group_is_open(step_id) and 1 or 0 }
+return { answer, made, group_is_open(step_id) and 1 or 0, answer == 'FULL' and at_quota and quota_reason(at_quota, 1) or nil }

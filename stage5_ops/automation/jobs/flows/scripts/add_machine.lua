@@ -5,7 +5,8 @@
 --         7 its changed fields, as a JSON object
 --         then per task, after those that it needs: id, the id of the task that it copies,
 --         the approval of the steps before it as JSON or '', number of fields, field, value, ...
--- Returns OK; STALE_STATE: the workflow has changed, or is not whole in Redis; CONFLICT: another task has one of the ids
+-- Returns OK; STALE_STATE: the workflow has changed, or is not whole in Redis; CONFLICT: another task has one of the ids;
+--         {FULL, the reason}: the project is at its quota
 local run, workflow = KEYS[13], ARGV[3]
 local created_at, names, stub = unpack(fields(run, 'createdAt', 'tasks', 'stub'), 1, 3)
 if stub or created_at ~= ARGV[4] or names ~= ARGV[5] or workflow_end(workflow) ~= 'SUCCESS' then
@@ -23,6 +24,10 @@ while ARGV[at] do
     return 'CONFLICT'
   end
   starts[#starts + 1], at = at, at + 4 + tonumber(ARGV[at + 3])
+end
+local over_quota = over_max_waiting(project_of_task(ARGV[9]), 1)
+if over_quota then
+  return { 'FULL', over_quota }
 end
 
 for name, value in pairs(cjson.decode(ARGV[7])) do

@@ -26,6 +26,9 @@ add(redis.call('ZRANGE', KEYS[10], -most, -1), 'PENDING', 'waiting')
 -- tasks:unplaceable expires while no scheduler leads.
 add(redis.call('ZRANGEBYSCORE', KEYS[9], '-inf', now + ARGV[4], 'LIMIT', 0, most), 'PENDING', 'waiting')
 add(redis.call('ZRANGE', KEYS[8], 0, most - 1), 'PENDING', 'status')
+if has_project_indexes() then
+  add(ready_by_lanes(KEYS[8], most), 'PENDING', 'status')
+end
 -- Tasks for other agents may wait behind a long backlog.
 add(redis.call('ZRANGE', KEYS[8], -math.ceil(most / 10), -1), 'PENDING', 'status')
 return cjson.encode(found)

@@ -3,6 +3,7 @@
 from common.domain.result import Result
 from common.domain.status import Status
 from common.domain.workflows.workflow import Workflow
+from tests.stage5.projects import add_projects
 from tests.stage5.system.problems.finding.conftest import Watched
 
 
@@ -80,3 +81,12 @@ def test_tasks_that_no_free_agent_starts_are_a_problem_until_a_cause_is_known(sy
     system.cluster["leader"] = None
     system.restart()
     assert later(system, 400) == ["no-leader"]
+
+
+def test_tasks_that_wait_for_their_quota_are_no_stall(system: Watched) -> None:
+    add_projects(system.store, "default", maxRunning=1)
+    system.run()
+    system.submit()
+    assert later(system, 3600) == []
+    add_projects(system.store, "default", maxRunning=2)
+    assert later(system, 3600) == ["queue-stalled"]

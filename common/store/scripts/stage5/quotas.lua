@@ -1,0 +1,81 @@
+-- The quotas of projects. They count by the indexes of project_indexes.lua, so no places must be taken or freed, and a
+-- changed quota applies at once. Steps that wait for their items or child runs are PENDING, and don't count as running.
+-- In these functions, `project` is false if the store has no projects.
+
+-- Returns the project of a task.
+local function project_of_task(id)
+  return has_project_indexes() and (fields(space .. 'task:' .. id, 'project')[1] or 'default')
+end
+
+-- Returns the project of a new task or workflow, whose fields are ARGV[from] to ARGV[to].
+local function project_in_args(from, to)
+  if not has_project_indexes() then
+    return false
+  end
+  for at = from, to, 2 do
+    if ARGV[at] == 'project' then
+      return ARGV[at + 1]
+    end
+  end
+  return 'default'
+end
+
+-- Returns the quota 'maxRunning' or 'maxWaiting' of a project, or nil if it has none.
+local known_quotas = {}
+local function quota_of(project, name)
+  if project then
+    known_quotas[project] = known_quotas[project] or decoded(redis.call('HGET', space .. 'projects:all', project))
+    return type(known_quotas[project][name]) == 'number' and known_quotas[project][name] or nil
+  end
+end
+
+-- Returns whether the agents have as many tasks of a project as maxRunning allows.
+local function at_max_running(project)
+  local most = quota_of(project, 'maxRunning')
+  return most and most <= count_in_project(project, 'SCHEDULED') + count_in_project(project, 'DISPATCHED')
+    + count_in_project(project, 'RUNNING')
+end
+
+-- Called when a task leaves its agent. It wakes the leader, who doesn't see the tasks of a project at its quota.
+local function free_quota(id)
+  if quota_of(project_of_task(id), 'maxRunning') then
+    ring('bell:pending')
+  end
+end
+
+-- Returns why maxWaiting keeps `count` more tasks out, as a list of one phrase in JSON (common/domain/phrases.py).
+local function quota_reason(project, count)
+  local most = quota_of(project, 'maxWaiting')
+  local reason = count > most and { '%d tasks never fit into the quota of the project %s (maxWaiting: %d). '
+    .. 'Use fewer tasks, or ask an admin of the server to raise it', 'quota.too-large', count, project, most }
+    or { 'the project %s has no room under its quota (maxWaiting: %d). '
+    .. 'Wait until some of its tasks have run, cancel some, or ask an admin of the server to raise it',
+    'quota.waiting', project, most }
+  reason[1] = string.format(reason[1], unpack(reason, 3))
+  return cjson.encode({ reason })
+end
+
+-- Returns the reason if `count` more waiting tasks would exceed maxWaiting, else nil.
+local function over_max_waiting(project, count)
+  local most = quota_of(project, 'maxWaiting')
+  return most and count_in_project(project, 'PENDING') + count > most and quota_reason(project, count) or nil
+end
+
+-- Returns the answer FULL with its reason, if maxWaiting refuses `count` tasks with the fields ARGV[from] to ARGV[to].
+local function refuse_over_quota(id, from, to, count)
+  local reason = over_max_waiting(project_in_args(from, to), count)
+  return reason and { 'FULL', id, reason }
+end
+
+-- Returns whether a bulk retry stays under three quarters of maxWaiting if it adds `count` tasks for the task `id`.
+-- `reserved` is the key of the room that workflows have reserved (retry_room.lua). That of `own` is a part of `count`.
+local function retry_fits_quota(id, count, reserved, own)
+  local project = project_of_task(id)
+  local most = quota_of(project, 'maxWaiting')
+  for _, workflow in ipairs(most and redis.call('HKEYS', reserved) or {}) do
+    if workflow ~= own and (fields(space .. 'workflow:' .. workflow, 'project')[1] or 'default') == project then
+      count = count + redis.call('HGET', reserved, workflow)
+    end
+  end
+  return not most or count_in_project(project, 'PENDING') + count <= math.max(1, math.floor(most * 0.75))
+end
