@@ -16,7 +16,7 @@ from dts_client.artifacts import Artifacts
 from dts_client.audit import Audit
 from dts_client.calendars import Calendars
 from dts_client.clock import Clock, SystemClock
-from dts_client.environment import api_ca, api_token, api_url
+from dts_client.environment import api_ca, api_token, api_url, chosen_project
 from dts_client.errors import InvalidTask, Rejected, TaskFailed, Unanswered, Unavailable
 from dts_client.fields import Composed, TaskLike, with_options
 from dts_client.http import Document, Http, repeat_with, rest_of
@@ -33,6 +33,7 @@ from dts_client.selections import uploader, with_bundle_ids
 from dts_client.sessions import Sessions
 from dts_client.status import Answer, Raised, Status, Submitted
 from dts_client.task import Task, document_of, task_of
+from dts_client.team_projects import Projects
 from dts_client.times import Duration, seconds
 from dts_client.tokens import Tokens
 from dts_client.webhooks import Webhooks
@@ -263,6 +264,7 @@ class Client(
     Notifications,
     LateRuns,
     Problems,
+    Projects,
     Audit,
     Agents,
     Secrets,
@@ -273,14 +275,23 @@ class Client(
     """A client of the API at `url`, or of several, like "http://a:8080,http://b:8080". Also a context manager.
 
     `ca` is a PEM file of the CAs to trust. The defaults are DTS_API_URL, DTS_API_TOKEN and DTS_API_CA, and then what
-    `dts login` saved for this address. Thread-safe. Does not connect yet; raises BadSetting.
+    `dts login` saved for this address. `project`, or DTS_PROJECT, chooses one of your projects for lists and new work.
+    Thread-safe. Does not connect yet; raises BadSetting.
     """
 
     def __init__(
-        self, url: str = "", token: str = "", *, ca: str | os.PathLike[str] = "", clock: Clock | None = None
+        self,
+        url: str = "",
+        token: str = "",
+        *,
+        ca: str | os.PathLike[str] = "",
+        clock: Clock | None = None,
+        project: str | None = None,
     ) -> None:
         login = with_saved_login(Login(url or api_url(), token or api_token(), os.fspath(ca) or api_ca()))
-        super().__init__(Http(login.url, login.token, clock or SystemClock(), login.ca), task_of)
+        super().__init__(
+            Http(login.url, login.token, clock or SystemClock(), login.ca, chosen_project(project)), task_of
+        )
 
     def submit_all(self, tasks: Iterable[TaskLike]) -> list[Submitted]:
         """Submit many tasks, each a mapping of the fields that `submit` takes: {"content": "true", "retries": 2}.

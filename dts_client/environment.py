@@ -39,6 +39,11 @@ def api_ca() -> str:
     return _setting("DTS_API_CA")
 
 
+def chosen_project(given: str | None) -> str:
+    """Return the project that a client was given or, for None, DTS_PROJECT. '' chooses no project."""
+    return os.environ.get("DTS_PROJECT", "").strip() if given is None else given
+
+
 def _setting(name: str) -> str:
     if value := os.environ.get(name, "").strip():
         return value

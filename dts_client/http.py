@@ -64,10 +64,12 @@ class Http:
 
     Thread-safe; each try blocks for at most ANSWER_WITHIN seconds. `urls` is like "http://a:8080,http://b:8080".
     `ca` is a PEM file of the CAs to trust, or its text; by default those of this machine are trusted.
-    Raises BadSetting if one of them is invalid.
+    Raises BadSetting if one of them is invalid. Each request names the `project`, if there is one.
     """
 
-    def __init__(self, urls: str, token: str, clock: Clock, ca: str | os.PathLike[str] | None = None) -> None:
+    def __init__(
+        self, urls: str, token: str, clock: Clock, ca: str | os.PathLike[str] | None = None, project: str = ""
+    ) -> None:
         if hooks.answer and not urls:
             urls = NO_SERVER
         self._bases = [_base(url.strip()) for url in urls.split(",") if url.strip()]
@@ -83,7 +85,7 @@ class Http:
         for pool in self._pools.values():
             pool.is_one_of_several = len(self._pools) > 1
         self._first = 0
-        self.urls = urls
+        self.urls, self.project = urls, project
 
     @property
     def answering(self) -> str:
@@ -114,7 +116,7 @@ class Http:
         if body is not None:
             body = body if isinstance(body, bytes) else encoded(body)
             sent["Content-Type"] = "application/json"
-        request = Request(method, f"{path}?{urlencode(query)}" if query else path, body, sent)
+        request = Request(method, self._target(path, query), body, sent)
         answer: Document = self._with_retries(
             lambda base: self._send_to(base, request), again=again, reads=method == "GET"
         )
@@ -139,6 +141,11 @@ class Http:
         """Close all connections."""
         for pool in self._pools.values():
             pool.close()
+
+    def _target(self, path: str, query: Sequence[tuple[str, str]] = ()) -> str:
+        if self.project and "project" not in dict(query):
+            query = [*query, ("project", self.project)]
+        return f"{path}{'&' if '?' in path else '?'}{urlencode(query)}" if query else path
 
     def _with_retries(self, send: Callable[[str], Any], *, again: bool, reads: bool) -> Any:
         unanswered: Unanswered | None = None
@@ -183,7 +190,7 @@ class Http:
 
     @contextmanager
     def _opened(self, path: str, headers: Mapping[str, str]) -> Iterator[Iterator[bytes]]:
-        request = Request("GET", path, None, {**self._headers, **headers})
+        request = Request("GET", self._target(path), None, {**self._headers, **headers})
         with ExitStack() as answers:
 
             def send(base: str) -> Iterator[bytes]:
@@ -248,6 +255,8 @@ def _refusal(status: int, problem: Document) -> DtsError:
     if status == 503 or (status == 429 and code == "RATE_LIMITED"):
         kinds: dict[object, type[Unavailable]] = {"UNAVAILABLE": Unavailable, "UNANSWERED": Unanswered}
         return kinds.get(code, Unready)(text)
+    if code == "BAD_QUERY" and problem.get("parameter") == "project" and text.startswith("unknown parameter"):
+        return BadSetting("this server is too old for projects; upgrade it, or leave out --project and DTS_PROJECT")
     if code == "CORRUPT_TASK":
         return CorruptTask(text)
     if code == "INVALID_TASK":

@@ -6,6 +6,7 @@
     │   ├── InvalidSchedule   the schedule has missing or invalid fields
     │   ├── InvalidWorkflow   the workflow has missing or invalid fields, or its tasks wait for each other
     │   ├── InvalidJob        the job has missing or invalid fields
+    │   ├── InvalidProject    the id or the settings of a project are invalid
     │   ├── InvalidCalendar   the calendar has missing or invalid fields
     │   ├── BadText           a text is not encoded as UTF-8
     │   ├── BadMessage        a message from a queue can't be read
@@ -49,6 +50,7 @@ __all__ = [
     "DuplicateAgent",
     "InvalidCalendar",
     "InvalidJob",
+    "InvalidProject",
     "InvalidSchedule",
     "InvalidTask",
     "InvalidWorkflow",
@@ -85,6 +87,10 @@ class InvalidWorkflow(Rejected):
 
 class InvalidJob(Rejected):
     """A job has missing or invalid fields. The message names each one and says what to write instead."""
+
+
+class InvalidProject(Rejected):
+    """The id or the settings of a project are invalid."""
 
 
 class InvalidCalendar(Rejected):

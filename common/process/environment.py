@@ -14,7 +14,7 @@ PREFIX = "DTS_"
 HOME = Path(".dts")
 """The directory for the state of `dts up` if DTS_HOME is not set."""
 FILE = "_FILE"
-NON_SETTINGS = frozenset({"DTS_BOOT", "DTS_CLUSTER", "DTS_FAILPOINT", "DTS_JOIN_TOKEN", "DTS_VERSION"})
+NON_SETTINGS = frozenset({"DTS_BOOT", "DTS_CLUSTER", "DTS_FAILPOINT", "DTS_JOIN_TOKEN", "DTS_PROJECT", "DTS_VERSION"})
 """Variables that are not settings. dts marks its own processes with them, or one command or Compose reads them."""
 FROM_KUBERNETES = re.compile(r"_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP|SCTP)|_PORT=\w+://")
 """Variables that Kubernetes sets in each container for a service called dts-…, as NAME=VALUE."""

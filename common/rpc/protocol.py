@@ -31,6 +31,7 @@ REMOTE_ERRORS: tuple[type[DtsError], ...] = (
     errors.InvalidWorkflow,
     errors.InvalidJob,
     errors.InvalidCalendar,
+    errors.InvalidProject,
     InvalidBundle,
     errors.NeedsAdmin,
     errors.NeedsProject,

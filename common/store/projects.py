@@ -20,7 +20,7 @@ class Project:
     max_running: int | None = None
     max_waiting: int | None = None
     since: str = ""
-    """When an earlier project with this id was removed. Runs and records from before that are not this project's."""
+    """When it was added. Runs and records from before that are not this project's."""
 
 
 def read_projects(redis: Redis, keys: Keys) -> dict[str, Project]:

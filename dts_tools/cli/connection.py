@@ -16,7 +16,7 @@ from dts_client.environment import advice_in_task
 from dts_client.errors import NotConnected
 from dts_client.login import Login, with_saved_login
 from dts_tools.cli.api_settings import ENV_FILE, api_login, local_cluster_env, warn_of_settings
-from dts_tools.cli.context_keys import API_URL
+from dts_tools.cli.context_keys import API_URL, PROJECT
 from dts_tools.cli.errors import NoServer, Unreachable
 from dts_tools.output.console import print_note
 
@@ -83,7 +83,8 @@ def open_connection(ctx: click.Context, redis_url: str | None) -> Iterator[Conne
     elif login := _chosen_api(ctx, redis_url):
         from common.service.client.client import Client
 
-        with Client(login.url, login.token, ca=login.ca) as client, _naming_the_login(login.url):
+        project = ctx.meta.get(PROJECT, "")
+        with Client(login.url, login.token, ca=login.ca, project=project) as client, _naming_the_login(login.url):
             yield Connection(client, SystemClock(), client.http)
     else:
         with _store_connection(ctx, redis_url) as place:
@@ -99,8 +100,8 @@ def open_tasks(ctx: click.Context, redis_url: str | None) -> Iterator[TaskConnec
     elif login := _chosen_api(ctx, redis_url):
         from dts_client.http import Http
 
-        clock = SystemClock()
-        with closing(Http(login.url, login.token, clock, login.ca)) as http, _naming_the_login(login.url):
+        clock, project = SystemClock(), ctx.meta.get(PROJECT, "")
+        with closing(Http(login.url, login.token, clock, login.ca, project)) as http, _naming_the_login(login.url):
             yield _api_tasks(http, clock)
     else:
         with _store_connection(ctx, redis_url) as place:
@@ -189,6 +190,7 @@ def backend(ctx: click.Context, redis_url: str | None) -> Iterator[Backend]:
     Tests can set another one in `ctx.obj`. Raises Unavailable if no server is set and none runs here. It sends
     nothing yet.
     """
+    refuse_project(ctx)
     if isinstance(ctx.obj, Backend):
         yield ctx.obj
         return
@@ -210,6 +212,15 @@ def backend(ctx: click.Context, redis_url: str | None) -> Iterator[Backend]:
         )
     finally:
         redis.close()
+
+
+def refuse_project(ctx: click.Context) -> None:
+    """Raise UsageError if a command that does not use the API was given a project, because it would ignore that."""
+    if ctx.meta.get(PROJECT):
+        raise click.UsageError(
+            "--project and DTS_PROJECT need the API of a server, which this command is not using. "
+            "Run `dts login URL` and leave out --redis-url, --data and DTS_REDIS_URL; or leave out the project."
+        )
 
 
 def record_audit(place: Backend, verb: str, ids: Sequence[str]) -> None:

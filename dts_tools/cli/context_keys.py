@@ -2,3 +2,5 @@
 
 API_URL = "dts.api_url"
 """The key for the value of --api-url."""
+PROJECT = "dts.project"
+"""The key for the value of --project or DTS_PROJECT."""

@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
+from common.domain.stage5 import projects
 from common.domain.status import Status
 from common.domain.task_limits import TASK_ID_PATTERN
 from common.domain.text import trimmed
 from dts_client.run_names import RunName
-from dts_tools.cli.context_keys import API_URL
+from dts_tools.cli.context_keys import API_URL, PROJECT
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
@@ -50,6 +51,23 @@ class RunType(TaskIdType):
         return super().convert(value, param, ctx)
 
 
+class ProjectType(click.ParamType):  # type: ignore[type-arg]  # generic only since click 8.4
+    """The id of a project."""
+
+    name = "id"
+
+    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        if not projects.PROJECT_ID.fullmatch(project := trimmed(str(value))):
+            self.fail(f"{value!r} is not the id of a project: up to 24 small letters and digits, first a letter.")
+        return project
+
+    def shell_complete(self, ctx: click.Context, param: click.Parameter, incomplete: str) -> "list[CompletionItem]":
+        from dts_tools.cli.shell_completion import project_ids
+
+        return project_ids(ctx, incomplete)
+
+
+PROJECT_ID = ProjectType()
 TASK_ID = TaskIdType()
 RUN = RunType()
 
@@ -115,13 +133,35 @@ def _store_in_context(ctx: click.Context, _: click.Parameter, value: str | None)
     ctx.meta[API_URL] = value
 
 
-api_option = click.option(
+api_url_option = click.option(
     "--api-url",
     metavar="URL",
     expose_value=False,
     callback=_store_in_context,
     help="Use this API, with the token in DTS_API_TOKEN.  [default: $DTS_API_URL, `dts up`, `dts login`]",
 )
+
+
+def _store_project(ctx: click.Context, param: click.Parameter, values: Sequence[str]) -> None:
+    ctx.meta[PROJECT] = only_once(ctx, param, values) or ""
+
+
+# Only `dts project --help` describes it, because people with one project never need it.
+_project_option = click.option(
+    "--project",
+    type=PROJECT_ID,
+    envvar="DTS_PROJECT",
+    show_envvar=True,
+    multiple=True,
+    hidden=True,
+    expose_value=False,
+    callback=_store_project,
+)
+
+
+def api_option(command: F) -> F:
+    """Add --api-url and --project. The command's connection uses both."""
+    return api_url_option(_project_option(command))
 
 
 def tasks_option(command: F) -> F:

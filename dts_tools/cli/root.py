@@ -36,7 +36,7 @@ SECTIONS = {
     "Jobs": ("run", "job", "approve", "reject", "apply", "secret", "hook"),
     "Run a server": (
         *("server", "service", "status", "silence", "doctor", "agent"),
-        *("login", "whoami", "logout", "token", "backup", "restore", "archive"),
+        *("login", "whoami", "logout", "token", "project", "backup", "restore", "archive"),
     ),
     "Run a stage": ("up", "ps", "env", "fault", "down", "infra"),
 }

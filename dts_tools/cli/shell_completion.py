@@ -30,6 +30,20 @@ def task_ids(ctx: click.Context, incomplete: str) -> "list[CompletionItem]":
     return offered_in_time(ctx, incomplete, offers)
 
 
+def project_ids(ctx: click.Context, incomplete: str) -> "list[CompletionItem]":
+    """Return the ids of the user's projects."""
+
+    def offers() -> list[tuple[str, str]]:
+        from dts_client.team_projects import PATH
+        from dts_tools.cli.connection import open_tasks
+
+        with open_tasks(ctx, None) as place:
+            found = place.api.ask("GET", PATH, query=[("project", "")])["projects"] if place.api else []
+        return [(project["projectId"], "") for project in found]
+
+    return offered_in_time(ctx, incomplete, offers)
+
+
 def offered_in_time(
     ctx: click.Context, incomplete: str, offers: Callable[[], Iterable[tuple[str, str]]]
 ) -> "list[CompletionItem]":

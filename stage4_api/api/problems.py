@@ -9,6 +9,7 @@ from common.domain.errors import (
     DtsError,
     InvalidCalendar,
     InvalidJob,
+    InvalidProject,
     InvalidSchedule,
     InvalidTask,
     InvalidWorkflow,
@@ -80,6 +81,7 @@ LABELS_REFUSED = _kind("LABELS_REFUSED", 409, "The labels of this agent can't be
 AGENT_CONNECTED = _kind("AGENT_CONNECTED", 409, "The agent has a lease, so it can't be declared lost")
 SECRET_IN_USE = _kind("SECRET_IN_USE", 409, "Jobs or schedules use the secret")
 SECRET_REFUSED = _kind("SECRET_REFUSED", 409, "Secrets need a key file and TLS, or there are too many")
+PROJECT_REFUSED = _kind("PROJECT_REFUSED", 409, "The project exists, would break something, or is not empty")
 OPEN_API = _kind("OPEN_API", 409, "This API requires no tokens, so it creates none")
 APPLY_CONFLICT = _kind("APPLY_CONFLICT", 409, "Somebody else is changing the same objects")
 TOO_LARGE = _kind("TOO_LARGE", 413, "The body is too large")
@@ -165,6 +167,7 @@ _REFUSALS: Mapping[type[DtsError], ProblemType] = {
     InvalidWorkflow: INVALID_WORKFLOW,
     InvalidJob: INVALID_JOB,
     InvalidCalendar: INVALID_CALENDAR,
+    InvalidProject: INVALID_BODY,
     InvalidBundle: INVALID_BODY,
     NeedsAdmin: FORBIDDEN,
     NeedsProject: BAD_QUERY,

@@ -22,9 +22,10 @@ def open_target(
     With `create`, a data directory is made if necessary, and `dts up` is not used.
     """
     from common.process.settings import Settings
-    from dts_tools.cli.connection import local_cluster_env, settings_for, warn_of_settings
+    from dts_tools.cli.connection import local_cluster_env, refuse_project, settings_for, warn_of_settings
     from stage5_ops.base.target import directory_target, redis_target
 
+    refuse_project(ctx)
     in_command = ctx.get_parameter_source("redis_url") is ParameterSource.COMMANDLINE
     if data and in_command:
         raise click.UsageError("--data and --redis-url can't be combined: name one store.")

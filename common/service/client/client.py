@@ -21,6 +21,7 @@ from dts_client.artifacts import Artifacts
 from dts_client.calendars import Calendars
 from dts_client.client import LOOK, PATIENCE, Tasks
 from dts_client.clock import Clock, SystemClock
+from dts_client.environment import chosen_project
 from dts_client.fields import Composed, Selection, TaskLike, with_options
 from dts_client.http import Document, Http
 from dts_client.jobs import Jobs
@@ -33,6 +34,7 @@ from dts_client.selections import uploader, with_bundle_ids
 from dts_client.sessions import Sessions
 from dts_client.status import Submitted
 from dts_client.task import document_of
+from dts_client.team_projects import Projects
 from dts_client.times import Duration, Time
 from dts_client.tokens import Tokens
 from dts_client.webhooks import Webhooks
@@ -57,6 +59,7 @@ class Client(
     Approvals,
     LateRuns,
     Problems,
+    Projects,
     Apply,
     Calendars,
     Agents,
@@ -72,11 +75,17 @@ class Client(
     """
 
     def __init__(
-        self, url: str = "", token: str = "", *, ca: str | os.PathLike[str] = "", clock: Clock | None = None
+        self,
+        url: str = "",
+        token: str = "",
+        *,
+        ca: str | os.PathLike[str] = "",
+        clock: Clock | None = None,
+        project: str | None = None,
     ) -> None:
         known = Settings.load(api_url=url or None, api_token=token or None)
         login = with_saved_login(Login(known.api_url, known.api_token, os.fspath(ca or known.api_ca or "")))
-        super().__init__(Http(login.url, login.token, clock or SystemClock(), login.ca))
+        super().__init__(Http(login.url, login.token, clock or SystemClock(), login.ca, chosen_project(project)))
 
     @property
     def http(self) -> Http:

@@ -20,7 +20,7 @@ from stage5_ops.hosting.systemd.systemctl import Systemctl
 from stage5_ops.hosting.systemd.units import HEADER, LOCAL_AGENT, UNTRUSTED, Unit
 
 AGENT_NEEDS = ("DTS_REDIS_URL", "DTS_RPC_SECRET")
-CLIENT_SETTINGS = {"DTS_API_URL", "DTS_API_TOKEN", "DTS_API_TOKEN_FILE", "DTS_API_CA"}
+CLIENT_SETTINGS = {"DTS_API_URL", "DTS_API_TOKEN", "DTS_API_TOKEN_FILE", "DTS_API_CA", "DTS_PROJECT"}
 PROXY_VARIABLES = ("HTTPS_PROXY", "https_proxy")
 NEW_ENVIRONMENT_FILE = """\
 # Settings and secrets of {name}, as NAME=value. `dts docs configuration` lists them.

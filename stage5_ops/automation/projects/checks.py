@@ -1,0 +1,39 @@
+"""Who may change which setting of a project, and to what. Internal."""
+
+from common.domain.errors import InvalidProject, NeedsAdmin
+from common.domain.notify import secrets_of_receivers
+from common.domain.phrases import phrase
+from common.domain.rights import EVERYWHERE, Role
+from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
+from common.domain.stage5.scope import is_admin_of
+from common.store.tasks import TaskStore
+from stage5_ops.access.secrets.store import SecretStore
+from stage5_ops.automation.projects.model import ProjectSettings
+from stage5_ops.automation.projects.store import StoredProject
+from stage5_ops.base.project_refusals import lacks_role
+
+
+def check_change(old: StoredProject, new: ProjectSettings) -> None:
+    """Raise InvalidProject or NeedsAdmin unless the caller may give a project these settings."""
+    owner = old.id if old.exists and old.id != DEFAULT_PROJECT else EVERYWHERE
+    if not is_admin_of(owner):
+        raise lacks_role(Role.ADMIN, owner)
+    before = old.settings
+    same_quotas = new.max_running == before.max_running and new.max_waiting in (before.max_waiting, old.max_waiting)
+    if not same_quotas and not is_admin_of(EVERYWHERE):
+        english = "only an admin of the server can change the quotas maxRunning and maxWaiting; ask one"
+        raise NeedsAdmin(phrase("manage.quotas", english))
+    if new.notify and old.id == DEFAULT_PROJECT:
+        raise InvalidProject(phrase("manage.default", "notify: the receiver of default is the setting DTS_NOTIFY_URL"))
+    for name in secrets_of_receivers(new.notify):
+        if project_of_name(name, [old.id]) != old.id:
+            english = "notify: the secret {0} does not belong to the project {1}; use one like {1}-chat"
+            raise InvalidProject(phrase("manage.foreign-secret", english, name, old.id))
+
+
+def receiver_warnings(store: TaskStore, project: StoredProject) -> list[str]:
+    """Return a warning for each secret that a project's receiver lacks. The project may be added before them."""
+    names = secrets_of_receivers(project.settings.notify)
+    found = SecretStore(store).read(names) if names else {}
+    english = "its messages can't be sent until the secret {0} has the receiver's URL: dts secret set {0} --job '{1}-*'"
+    return [phrase("manage.no-secret", english, name, project.id) for name in names if name not in found]

@@ -1,0 +1,81 @@
+"""ProjectStore: writes the projects that common.store.projects reads. Internal."""
+
+import hashlib
+import json
+from dataclasses import dataclass
+
+from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.status import Answer
+from common.domain.timestamps import from_seconds
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.automation.projects.model import ProjectSettings
+
+USUAL_MAX_WAITING = 100_000
+
+
+@dataclass(frozen=True, slots=True)
+class StoredProject:
+    """A project with the JSON of its entry. That is empty if nothing is stored for it."""
+
+    id: str
+    text: str = ""
+
+    @property
+    def exists(self) -> bool:
+        return bool(self.text) or self.id == DEFAULT_PROJECT
+
+    @property
+    def revision(self) -> str:
+        """It changes with each setting, and is "0" if nothing is stored."""
+        return hashlib.blake2b(self.text.encode(), digest_size=8).hexdigest() if self.text else "0"
+
+    @property
+    def source(self) -> str:
+        """The source of `dts apply` that manages it, or ''."""
+        return str(json.loads(self.text or "{}").get("source", ""))
+
+    @property
+    def max_waiting(self) -> int | None:
+        """The quota that is in force, also if it is the default one."""
+        return int(json.loads(self.text or "{}").get("maxWaiting") or 0) or None
+
+    @property
+    def settings(self) -> ProjectSettings:
+        """The settings that were written, without defaults."""
+        kept = json.loads(self.text or "{}")
+        written = ("notify", "maxRunning") if kept.get("usualMaxWaiting") else ("notify", "maxRunning", "maxWaiting")
+        return ProjectSettings.of({name: kept.get(name) for name in written})
+
+
+class ProjectStore:
+    """Thread-safe; raises Unavailable and Unanswered."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store = store
+
+    def all(self) -> dict[str, StoredProject]:
+        """Return the projects, sorted by id. `default` is among them only if it has settings."""
+        with redis_errors():
+            found = self._store.redis.hgetall(self._store.keys.projects)
+        return {str(name): StoredProject(str(name), str(text)) for name, text in sorted(found.items())}
+
+    def get(self, project_id: str) -> StoredProject:
+        """Return a project, also one that does not exist."""
+        return self.all().get(project_id, StoredProject(project_id))
+
+    def put(self, old: StoredProject, settings: ProjectSettings | None, source: str = "") -> Answer:
+        """Replace a project's settings, or with None remove it. Returns OK, SAME, or CONFLICT if `old` is outdated."""
+        store, entry = self._store, {} if settings is None else self._entry(old, settings, source or old.source)
+        args = [old.id, old.text, json.dumps(entry, sort_keys=True) if entry else ""]
+        scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
+        return Answer(scripts.call("put_project", "", [store.keys.projects], args))
+
+    def _entry(self, old: StoredProject, settings: ProjectSettings, source: str) -> dict[str, object]:
+        since = json.loads(old.text or "{}").get("since") if old.exists else from_seconds(self._store.now())
+        entry = settings.document() | {"since": since, "source": source}
+        if not settings.max_waiting and old.id != DEFAULT_PROJECT:
+            usual = max(1, min(USUAL_MAX_WAITING, self._store.pending_bound // 10))
+            entry |= {"maxWaiting": usual, "usualMaxWaiting": True}
+        return {name: value for name, value in entry.items() if value}

@@ -1,0 +1,1 @@
+"""The operations, routes, commands and pages that manage projects (docs/projects.md)."""

@@ -1,0 +1,170 @@
+"""`dts project add`, `list`, `show`, `set`, `remove`. Internal."""
+
+from collections.abc import Sequence
+from typing import Any
+
+import click
+
+from dts_tools.cli.notify_options import notify_from, notify_options
+from dts_tools.cli.options import PROJECT_ID, F, api_url_option, json_option
+from dts_tools.output.console import print_json, print_note, print_table
+
+_SETTINGS = ("notify", "max-running", "max-waiting")
+
+
+def _settings_options(command: F) -> F:
+    for name, text in (
+        ("--max-waiting", "How many of its tasks may wait.  [default: 100,000, or a tenth of the queue if less]"),
+        ("--max-running", "How many of its tasks may run at once.  [default: no limit]"),
+    ):
+        command = click.option(name, type=click.IntRange(1), metavar="N", help=text)(command)
+    return notify_options(command)
+
+
+@click.group(short_help="Share one server between teams.")
+def project() -> None:
+    """A project owns the jobs, schedules, secrets and calendars whose names begin with its id and a dash, and has its
+    own machines and tokens. If you have several projects, choose one with --project ID or DTS_PROJECT in any other
+    command that uses the API. `dts docs projects` is the manual.
+
+    \b
+    Examples:
+      dts project add billing --notify secret:billing-chat
+      dts token new billing-lead --role admin --project billing
+      dts list --project billing
+    """
+
+
+@project.command(short_help="Add a project.")
+@click.argument("name", metavar="ID", type=PROJECT_ID)
+@_settings_options
+@json_option
+@api_url_option
+@click.pass_context
+def add(ctx: click.Context, /, name: str, as_json: bool, **given: Any) -> None:
+    """Add a project. This needs an admin of the server.
+
+    \b
+    Example:
+      dts project add billing --max-running 20
+
+    \b
+    Exit codes: 0 added · 2 invalid input · 4 refused, or not allowed · 5 no server
+    """
+    from stage5_ops.system.projects.terminal import open_projects, print_project
+
+    settings = _settings(given)
+    with open_projects(ctx) as api:
+        print_project(api.add_project(name, **settings), as_json=as_json)
+
+
+@project.command("list", short_help="List your projects.")
+@json_option
+@api_url_option
+@click.pass_context
+def list_projects(ctx: click.Context, as_json: bool) -> None:
+    """List your projects. In a pipe the columns are: id, maxRunning, maxWaiting, receivers, source.
+
+    \b
+    Example:
+      dts project list --json | jq -r '.projects[].projectId'
+
+    \b
+    Exit codes: 0 listed · 4 not allowed · 5 no server
+    """
+    from stage5_ops.system.projects.terminal import open_projects, print_projects
+
+    with open_projects(ctx) as api:
+        found = list(api.known.values())
+    if as_json:
+        print_json({"projects": found})
+    else:
+        print_projects(found)
+
+
+@project.command(short_help="Show a project's receiver and quotas.")
+@click.argument("name", metavar="ID", type=PROJECT_ID)
+@json_option
+@api_url_option
+@click.pass_context
+def show(ctx: click.Context, name: str, as_json: bool) -> None:
+    """Show the settings of a project. `dts agent list --project ID` shows its machines.
+
+    \b
+    Example:
+      dts project show billing
+
+    \b
+    Exit codes: 0 shown · 3 there is no such project · 4 not allowed · 5 no server
+    """
+    from stage5_ops.system.projects.terminal import open_projects, print_project
+
+    with open_projects(ctx) as api:
+        print_project(api.require(name), as_json=as_json)
+
+
+@project.command("set", short_help="Change a project's receiver or quotas.")
+@click.argument("name", metavar="ID", type=PROJECT_ID)
+@_settings_options
+@click.option("--reset", type=click.Choice(_SETTINGS), multiple=True, help="Give a setting its default (repeatable).")
+@json_option
+@api_url_option
+@click.pass_context
+def set_project(ctx: click.Context, /, name: str, reset: Sequence[str], as_json: bool, **given: Any) -> None:
+    """Change the given settings. A project's admin can change its receiver; quotas need an admin of the server.
+
+    \b
+    Example:
+      dts project set billing --notify mailto:billing@example.com --reset max-running
+
+    \b
+    Exit codes: 0 changed · 2 invalid input · 3 there is no such project · 4 not allowed · 5 no server
+    """
+    from stage5_ops.system.projects.terminal import open_projects, print_project
+
+    settings = _settings(given)
+    for option in reset:
+        if settings.setdefault(option.replace("-", "_"), None):
+            raise click.UsageError(f"--{option} and --reset {option} can't be combined; remove one.")
+    if not settings:
+        raise click.UsageError("give --notify, --max-running, --max-waiting or --reset.")
+    with open_projects(ctx) as api:
+        changed = api.set_project(name, **settings)
+    print_project(changed, as_json=as_json)
+    if changed["source"]:
+        print_note(f"warning: the next `dts apply` will undo this, unless you also change {changed['source']}")
+
+
+@project.command(short_help="Remove an empty project.")
+@click.argument("name", metavar="ID", type=PROJECT_ID)
+@json_option
+@api_url_option
+@click.pass_context
+def remove(ctx: click.Context, name: str, as_json: bool) -> None:
+    """Remove a project that has no definitions, machines, tokens or unfinished runs. A later project with this id does
+    not get its finished runs. This needs an admin of the server.
+
+    \b
+    Example:
+      dts project remove billing
+
+    \b
+    Exit codes: 0 removed · 3 there is no such project · 4 it is not empty, or not allowed · 5 no server
+    """
+    from stage5_ops.system.projects.terminal import open_projects
+
+    with open_projects(ctx) as api:
+        api.remove_project(name)
+    if as_json:
+        print_json({"projectId": name})
+    else:
+        print_table(("project", "answer"), [(name, "removed")])
+
+
+COMMANDS = [project]
+
+
+def _settings(given: dict[str, Any]) -> dict[str, Any]:
+    notify = notify_from(given["notify"], given["notify_on"], given["notify_header"])
+    settings = {"notify": notify, "max_running": given["max_running"], "max_waiting": given["max_waiting"]}
+    return {name: value for name, value in settings.items() if value}

@@ -1,0 +1,68 @@
+"""The requests and the output of `dts project`. Internal."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+
+import click
+
+from dts_client.http import Document, Http, Misdirected, Refused
+from dts_client.team_projects import Projects
+from dts_tools.cli.errors import NotFound
+from dts_tools.output.console import Cell, print_details, print_json, print_note, print_table
+from stage5_ops.base.refusals import WrongInput, open_api
+
+COLUMNS = ("project", "max running", "max waiting", "notify", "source")
+
+
+class ProjectApi(Projects):
+    """The client's requests for projects, on the connection of a command. `known` has the caller's projects."""
+
+    def __init__(self, api: Http) -> None:
+        self._http = api
+        try:
+            self.known = {project["projectId"]: project for project in self.projects()}
+        except Refused as error:
+            if error.status != 404 or isinstance(error, Misdirected):
+                raise
+            raise WrongInput("this server has no projects; they need stage 5 of dts 0.12.0 or newer") from None
+
+    def require(self, name: str) -> Document:
+        """Return a project. Raises NotFound."""
+        if name not in self.known:
+            raise NotFound(f"there is no project {name!r}; `dts project list` shows yours")
+        return self.known[name]
+
+
+@contextmanager
+def open_projects(ctx: click.Context) -> Iterator[ProjectApi]:
+    """Yield the projects of the API that this command uses. Raises a CommandError if there is no API."""
+    with open_api(ctx, "projects need the API of a server") as (_, api):
+        yield ProjectApi(api)
+
+
+def print_projects(projects: Sequence[Document]) -> None:
+    """Print the table of `dts project list`, and the warnings."""
+    print_table(COLUMNS, map(_cells, projects), elastic=["notify"])
+    for project in projects:
+        _print_warnings(project)
+
+
+def print_project(project: Document, *, as_json: bool) -> None:
+    """Print the settings of a project, and its warnings."""
+    if as_json:
+        print_json(project)
+    else:
+        print_details(zip(COLUMNS, _cells(project), strict=True))
+        _print_warnings(project)
+
+
+def _cells(project: Document) -> list[str]:
+    notify = project["notify"] or []
+    receivers = " ".join(receiver["url"] for receiver in (notify if isinstance(notify, list) else [notify]))
+    values = (project["projectId"], project["maxRunning"], project["maxWaiting"], receivers, project["source"])
+    return [str(value or "-") for value in values]
+
+
+def _print_warnings(project: Document) -> None:
+    for warning in project["warnings"]:
+        print_note(Cell("warning:", "yellow"), f"project {project['projectId']}: {warning}")
