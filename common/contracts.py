@@ -11,6 +11,7 @@ from typing import Any, Generic, Protocol, TypeVar
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.messages import Heartbeat, LogUpdate, Order, StatusUpdate
 from common.domain.result import Result
+from common.domain.stage5.projects import Ownership
 from common.domain.task import Task
 from common.domain.term import Term
 
@@ -159,6 +160,10 @@ class Candidate:
     """Why it can't start tasks, as it reported when this object was created; empty if it can."""
     users: frozenset[str] = frozenset()
     """The users that a task may name in `user`."""
+    ownership: Ownership = field(default_factory=Ownership)
+    """Internal. The projects of stage 5 that may use it."""
+    takes_guests: bool = False
+    """Internal. Whether it can keep the tasks of other projects apart from those of its owner."""
 
     @property
     def room(self) -> int:

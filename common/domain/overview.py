@@ -59,6 +59,10 @@ class Agent(TypedDict):
     untrusted: NotRequired[str | None]
     """Its DTS_UNTRUSTED; None if it is gone. Task-managers of 0.5.0 leave it out."""
     labels: dict[str, str] | None
+    project: NotRequired[str]
+    """Its owner."""
+    guests: NotRequired[list[str]]
+    """The projects that have borrowed it. A guest does not see the other guests."""
     load: NotRequired[Load | None]
     """Only in an overview."""
 

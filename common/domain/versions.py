@@ -15,7 +15,7 @@ from operator import itemgetter
 from pydantic.alias_generators import to_camel
 
 from common.domain.notify import NotifyValue, needs_0_3, needs_0_5, needs_0_6, secrets_of_receivers
-from common.domain.stage5.trust import SHARED, WITHHELD
+from common.domain.stage5.trust import REFUSE, SHARED, WITHHELD
 from common.domain.task import CALL, TaskSpec
 from common.domain.workflows.workflow import WorkflowTaskSpec
 
@@ -62,6 +62,8 @@ JOINED_AGENTS, JOBS, ARCHIVE = "joined-agents", "jobs", "archive"
 APPROVAL, HOOK, ALLOW_EMPTY = "approval", "hook", "allowEmpty"
 PROJECTS = "projects"
 """The projects of teams. PROJECT is a Python project."""
+GUESTS = "guests"
+"""An agent lists this among its fields if it keeps the tasks of other projects apart from those of its owner."""
 PARAMS_0_7 = "params-0.7"
 NOTIFY_SECRET = "notify:secret"  # noqa: S105
 STAGE_5_FEATURES = frozenset(
@@ -172,6 +174,11 @@ def fields_lacking(lease: Mapping[str, str]) -> frozenset[str]:
         # All agents of stage 5 use the start gate and leave their results to a task-manager, which is all it needs.
         known.add(MAX_LOST)
     return _NOT_EVERYWHERE - known
+
+
+def takes_guests(lease: Mapping[str, str]) -> bool:
+    """Return whether the agent with this lease can run the tasks of a project to which it is lent."""
+    return "joined" in lease and GUESTS in lease.get("fields", "").split(",") and lease.get("untrusted") != REFUSE
 
 
 def lacks_only_uv(lacking: frozenset[str]) -> bool:

@@ -164,9 +164,10 @@ def latest_decision(task: Task, history: Sequence[Mapping[str, Any]], waiting: s
     return known | (dict(why) if isinstance(why, Mapping) else {"because": CLAIMED_BY_AGENT})
 
 
-def agent_documents(store: "TaskReader") -> list[Agent]:
-    """Return all agents that ever had a lease, sorted by id."""
-    names = store.agents()
+def agent_documents(store: "TaskReader", projects: frozenset[str] | None = None) -> list[Agent]:
+    """Return the agents that ever had a lease, sorted by id: all, or those that these projects of stage 5 may use."""
+    machines = store.ownerships()
+    names = [name for name in store.agents() if machines[name].is_seen_by(projects)]
     leases, shut, led, seen = store.leases(names), store.shut(), store.led(), store.seen_agents()
     return [
         {
@@ -190,6 +191,10 @@ def agent_documents(store: "TaskReader") -> list[Agent]:
             "untrusted": leases[name].get("untrusted", RUN) if leases[name] else None,
             # Without a scheduler, labels have no effect.
             "labels": json_object(leases[name]["labels"]) if led and "labels" in leases[name] else None,
+            "project": machines[name].owner,
+            "guests": [
+                guest for guest in machines[name].guests if projects is None or projects & {guest, machines[name].owner}
+            ],
         }
         for name, held in zip(names, store.held(names), strict=True)
     ]

@@ -96,10 +96,10 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
                     return getattr(self, name)
             raise AttributeError(f"{type(self).__name__} has no operation {name!r}")
 
-    @reads(Role.VIEWER, "GET /api/v1/agents", project=From.SERVER)
+    @reads(Role.VIEWER, "GET /api/v1/agents", project=From.SCOPE)
     def agents(self) -> list[Agent]:
         """Return all agents that ever ran here."""
-        return agent_documents(self._store)
+        return agent_documents(self._store, scope())
 
     @changes(
         "agent.drain", Role.ADMIN, f"POST {AGENT}/drain", project=From.AGENT, check=_known_agent, result=codecs.ANSWER

@@ -1,15 +1,18 @@
 """Reads what the store knows about agents and schedulers. Internal."""
 
 import json
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Any
 
 from redis import Redis
 
 from common.domain.phrases import decode_phrases, with_phrases
+from common.domain.stage5.projects import Ownership
 from common.domain.status import IN_PROGRESS
 from common.store.hold import Hold, read_hold
 from common.store.keys import Keys
+from common.store.projects import read_ownerships
 from common.transports.redis.client import redis_errors
 
 
@@ -42,6 +45,10 @@ class AgentReader:
         with redis_errors():
             found = self._redis.hgetall(self.keys.seen_agents)
         return {str(agent): json.loads(text) for agent, text in found.items()}
+
+    def ownerships(self) -> defaultdict[str, Ownership]:
+        """Return which projects of stage 5 may use each agent. Any name can be looked up."""
+        return defaultdict(Ownership, read_ownerships(self._redis, self.keys))
 
     def led(self) -> bool:
         """Return whether a scheduler has ever led in this store. Schedulers exist from stage 2 on."""

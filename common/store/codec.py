@@ -228,7 +228,7 @@ _ASKED = (
 )
 BRIEF = (
     *("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent"),
-    *("trusted", "withheld", SHARED, *_ASKED),
+    *("trusted", "withheld", SHARED, "project", *_ASKED),
 )
 """The fields that can affect the choice of an agent: all except the task's content and result."""
 
@@ -239,7 +239,7 @@ def decode_brief(task_id: str, values: Sequence[str]) -> Task:
     Tasks with the same requirements share one `spec`, because creating a spec takes longer than everything else here.
     """
     status, attempt, created_at, updated_at, failures, lost, request_id, traceparent = values[:8]
-    trusted, withheld, shared, *requirements = values[8:]
+    trusted, withheld, shared, project, *requirements = values[8:]
     try:
         if not (created_at and updated_at):
             raise ValueError("its times are missing")
@@ -255,9 +255,10 @@ def decode_brief(task_id: str, values: Sequence[str]) -> Task:
             updated_at=updated_at,
             traceparent=traceparent,
             trust=Trust.of({"trusted": trusted, "withheld": withheld, SHARED: shared}),
+            project=project or DEFAULT_PROJECT,
         )
     except (KeyError, ValueError, TypeError, RecursionError):
-        return Task(task_id, TaskSpec(content="unreadable"), Status.PENDING)
+        return Task(task_id, TaskSpec(content="unreadable"), Status.PENDING, project=project or DEFAULT_PROJECT)
     if traceparent:
         remember_trace(task_id, trace_id_of(traceparent))
     return task

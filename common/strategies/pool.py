@@ -7,6 +7,7 @@ from itertools import count
 from typing import Any, NamedTuple
 
 from common.contracts import Candidate
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.task import Task
 from common.domain.versions import fields_used
 
@@ -15,8 +16,8 @@ MOST_VIEWS = 64
 MOST_RULES = 4
 """For how many functions a view caches a `LazyHeap`."""
 
-Requirements = tuple[str, tuple[tuple[str, str], ...], frozenset[str], str]
-"""The requirements of a task: its type, its labels, its fields that some agents don't understand, and its user."""
+Requirements = tuple[str, tuple[tuple[str, str], ...], frozenset[str], str, str]
+"""The requirements of a task: its type, labels, fields that some agents don't understand, user, and project."""
 SLACK = 64
 """How many outdated entries are kept before the heap is cleaned up, even with few candidates."""
 
@@ -99,8 +100,8 @@ class AgentPool:
         for one in sorted(live, key=_id):
             known = former.get(one.agent)
             members[one.agent] = known if known and known.boot == one.boot else one
-            if members[one.agent].labels != one.labels:
-                members[one.agent].labels = one.labels
+            if members[one.agent].labels != one.labels or members[one.agent].ownership != one.ownership:
+                members[one.agent].labels, members[one.agent].ownership = one.labels, one.ownership
                 self._views.clear()
         if list(members.values()) != list(former.values()):
             self._members = members
@@ -203,10 +204,13 @@ class CandidateView:
 
 
 def fits(candidate: Candidate, asked: Requirements) -> bool:
-    """Return whether the agent runs tasks of this type, has the labels and the user, and understands the fields."""
-    # Programs for earlier versions give only the first two or three.
-    parts: tuple[Any, ...] = (*asked, *(frozenset(), "")[len(asked) - 2 :])
-    type_, labels, fields, user = parts
+    """Return whether the agent serves the project and the type, has the labels and the user, and knows the fields."""
+    # Programs for earlier versions give only the first two to four.
+    parts: tuple[Any, ...] = (*asked, *(frozenset(), "", DEFAULT_PROJECT)[len(asked) - 2 :])
+    type_, labels, fields, user, project = parts
+    is_guest = project != candidate.ownership.owner
+    if is_guest and (user or not candidate.takes_guests or project not in candidate.ownership.guests):
+        return False
     if not candidate.lacks.isdisjoint(fields) or (user and user not in candidate.users):
         return False
     return (not candidate.types or type_ in candidate.types) and all(
@@ -216,7 +220,8 @@ def fits(candidate: Candidate, asked: Requirements) -> bool:
 
 def requirements_of(task: Task) -> Requirements:
     """Return the requirements of a task."""
-    return task.spec.type, tuple(task.spec.labels.items()), fields_used(task.spec) | task.trust.kinds, task.spec.user
+    spec = task.spec
+    return spec.type, tuple(spec.labels.items()), fields_used(spec) | task.trust.kinds, spec.user, task.project
 
 
 def _id(candidate: Candidate) -> str:

@@ -6,8 +6,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 
 from common.clock import Clock
 from common.contracts import Candidate, Closing, Info, Registry
+from common.domain.stage5.projects import Ownership
 from common.domain.stage5.trust import kinds_refused
-from common.domain.versions import fields_lacking
+from common.domain.versions import fields_lacking, takes_guests
 from common.domain.workflows.expansion import AGENT_LABEL
 from common.process.service import Service
 
@@ -35,8 +36,19 @@ class LiveAgents(Service):
 
     name = "live"
 
-    def __init__(self, registry: Registry, leases: Leases, clock: Clock, unneeded: Set[str] = frozenset()) -> None:
-        """`unneeded` are fields of tasks that agents of this stage don't have to understand."""
+    def __init__(
+        self,
+        registry: Registry,
+        leases: Leases,
+        clock: Clock,
+        unneeded: Set[str] = frozenset(),
+        ownerships: Callable[[], Mapping[str, Ownership]] = dict,
+    ) -> None:
+        """`unneeded` are fields of tasks that agents of this stage don't have to understand.
+
+        `ownerships` returns which projects of stage 5 may use each agent.
+        """
+        self._ownerships = ownerships
         self._registry, self._leases, self._clock, self._unneeded = registry, leases, clock, unneeded
         self.wakeup: threading.Event = threading.Event()
         self._registered: Mapping[str, Info] = {}
@@ -70,7 +82,11 @@ class LiveAgents(Service):
         registered = [agent for name, info in self._registered.items() if (agent := self._read(name, info))]
         leases = self._leases([agent.agent for agent in registered])
         live = [agent for agent in registered if leases[agent.agent].get("boot") == agent.boot]
+        ownerships = self._ownerships()
         for agent in live:
+            if agent.agent in ownerships:
+                agent.ownership = ownerships[agent.agent]
+            agent.takes_guests = takes_guests(leases[agent.agent])
             agent.lacks = (fields_lacking(leases[agent.agent]) - self._unneeded) | kinds_refused(leases[agent.agent])
             agent.users = frozenset(filter(None, leases[agent.agent].get("users", "").split(",")))
             agent.unready = leases[agent.agent].get("unready", "")

@@ -19,6 +19,7 @@ from pydantic_core import to_json
 from common.clock import Clock
 from common.contracts import Candidate, Strategy
 from common.domain.phrases import Phrase, id_of, phrase, phrases_in, values_of
+from common.domain.stage5.projects import DEFAULT_PROJECT, no_machine
 from common.domain.stage5.trust import KINDS, NOT_TRUSTED
 from common.domain.task import UNPLACEABLE, Task
 from common.domain.versions import SANDBOX, STAGE_5_FIELDS, fields_used, lacks_only_uv
@@ -282,8 +283,10 @@ def explain_no_agent(task: Task, agents: Iterable[Candidate], *, placeable: bool
 
     `placeable` says that the task only waits for a free slot. If it is False, no agent meets the task's requirements.
     """
-    verdicts = [(one.agent, rejection_reason(task, one)) for one in agents]
+    verdicts = [(one.agent, rejection_reason(task, one)) for one in agents if one.ownership.serves(task.project)]
     decision: dict[str, Any] = {"because": _summary(Counter(kind for _, (kind, _) in verdicts), placeable=placeable)}
+    if not verdicts and task.project != DEFAULT_PROJECT:
+        decision["because"] = no_machine(task.project)
     if note:
         decision["because"] = phrase("noted", "{}; {}", decision["because"], note)
     if verdicts:
@@ -304,12 +307,22 @@ def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
             if name in one.labels:
                 return short, phrase("agent.other-label", "has {}={}", name, one.labels[name])
             return short, phrase("agent.no-label", "has no label {}", name)
+    if task.project != one.ownership.owner and (task.spec.user or not one.takes_guests):
+        return _why_no_guest(one)
     if lacks := one.lacks & (fields_used(task.spec) | task.trust.kinds):
         return _why_lacking(lacks)
     if (user := task.spec.user) and user not in one.users:
         short = phrase("agents.user", "don't allow the user {}", user)
         return short, phrase("agent.user", "does not list {} in DTS_USERS", user)
     return _why_no_room(one)
+
+
+def _why_no_guest(lent: Candidate) -> tuple[str, str]:
+    if lent.takes_guests:
+        english = "is borrowed, and a guest can't choose its user; leave `user` out"
+        return phrase("agents.guest-user", "don't let guests choose a user"), phrase("agent.guest-user", english)
+    english = "takes no guests; its owner must install bubblewrap and the newest dts, and not refuse untrusted tasks"
+    return phrase("agents.guests", "don't take guests"), phrase("agent.guests", english)
 
 
 def _why_lacking(lacks: frozenset[str]) -> tuple[str, str]:

@@ -4,6 +4,8 @@ import re
 from collections.abc import Container
 from dataclasses import dataclass
 
+from common.domain.phrases import phrase
+
 DEFAULT_PROJECT = "default"
 """It always exists, and owns everything that no other project owns. Stored data does not name it."""
 PROJECT_ID = re.compile(r"[a-z][a-z0-9]{0,23}")
@@ -24,6 +26,10 @@ class Ownership:
         """Return whether the machine may run the tasks of a project."""
         return project == self.owner or project in self.guests
 
+    def is_seen_by(self, projects: frozenset[str] | None) -> bool:
+        """Return whether one of these projects owns the machine or has borrowed it. None stands for all projects."""
+        return projects is None or any(map(self.serves, projects))
+
 
 def project_fields(project: str) -> list[str]:
     """Return the field and the value with which the hash of a task or workflow records its project."""
@@ -34,3 +40,12 @@ def project_of_name(name: str, projects: Container[str]) -> str:
     """Return which of these projects owns the job, schedule, secret or calendar with this name."""
     prefix, dash, _ = name.partition("-")
     return prefix if dash and prefix in projects else DEFAULT_PROJECT
+
+
+def no_machine(project: str) -> str:
+    """Return why the tasks of a project wait while none of its machines is connected."""
+    english = (
+        "can't be placed: the project {} has no connected machine; its admin can add one with `dts agent token`, "
+        "or borrow one (`dts docs projects`)"
+    )
+    return phrase("machine.none", english, project)

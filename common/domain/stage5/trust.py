@@ -27,6 +27,8 @@ class Trust:
     """Who wrote the definitions that it comes from. Only workflows store that."""
     shared: bool = False
     """Whether it has placeholders for values that it gets at its start (common.store.shared_values)."""
+    guest: bool = False
+    """Whether this attempt runs on a machine of another project. Only the start gate sets it."""
 
     def also_by(self, authors: Iterable[str]) -> "Trust":
         """Return it with more authors. Only those with a token or login count: others can't approve anyway."""
@@ -47,8 +49,9 @@ class Trust:
     def of(cls, fields: Mapping[str, str]) -> "Trust":
         """Read the hash of a task. One of an earlier release is not trusted."""
         trusted = fields.get("trusted") == "1"
-        if fields.get("input") or fields.get("withheld") or fields.get(SHARED):
-            return cls(trusted, fields.get("input", ANY), fields.get("withheld", ""), shared=bool(fields.get(SHARED)))
+        if fields.get("input") or fields.get("withheld") or fields.get(SHARED) or "guest" in fields:
+            shared, guest = bool(fields.get(SHARED)), "guest" in fields
+            return cls(trusted, fields.get("input", ANY), fields.get("withheld", ""), shared=shared, guest=guest)
         return TRUSTED if trusted else UNTRUSTED
 
     @property

@@ -8,7 +8,7 @@
 --         SAME         it is assigned to this boot already
 --         FENCED       the epoch is old, or another boot has the lease
 --         FULL         the agent, or the task's project, has as many tasks as it may have
---         SHUT         the agent is drained or in quarantine, or the system is on hold
+--         SHUT         the agent is drained or in quarantine, the task's project may not use it, or the system is on hold
 --         STALE_STATE  the task is not ready any more, or waits for a limit or for stage 5
 --         TERMINAL     the task has ended, or has just missed its start deadline
 --         NOT_FOUND
@@ -24,6 +24,7 @@ local function look_at(agent, lease, held)
     boot = redis.call('HGET', lease, 'boot'),
     shut = stopped or redis.call('SISMEMBER', KEYS[10], agent) == 1 or quarantined(KEYS[11], agent),
     holds = redis.call('ZCARD', held),
+    projects = redis.call('HGET', space .. 'agents:projects', agent),
   }
   return known[agent]
 end
@@ -33,7 +34,7 @@ local function assign(task, history, lease, held, id, agent, boot, limit, why, w
     return { 'FENCED', 0 }
   end
   local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'taskId', 'startedAt', 'expiresAt', 'waiting', 'limits',
-    'watches', 'unapproved', 'job', 'unresolved', 'group')
+    'watches', 'unapproved', 'job', 'unresolved', 'group', 'project')
   local status, attempt = found[1], tonumber(last_attempt(id, found[5], found[2]))
   if not attempt then
     forget_id(KEYS[9], id)
@@ -52,7 +53,7 @@ local function assign(task, history, lease, held, id, agent, boot, limit, why, w
     return { 'STALE_STATE', attempt }
   elseif given.boot ~= boot then
     return { 'FENCED', attempt }
-  elseif given.shut then
+  elseif given.shut or (given.projects or found[15]) and not stage5.machine_role(given.projects, lease, found[15]) then
     return { 'SHUT', attempt }
   elseif given.holds >= tonumber(limit) or stage5.at_max_running(stage5.project_of_task(id)) then
     return { 'FULL', attempt }

@@ -19,14 +19,15 @@ while #granted <= limit and parked < PARKED_AT_MOST do
   for i = 1, #popped, 2 do
     local id = popped[i]
     local task = KEYS[11] .. id
-    local found = fields(task, 'status', 'attempt', 'taskId', 'startedAt', 'expiresAt', 'limits', 'stage5', 'watches')
+    local found = fields(task, 'status', 'attempt', 'taskId', 'startedAt', 'expiresAt', 'limits', 'stage5', 'watches',
+      'project')
     local attempt = last_attempt(id, found[3], found[2])
     -- The queue is only a hint. Tasks that are not PENDING any more are skipped.
     if not attempt then
       forget_id(KEYS[8], id)
     elseif found[1] == 'PENDING' and too_late(found[4], found[5]) then
       expire(id, task, task .. ':history', found[1], attempt, found[5])
-    elseif found[1] == 'PENDING' and found[7] then
+    elseif found[1] == 'PENDING' and (found[7] or found[9]) then
       stage5.leave_to_its_agents(task, id)
       parked = parked + 1
     elseif found[1] == 'PENDING' and stage5.at_max_running(stage5.project_of_task(id)) then

@@ -4,20 +4,22 @@
 --         then per task: hash, history
 -- ARGV    3 agent  4 boot  5 about how many bytes of steps with values to return; '' for answers without hashes
 --         then per task: id, attempt
--- Returns per task {answer, hash as a flat list}; the hash only with OK and SAME
+-- Returns per task {answer, hash as a flat list}; the hash only with OK and SAME, and with `guest` on a lent machine
 --         OK; SAME: granted to this boot before; FENCED: another boot has the lease or the task; STALE_ATTEMPT;
 --         STALE_STATE: also while stage 5 holds it back; TERMINAL: it has ended, or has just missed its start deadline;
 --         NOT_FOUND; FULL: this answer has no room for it, so ask again
 local agent, boot, room = ARGV[3], ARGV[4], tonumber(ARGV[5])
 local leased = redis.call('HGET', KEYS[8], 'boot') == boot
 local stopped = stage5.on_hold()
+local projects = redis.call('HGET', space .. 'agents:projects', agent)
 local answers = {}
 local k, any_started = 10, false
 
 local function start(task, history, id, attempt)
   local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'startedAt', 'expiresAt', 'onAgentLost', 'watches',
-    'unapproved', 'workflow', 'job')
+    'unapproved', 'workflow', 'job', 'project')
   local status, its_attempt, its_agent, its_boot = found[1], found[2], found[3], found[4]
+  local guest = (projects or found[12]) and stage5.owner_in(projects) ~= (found[12] or 'default')
   if not status then
     return 'NOT_FOUND'
   elseif final[status] then
@@ -29,13 +31,16 @@ local function start(task, history, id, attempt)
   elseif room and room <= 0 then
     return 'FULL'
   elseif status == 'RUNNING' then
-    return 'SAME', found[7], found[10]
+    return 'SAME', found[7], found[10], guest
   elseif stopped or found[9] or status ~= 'SCHEDULED' and status ~= 'DISPATCHED' then
     return 'STALE_STATE'
   elseif too_late(found[5], found[6]) then
     let_go(KEYS[9], id)
     expire(id, task, history, status, attempt, found[6])
     return 'TERMINAL'
+  elseif guest and not stage5.machine_role(projects, KEYS[8], found[12]) then
+    stage5.take_back_from_lender(id, KEYS[9])
+    return 'STALE_STATE'
   end
   if found[11] and stage5.uses_approvals() and stage5.take_back_for_approval(id, KEYS[9]) then
     return 'STALE_STATE'
@@ -48,15 +53,19 @@ local function start(task, history, id, attempt)
   if found[8] then
     wake(id, task, found[8])
   end
-  return 'OK', found[7], found[10]
+  return 'OK', found[7], found[10], guest
 end
 
 for at = 6, #ARGV, 2 do
-  local answer, on_lost, workflow = start(KEYS[k], KEYS[k + 1], ARGV[at], ARGV[at + 1])
+  local answer, on_lost, workflow, guest = start(KEYS[k], KEYS[k + 1], ARGV[at], ARGV[at + 1])
   any_started = any_started or answer == 'OK'
   local with_hash = room and (answer == 'OK' or answer == 'SAME')
   stage5.on_start(KEYS[k], agent, on_lost)
   answers[#answers + 1] = { answer, with_hash and redis.call('HGETALL', KEYS[k]) or {} }
+  if with_hash and guest then
+    table.insert(answers[#answers][2], 'guest')
+    table.insert(answers[#answers][2], '1')
+  end
   if with_hash and workflow then
     room = room - stage5.size_with_values(answers[#answers][2])
   end

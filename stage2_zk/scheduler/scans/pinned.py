@@ -38,15 +38,20 @@ class PinnedTaskScan(Service):
     ) -> None:
         self._store, self._term, self._agents = store, term, agents
         self._clock, self._grace_period = clock, patience
-        self._gone: dict[str, float] = {}
-        """Since when each agent has been away."""
+        self._gone: dict[tuple[str, str], float] = {}
+        """Since when each agent has been away for a project. For one that may not use it, it is always away."""
 
     def step(self) -> float:
         waiting = self._store.unplaceable()
         pinned = [(task, name) for task in waiting if (name := task.spec.labels.get(AGENT_LABEL))]
-        live, now = {one.agent for one in self._agents()}, self._clock.monotonic()
-        self._gone = {name: self._gone.get(name, now) for _, name in pinned if name not in live}
-        late = [(task, name) for task, name in pinned if now - self._gone.get(name, now) >= self._grace_period]
+        live, now = {one.agent: one.ownership for one in self._agents()}, self._clock.monotonic()
+        away = {(name, task.project) for task, name in pinned if not (name in live and live[name].serves(task.project))}
+        self._gone = {pair: self._gone.get(pair, now) for pair in away}
+        late = [
+            (task, name)
+            for task, name in pinned
+            if now - self._gone.get((name, task.project), now) >= self._grace_period
+        ]
         if late:
             abandoned = [(task.task_id, name) for task, name in late]
             answers = self._store.abandon(abandoned, self._term.leader, self._term.epoch)

@@ -16,6 +16,7 @@ class ListedJoinToken(TypedDict):
     createdAt: str
     createdBy: str
     server: NotRequired[bool]
+    project: NotRequired[str]
 
 
 class IssuedJoinToken(ListedJoinToken):
@@ -52,6 +53,7 @@ class EnrolledAgent(TypedDict):
     local: bool
     sharesUser: NotRequired[bool]
     """Whether it is local, and its tasks run as the user of that server."""
+    project: NotRequired[str]
 
 
 class LabelResult(TypedDict):

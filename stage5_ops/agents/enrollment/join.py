@@ -28,6 +28,11 @@ _REFUSALS: dict[str, tuple[ProblemType, str]] = {
         "this machine's credential was revoked; join with an empty data directory, and a token from " + _REUSE,
     ),
     "OTHER_NAME": (NAME_TAKEN, "this machine has joined as {own}; use --id {own}, or another --data directory"),
+    "OTHER_PROJECT": (
+        JOIN_REFUSED,
+        "this machine has joined another project; an admin of the server can move it with `dts agent give`",
+    ),
+    "FOREIGN": (NAME_TAKEN, "the name {agent} is taken; choose another --id"),
     "TAKEN": (
         NAME_TAKEN,
         "an agent named {agent} has joined already; choose another --id. To replace it, run "

@@ -6,6 +6,7 @@ from typing import Any
 
 from redis import Redis
 
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Answer
 from common.domain.timestamps import to_seconds
 from common.store.keys import Keys
@@ -17,6 +18,7 @@ from stage5_ops.agents.enrollment.models import NewJoinToken
 from stage5_ops.agents.enrollment.token_format import ID_LENGTH
 
 MAX_TOKENS = 1000
+"""How many valid tokens each project may have."""
 _KEPT = 86_400
 """For how many seconds a token is still listed after it has expired."""
 
@@ -40,11 +42,14 @@ class JoinTokens:
             stored: Any = self._redis.hgetall(self._keys.server)
         return {"url": stored.get("url", ""), "fingerprint": stored.get("fingerprint", "")}
 
-    def create(self, digest: str, asked: NewJoinToken, by: str) -> tuple[Answer, ListedJoinToken | None]:
+    def create(
+        self, digest: str, asked: NewJoinToken, by: str, project: str = DEFAULT_PROJECT
+    ) -> tuple[Answer, ListedJoinToken | None]:
         """Store a token. Returns OK or SAME with the token, or FULL."""
         token_id, terms = digest[:ID_LENGTH], (json.dumps(asked.labels), asked.seconds, asked.uses, asked.reuse or "")
         arguments = (token_id, digest, *terms, MAX_TOKENS, _KEPT, "serverDigest" if asked.server else "digest")
-        answer, *stored = self._scripts.call("create_join_token", by, [self._keys.tokens], arguments)
+        owner = "" if project == DEFAULT_PROJECT else project
+        answer, *stored = self._scripts.call("create_join_token", by, [self._keys.tokens], (*arguments, owner))
         return Answer(answer), _document(token_id, stored[0], 0) if stored else None
 
     def all(self, now: float) -> list[ListedJoinToken]:
@@ -85,4 +90,5 @@ def _document(token_id: str, text: str, now: float) -> ListedJoinToken:
         "createdAt": stored["createdAt"],
         "createdBy": stored["createdBy"],
         "server": "serverDigest" in stored,
+        "project": stored.get("project", DEFAULT_PROJECT),
     }

@@ -2,8 +2,11 @@
 
 from dataclasses import replace
 
-from common.domain.errors import Rejected
+from common.domain.errors import NeedsProject, Rejected
 from common.domain.phrases import phrase
+from common.domain.rights import EVERYWHERE
+from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.stage5.scope import callers_project, in_scope, is_admin_of, scope
 from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.domain.versions import AGENT_LABELS
@@ -12,6 +15,7 @@ from common.service.audit import Audited
 from common.service.codecs import ANSWER
 from common.service.operations import Document, From, Operations, changes, reads, retry_once
 from common.service.tasks import TaskService
+from common.store.projects import read_projects
 from stage5_ops.agents.enrollment.documents import (
     EnrolledAgent,
     IssuedJoinToken,
@@ -24,7 +28,9 @@ from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.agents.enrollment.join_token_store import MAX_TOKENS, JoinTokens
 from stage5_ops.agents.enrollment.models import MAX_LABELS, LabelChange, NewJoinToken
 from stage5_ops.agents.enrollment.token_format import ID_LENGTH, JoinToken
+from stage5_ops.agents.ownership.store import unknown_project
 from stage5_ops.agents.presence.store import Presence
+from stage5_ops.base.project_refusals import only_for_server
 from stage5_ops.base.store.leases import StoredLease, read_lease
 
 _CREATED = Audited(
@@ -52,23 +58,31 @@ _LABELS_REFUSED = {
 class Enrollment(Operations):
     """The operations on join tokens and joined agents."""
 
-    @reads(Role.ADMIN, "GET /api/v1/join-tokens", project=From.SERVER)
+    @reads(Role.ADMIN, "GET /api/v1/join-tokens", project=From.SCOPE)
     def list_join_tokens(self) -> list[ListedJoinToken]:
         """List the join tokens, without their secrets. A token is listed until a day after it has expired."""
-        return self._join_tokens().all(self._store.now())
+        projects = read_projects(self._store.redis, self._store.keys)
+        return [
+            token
+            for token in self._join_tokens().all(self._store.now())
+            if (project := projects.get(token["project"]))
+            and in_scope(project.id)
+            and token["createdAt"] >= project.since
+        ]
 
-    @changes(_CREATED, Role.ADMIN, "POST /api/v1/join-tokens", project=From.SERVER)
+    @changes(_CREATED, Role.ADMIN, "POST /api/v1/join-tokens", project=From.SCOPE)
     def create_join_token(self, digest: str, asked: Document, by: str) -> JoinTokenCreation:
         """Store the hash of a join token. `asked` has the fields of a NewJoinToken."""
         tokens, user = self._join_tokens(), caller.get().user
-        answer, token = tokens.create(digest, NewJoinToken.model_validate(asked), f"{by}/{user}" if user else by)
+        new = NewJoinToken.model_validate(asked)
+        answer, token = tokens.create(digest, new, f"{by}/{user}" if user else by, self._project_for(new))
         return {"answer": str(answer), "token": token, "server": tokens.server()}
 
-    @changes(
-        "join-token.revoke", Role.ADMIN, "DELETE /api/v1/join-tokens/{tokenId}", project=From.SERVER, result=ANSWER
-    )
+    @changes("join-token.revoke", Role.ADMIN, "DELETE /api/v1/join-tokens/{tokenId}", project=From.SCOPE, result=ANSWER)
     def revoke_join_token(self, token_id: str, by: str) -> Answer:
         """Revoke a join token. Agents that have joined with it stay."""
+        if scope() is not None and all(token["tokenId"] != token_id for token in self.list_join_tokens()):
+            return Answer.NOT_FOUND
         return self._join_tokens().revoke(token_id, by)
 
     @changes(_JOINED, None)
@@ -87,9 +101,10 @@ class Enrollment(Operations):
             return {"answer": answer, "tokenId": token_hash[:ID_LENGTH]}
         return {"answer": answer}
 
-    @reads(Role.VIEWER, "GET /api/v1/joined-agents", project=From.SERVER, fresh=1.0)
+    @reads(Role.VIEWER, "GET /api/v1/joined-agents", project=From.SCOPE, fresh=1.0)
     def list_joined_agents(self) -> list[EnrolledAgent]:
         """List the agents that have joined, also those that are revoked or have never run."""
+        machines = self._store.ownerships()
         return [
             {
                 "agent": one.agent,
@@ -98,8 +113,10 @@ class Enrollment(Operations):
                 "revokedAt": one.revoked_at or None,
                 "local": not one.token,
                 "sharesUser": one.shares_user,
+                "project": machines[one.agent].owner,
             }
             for one in self._identities().all()
+            if machines[one.agent].is_seen_by(scope())
         ]
 
     @changes("agent.revoke", Role.ADMIN, "POST /api/v1/agents/{agent}/revoke", project=From.AGENT, result=ANSWER)
@@ -121,6 +138,20 @@ class Enrollment(Operations):
             return {"answer": str(error), "labels": None}
         answer, found = self._identities().label(agent, LabelChange.model_validate(change), by)
         return {"answer": answer, "labels": dict(sorted(found.labels.items())) if found else None}
+
+    def _project_for(self, token: NewJoinToken) -> str:
+        """Return the owner of the machines that join with a new token. Raises NeedsAdmin and NeedsProject."""
+        if token.server:
+            if scope() is not None and not is_admin_of(EVERYWHERE):
+                raise only_for_server(Role.ADMIN)
+            return DEFAULT_PROJECT
+        project = callers_project()
+        if project not in read_projects(self._store.redis, self._store.keys):
+            raise NeedsProject(unknown_project(project))
+        if token.reuse and self._store.ownerships()[token.reuse].owner != project:
+            english = "a token reuses only names of its own project, and {} has no machine {}; see `dts agent list`"
+            raise NeedsProject(phrase("machine.reuse", english, project, token.reuse))
+        return project
 
     def _join_tokens(self) -> JoinTokens:
         return JoinTokens(self._store.redis, self._store.keys)

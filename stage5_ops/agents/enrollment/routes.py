@@ -2,6 +2,7 @@
 
 from typing import Literal
 
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, LABELS_REFUSED, NOT_FOUND, TOKEN_REFUSED, Problem
 from stage4_api.api.requests import json_body
@@ -25,6 +26,7 @@ class JoinTokenFields(ApiModel):
     created_at: str
     created_by: str
     server: bool = False
+    project: str = DEFAULT_PROJECT
 
 
 class CreatedJoinToken(JoinTokenFields):
@@ -54,6 +56,7 @@ class JoinedAgent(ApiModel):
     joined_at: str
     revoked_at: str | None
     local: bool
+    project: str = DEFAULT_PROJECT
 
 
 class JoinedAgentList(ApiModel):

@@ -17,7 +17,7 @@ from common.domain.output import as_text
 from common.domain.result import Reason, Result, TerminationProof
 from common.domain.stage5.job_run import GRANTED_VARIABLES
 from common.domain.stage5.run_warnings import LONGEST
-from common.domain.stage5.trust import TRUSTED, UNTRUSTED
+from common.domain.stage5.trust import TRUSTED, UNTRUSTED, Trust
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from common.domain.text import UNSAFE
@@ -61,6 +61,7 @@ def task_to_wire(task: Task) -> dict[str, Any]:
         **{alias: spec[name] for alias, name in _SPEC.items()},
         **{alias: value for alias, name in _STATE.items() if (value := getattr(task, name)) != ""},
         "trusted": task.trust.trusted,
+        **({"guest": task.project, "trusted": False, "sandbox": True} if task.trust.guest else {}),
         **({GRANTED_VARIABLES: task.run_variables} if task.run_variables else {}),
     }
 
@@ -71,6 +72,8 @@ def task_from_wire(document: Mapping[str, Any], agent: str, boot: str) -> Task:
     state = {name: document[alias] for alias, name in _STATE.items() if alias in document}
     state["run_variables"] = document.get(GRANTED_VARIABLES, {})
     state["trust"] = TRUSTED if document.get("trusted") is True else UNTRUSTED
+    if guest := document.get("guest"):
+        state |= {"project": guest, "trust": Trust(guest=True)}
     task = Task(document["taskId"], TaskSpec.trusted(spec), Status.RUNNING, document["attempt"], agent, boot, **state)
     if task.traceparent:
         remember_trace(task.task_id, trace_id_of(task.traceparent))

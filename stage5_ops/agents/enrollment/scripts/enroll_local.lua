@@ -12,7 +12,8 @@ end
 local held_by = redis.call('HGET', KEYS[8], agent)
 if held_by and held_by ~= credential then
   local owner = cjson.decode(redis.call('HGET', KEYS[9], held_by) or '{}')
-  if owner.token ~= '' and (not owner.revokedAt or redis.call('EXISTS', KEYS[12], KEYS[13]) > 0) then
+  if owner.token ~= '' and (not owner.revokedAt or redis.call('EXISTS', KEYS[12], KEYS[13]) > 0)
+    or owner_in(redis.call('HGET', space .. 'agents:projects', agent)) ~= 'default' then
     return { 'TAKEN' }
   end
   owner.revokedAt = owner.revokedAt or stamp
@@ -21,6 +22,7 @@ end
 if identity.agent and identity.agent ~= agent then
   -- The server's machine has a new name.
   redis.call('HDEL', KEYS[8], identity.agent)
+  set_ownership(identity.agent, 'default', {}, {})
 end
 -- A restart changes nothing, so it also works while Redis is full.
 if held_by == credential and not identity.retired and identity.labels == ARGV[5]

@@ -8,17 +8,24 @@
 --         {UNKNOWN}, {REVOKED}, {USED}, {EXPIRED}: the token is; {RESERVED}: the token is for another name
 --         {TAKEN}, {TAKEN_DIRECT}, {TAKEN_REVOKED}: the name is; {BUSY}: its last owner still has a lease or tasks
 --         {HAS_SECRET}: a secret is limited to this name; {RUNNING}: its labels would change while it has a lease
+--         {FOREIGN}: the name is taken outside the token's project; {OTHER_PROJECT}: the credential has another owner
 local agent, credential = ARGV[3], ARGV[4]
 local token = cjson.decode(redis.call('HGET', KEYS[10], ARGV[5]) or '{}')
+local project, its_project = token.project or 'default', owner_in(redis.call('HGET', space .. 'agents:projects', agent))
+if token.project then
+  -- The tokens of a removed project don't work for a later one with the same id.
+  local settings = redis.call('HGET', space .. 'projects:all', project)
+  token = settings and token.createdAt >= (decoded(settings).since or '') and token or {}
+end
 
-local function changes_labels(identity)
+local function changes_identity(identity)
   -- A server's own agent has no token; its labels are a setting. The token with which an agent has joined does not undo
   -- `dts agent label`: a container repeats its join at each start.
   if token.digest ~= ARGV[6] or identity.token == '' or identity.token == ARGV[5] then
     return false
   end
   local old, new = cjson.decode(identity.labels), cjson.decode(token.labels)
-  return next(new) ~= nil and not same_labels(old, new)
+  return project ~= its_project or next(new) ~= nil and not same_labels(old, new)
 end
 
 local function enroll()
@@ -27,6 +34,11 @@ local function enroll()
   redis.call('HSET', KEYS[10], ARGV[5], cjson.encode(token))
   redis.call('HSET', KEYS[9], credential, identity)
   redis.call('HSET', KEYS[8], agent, credential)
+  if project == its_project then
+    ask_guests_again(agent)
+  else
+    set_ownership(agent, project, {}, {})
+  end
   return { 'OK', identity }
 end
 
@@ -37,7 +49,7 @@ if before then
     return { 'CREDENTIAL_REVOKED' }
   elseif identity.agent ~= agent then
     return { 'OTHER_NAME', before }
-  elseif not changes_labels(identity) then
+  elseif not changes_identity(identity) then
     return { 'SAME', before }
   end
 end
@@ -52,6 +64,8 @@ elseif token.expiresAt <= stamp then
   return { 'EXPIRED' }
 elseif token.reuse and token.reuse ~= agent then
   return { 'RESERVED' }
+elseif before and project ~= its_project then
+  return { 'OTHER_PROJECT' }
 elseif before then
   -- Schedulers read the labels from the lease, which would keep the old ones.
   return redis.call('EXISTS', KEYS[12]) == 1 and { 'RUNNING' } or enroll()
@@ -61,11 +75,14 @@ local owner = redis.call('HGET', KEYS[8], agent)
 owner = owner and cjson.decode(redis.call('HGET', KEYS[9], owner) or '{}')
 -- While attempts of the last owner may still run, a new one could report them, or claim that they have ended.
 local busy = redis.call('EXISTS', KEYS[12], KEYS[13]) > 0
-if owner and not owner.revokedAt then
+local known = busy or redis.call('SISMEMBER', KEYS[11], agent) == 1
+if project ~= its_project and (owner or known or token.reuse) then
+  return { 'FOREIGN' }
+elseif owner and not owner.revokedAt then
   return { 'TAKEN' }
 elseif not token.reuse and owner then
   return { 'TAKEN_REVOKED' }
-elseif not token.reuse and (busy or redis.call('SISMEMBER', KEYS[11], agent) == 1) then
+elseif not token.reuse and known then
   return { 'TAKEN_DIRECT' }
 elseif busy then
   return { 'BUSY' }
@@ -73,7 +90,7 @@ end
 -- Version 0.5.0 let a secret be limited to a free name, and a server's own agent frees its name when it gets another.
 for _, secret in ipairs(token.reuse and {} or redis.call('HVALS', KEYS[15])) do
   if string.find(secret, '"dts.agent":"' .. agent .. '"', 1, true) then
-    return { 'HAS_SECRET' }
+    return { token.project and 'FOREIGN' or 'HAS_SECRET' }
   end
 end
 

@@ -19,6 +19,7 @@ local labels, changed, count = decoded(identity.labels), false, 0
 for name, value in pairs(decoded(ARGV[4])) do
   changed, labels[name] = changed or labels[name] ~= value, value
 end
+local gains = changed
 for _, name in ipairs(decoded(ARGV[5])) do
   changed, labels[name] = changed or labels[name] ~= nil, nil
 end
@@ -40,6 +41,9 @@ end
 local text = count > 0 and cjson.encode(labels) or '{}'
 local after = with_member(before, 'labels', text)
 redis.call('HSET', KEYS[9], credential, after)
+if gains then
+  ask_guests_again(agent)
+end
 local joined, info = unpack(fields(KEYS[12], 'joined', 'info'), 1, 2)
 if joined then
   redis.call('HSET', KEYS[12], 'labels', text, 'info', with_member(info, 'labels', labels))

@@ -31,7 +31,9 @@ class JoinedScheduling:
 
     def live(self) -> LiveAgents:
         """Return the list of live agents of both kinds, for one term."""
-        return LiveAgents(self._registry, self._registry.leases, self._resources.clock, STORED_BY_AGENT)
+        return LiveAgents(
+            self._registry, self._registry.leases, self._resources.clock, STORED_BY_AGENT, self._store.ownerships
+        )
 
     def heartbeats(self, term: Term) -> HeartbeatsWithJoined:
         """Return the reader of heartbeats, for one term."""

@@ -1,0 +1,62 @@
+-- The owners and guests of machines (common/domain/stage5/projects.py). `stored` is an entry of agents:projects.
+
+-- Returns the owner of a machine.
+local function owner_in(stored)
+  return decoded(stored).owner or 'default'
+end
+
+-- Returns 'owner' or 'guest' if the agent with this lease may run the tasks of a project, and otherwise a false value.
+local function machine_role(stored, lease, project)
+  local joined, known = unpack(fields(lease, 'joined', 'fields'), 1, 2)
+  project = project or 'default'
+  if project == owner_in(stored) then
+    -- A very old direct agent can take a lease under the name of a joined one.
+    return (joined or project == 'default') and 'owner'
+  end
+  for _, guest in ipairs(decoded(stored).guests or {}) do
+    if guest == project then
+      return joined and string.find(',' .. (known or '') .. ',', ',guests,', 1, true) and 'guest'
+    end
+  end
+end
+
+-- Returns an assigned task to the queue, because the loan of its machine has ended.
+local function take_back_from_lender(id, held)
+  local task = space .. 'task:' .. id
+  local status, attempt, agent, boot, watches, cancelled, priority =
+    unpack(fields(task, 'status', 'attempt', 'agent', 'boot', 'watches', 'cancelRequested', 'priority'), 1, 7)
+  if cancelled == '1' then
+    -- `requeue` ends it.
+    return
+  end
+  move(id, task, status, 'PENDING')
+  let_go(held, id)
+  redis.call('RPUSH', task .. ':history',
+    entry('requeue', status, 'PENDING', attempt, ',"reason":"HANDED_BACK"' .. where_of(agent, boot)))
+  ready(space .. 'queue:pending', space .. 'bell:pending', id, priority)
+  settle(task, id, 'PENDING')
+  if watches then
+    wake(id, task, watches)
+  end
+end
+
+-- Stores who may use a machine. Empty lists are left out, because cjson would write them as objects.
+local function set_ownership(agent, owner, guests, offered)
+  if owner == 'default' and #guests + #offered == 0 then
+    return redis.call('HDEL', space .. 'agents:projects', agent)
+  end
+  redis.call('HSET', space .. 'agents:projects', agent,
+    cjson.encode({ owner = owner, guests = guests[1] and guests, offered = offered[1] and offered }))
+end
+
+-- Turns the loans of a machine back into offers. With new labels, it would get tasks and secrets of its guests that
+-- they have not agreed to.
+local function ask_guests_again(agent)
+  local machine = decoded(redis.call('HGET', space .. 'agents:projects', agent))
+  if machine.guests then
+    for _, project in ipairs(machine.offered or {}) do
+      table.insert(machine.guests, project)
+    end
+    set_ownership(agent, machine.owner, {}, machine.guests)
+  end
+end

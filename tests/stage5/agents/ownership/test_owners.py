@@ -1,0 +1,100 @@
+"""A machine has one owner, and runs only its tasks."""
+
+import pytest
+
+from common.domain.errors import NeedsAdmin, NeedsProject, Rejected
+from common.domain.stage5.projects import Ownership
+from common.store.leases import Leases
+from stage5_ops.agents.enrollment import join_token_store
+from stage5_ops.agents.enrollment.operations import Enrollment, TooManyTokens
+from tests.stage5.agents.gateway.rig import Agent
+from tests.stage5.agents.ownership.conftest import Teams, start
+from tests.stage5.projects import add_projects
+
+
+def test_tasks_go_only_to_the_machines_of_their_project(teams: Teams) -> None:
+    db1, old1 = teams.machine("db1", "billing", project="shop", owner="shop"), teams.machine("old1", "default")
+    for project in ("billing", "shop", "default"):
+        teams.submit(project, project, labels={"role": "db"})
+    teams.submit("pinned", "billing", labels={"dts.agent": "elsewhere"})
+    placed = teams.placed()
+    assert (placed["billing"], placed["default"]) == ("db1", "old1")
+    assert "shop has no connected machine; its admin can add one with `dts agent token`" in placed["shop"]
+    assert "db1" not in placed["shop"]
+    assert "old1" not in placed["shop"] + placed["pinned"]
+    assert [teams.assign("shop", db1), teams.assign("default", db1), teams.assign("billing", old1)] == ["SHUT"] * 3
+    assert teams.assign("billing", db1) == "OK"
+    task = start(db1, "billing")["task"]
+    assert (task["trusted"], task["sandbox"], "guest" in task) == (True, False, False)
+
+
+def test_the_agent_of_stage_1_leaves_the_tasks_of_projects(teams: Teams) -> None:
+    Leases(teams.redis, teams.store.keys).take("direct", "boot", 60, {})
+    teams.submit("theirs", "billing")
+    teams.submit("ours", "default")
+    assert [task.task_id for task in teams.store.claim("direct", "boot", 5) or ()] == ["ours"]
+
+
+def test_a_project_has_only_its_own_join_tokens(teams: Teams, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(join_token_store, "MAX_TOKENS", 1)
+    teams.token("billing")
+    with pytest.raises(TooManyTokens):
+        teams.token("billing")
+    teams.token("shop")
+    billing, shop = Enrollment.on(teams.admin("billing")), Enrollment.on(teams.admin("shop"))
+    (token,) = billing.list_join_tokens()
+    assert shop.revoke_join_token(token["tokenId"], "test") == "NOT_FOUND"
+    assert billing.revoke_join_token(token["tokenId"], "test") == "OK"
+    with pytest.raises(NeedsAdmin, match="whole server"):
+        teams.token("billing", server=True)
+
+
+def test_the_join_token_of_a_removed_project_never_works_again(teams: Teams) -> None:
+    token = teams.token("billing")
+    teams.redis.hdel(teams.store.keys.projects, "billing")
+    assert teams.join(Agent(teams, "db1"), token) == "UNKNOWN"
+    add_projects(teams.store, "billing", since="2999-01-01T00:00:00.000Z")
+    assert teams.join(Agent(teams, "db1"), token) == "UNKNOWN"
+    assert Enrollment.on(teams.admin("billing")).list_join_tokens() == []
+
+
+def test_a_foreign_name_is_only_taken_and_cannot_be_reused(teams: Teams) -> None:
+    live = teams.machine("live", "billing")
+    teams.machine("revoked", "billing").ask("release")
+    teams.identities.revoke("revoked", "test")
+    teams.redis.sadd(teams.store.keys.known_agents, "direct")
+    token, names = teams.token("shop"), ("live", "revoked", "direct")
+    assert {teams.join(Agent(teams, name), token) for name in names} == {"FOREIGN"}
+    assert teams.join(live, token) == "OTHER_PROJECT"
+    for name in (*names, "free"):
+        with pytest.raises(NeedsProject, match=f"shop has no machine {name}"):
+            teams.token("shop", reuse=name)
+    earlier = teams.token("billing", reuse="revoked")
+    teams.machines.give("revoked", "shop", "test")
+    assert teams.join(Agent(teams, "revoked"), earlier) == "FOREIGN"
+    assert teams.join(Agent(teams, "revoked"), teams.token("shop", reuse="revoked")) == "OK"
+
+
+def test_only_an_idle_joined_machine_is_given_away_and_its_loans_end(teams: Teams) -> None:
+    db1 = teams.machine("db1", "default", "web")
+    attempt = db1.running("old")
+    teams.agent("own")
+    teams.redis.sadd(teams.store.keys.known_agents, "direct")
+    for name, why in {"db1": "has tasks", "own": "server's own", "direct": "direct agent", "x": "no joined"}.items():
+        assert why in teams.machines.why_not_given(name)
+        with pytest.raises(Rejected, match=why):
+            teams.machines.give(name, "billing", "test")
+    db1.end(attempt)
+    teams.submit("new", "billing")
+    assert "no connected machine" in teams.placed()["new"]
+    teams.machines.give("db1", "billing", "test")
+    assert (teams.placed(), teams.store.ownerships()) == ({"new": "db1"}, {"db1": Ownership("billing")})
+
+
+def test_a_removed_project_leaves_no_loan_and_no_name(teams: Teams) -> None:
+    teams.machine("db1", "billing", "shop")
+    teams.machine("shop1", "shop")
+    assert teams.machines.owned_by("shop") == ["shop1"]
+    teams.identities.revoke("shop1", "test")
+    teams.machines.forget_project("shop")
+    assert teams.store.ownerships() == {"db1": Ownership("billing")}
