@@ -5,5 +5,6 @@ KEYS = {
     "bundles:used": ("zset", "ids of bundles, by when they were last uploaded, admitted or found in use (ms)"),
     "bundles:trash": ("zset", "names of objects of deleted or replaced bundles, by since when (ms)"),
     "bundles:lost": ("set", "names of objects of bundles that the archive should have, but lacks"),
+    "bundles:owners": ("hash", "id of a bundle -> the projects that may use it, unless that is only default"),
 }
 """The type and content of each key, in the order in which the scripts get them."""

@@ -7,6 +7,7 @@ from functools import cached_property
 from typing import Any
 
 from common.domain.errors import BadSetting
+from common.domain.stage5.scope import scope
 from common.process.tokens import Role
 from common.service.codecs import BYTES
 from common.service.operations import From, Operations, changes, reads
@@ -17,6 +18,7 @@ from stage5_ops.history.archive.store.binding import bound_id
 from stage5_ops.history.bundles.admission import NO_ARCHIVE
 from stage5_ops.history.bundles.documents import Bundle, BundleFile, BundleProgress
 from stage5_ops.history.bundles.downloads import BundleDownloads
+from stage5_ops.history.bundles.ownership import may_read
 from stage5_ops.history.bundles.store import BundleIndex
 from stage5_ops.history.bundles.uploads import BundleUploads, Upload
 
@@ -26,7 +28,7 @@ PATH = "/api/v1/bundles/{bundleId}"
 class Bundles(Operations):
     """A bundle never changes. Its upload is not audited; the definition or task that names it is."""
 
-    @reads(Role.VIEWER, f"GET {PATH}", project=From.SERVER)
+    @reads(Role.VIEWER, f"GET {PATH}", project=From.SCOPE)
     def bundle(self, bundle_id: str) -> Bundle | None:
         """List the files of a bundle.
 
@@ -40,12 +42,13 @@ class Bundles(Operations):
         ]
         return {"bundleId": bundle_id, "size": sum(file["size"] for file in files), "files": files}
 
-    @reads(Role.VIEWER, project=From.SERVER, result=BYTES)
+    @reads(Role.VIEWER, project=From.SCOPE, result=BYTES)
     def bundle_data(self, bundle_id: str, offset: int) -> bytes:
         """Return a piece of a packed bundle, for `read_file`. Empty if there is none."""
-        return self._downloads.piece(bundle_id, offset)[0]
+        downloads = self._downloads
+        return downloads.piece(bundle_id, offset)[0] if may_read(BundleIndex(self._store), bundle_id, scope()) else b""
 
-    @changes(None, Role.OPERATOR, f"POST {PATH}/pieces", project=From.SERVER, forms={"data": BYTES})
+    @changes(None, Role.OPERATOR, f"POST {PATH}/pieces", project=From.SCOPE, forms={"data": BYTES})
     def put_bundle_piece(
         self, bundle_id: str, packed_sha256: str, packed_size: int, offset: int, data: bytes
     ) -> BundleProgress:
@@ -53,7 +56,7 @@ class Bundles(Operations):
 
         Raises InvalidBundle.
         """
-        following = self._uploads.append(Upload(bundle_id, packed_sha256, packed_size), offset, data)
+        following = self._uploads.append(Upload(bundle_id, packed_sha256, packed_size, scope()), offset, data)
         return {"done": following == packed_size, "offset": following}
 
     @cached_property

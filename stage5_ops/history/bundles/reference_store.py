@@ -26,16 +26,22 @@ def named_in_store(store: TaskStore) -> Iterator[list[str]]:
 
     Definitions come first, because a run can outlive the definition that has just started it.
     """
-    keys, jobs = store.keys, JobKeys(store.keys)
+    keys = store.keys
     with redis_errors():
-        for job_id in store.redis.sscan_iter(jobs.all, count=BATCH):
-            yield _ids_in(str(store.redis.hget(jobs.job(job_id), JobHash.spec_json.name)))
-            yield [found for _, text in store.redis.hscan_iter(jobs.revisions(job_id)) for found in _ids_in(text)]
+        yield from _named_by_jobs(store)
         for source in (
             (keys.schedules, keys.schedule, StoredSchedule.spec_json),
             (keys.all, keys.task, StoredTask.files),
         ):
             yield from (_ids_in(" ".join(batch.values())) for batch in _field_of_each(store, *source))
+
+
+def named_with_prefix(store: TaskStore, prefix: str) -> Iterator[list[str]]:
+    """Yield the bundles of the revisions and schedules whose ids begin with a prefix, a little at a time."""
+    with redis_errors():
+        yield from _named_by_jobs(store, f"{prefix}*")
+        for batch in _field_of_each(store, store.keys.schedules, store.keys.schedule, StoredSchedule.spec_json):
+            yield _ids_in(" ".join(spec for name, spec in batch.items() if name.startswith(prefix)))
 
 
 def definitions_with(store: TaskStore, bundle_ids: set[str]) -> tuple[list[str], list[str]]:
@@ -48,6 +54,13 @@ def definitions_with(store: TaskStore, bundle_ids: set[str]) -> tuple[list[str],
         batches = _field_of_each(store, store.keys.schedules, store.keys.schedule, StoredSchedule.spec_json)
         schedules = {name: spec for batch in batches for name, spec in batch.items()}
     return naming(field_of_jobs(store, JobHash.spec_json)), naming(schedules)
+
+
+def _named_by_jobs(store: TaskStore, pattern: str | None = None) -> Iterator[list[str]]:
+    jobs = JobKeys(store.keys)
+    for job_id in store.redis.sscan_iter(jobs.all, pattern, BATCH):
+        yield _ids_in(str(store.redis.hget(jobs.job(job_id), JobHash.spec_json.name)))
+        yield [found for _, text in store.redis.hscan_iter(jobs.revisions(job_id)) for found in _ids_in(text)]
 
 
 def _field_of_each(

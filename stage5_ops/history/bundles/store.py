@@ -5,6 +5,7 @@ import secrets
 from collections.abc import Collection
 from typing import NamedTuple, Self
 
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
@@ -41,7 +42,7 @@ class BundleIndex:
     def __init__(self, store: TaskStore) -> None:
         self._redis, self._scripts = store.redis, Scripts(store.redis, store.keys, f"{__package__}.scripts")
         self._keys = [store.keys.namespace + name for name in KEYS]
-        self._stored, self._used, self._trash, self._lost = self._keys
+        self._stored, self._used, self._trash, self._lost, self._owners = self._keys
 
     def get(self, bundle_id: str) -> BundleObject | None:
         with redis_errors():
@@ -58,7 +59,25 @@ class BundleIndex:
 
     def renew(self, bundle_ids: Collection[str]) -> list[str]:
         """Keep these bundles for another grace time. Returns those that are not stored."""
-        return list(self._scripts.call("renew", "", self._keys, sorted(bundle_ids))) if bundle_ids else []
+        return self.claim(bundle_ids, "")
+
+    def claim(self, bundle_ids: Collection[str], owner: str, only_of: Collection[str] = ()) -> list[str]:
+        """Like `renew`, and add an owner. With `only_of`, a bundle without one of those owners counts as not stored."""
+        args = [owner, " ".join(only_of), *sorted(bundle_ids)]
+        return list(self._scripts.call("renew", "", self._keys, args)) if bundle_ids else []
+
+    def owners(self, bundle_id: str) -> list[str]:
+        """Return the owners of a bundle; see ownership.py."""
+        with redis_errors():
+            owners = self._redis.hget(self._owners, bundle_id)
+        return [DEFAULT_PROJECT] if owners is None else str(owners).split()
+
+    def disown(self, project: str) -> None:
+        """Take all bundles from a project."""
+        with redis_errors():
+            for bundle_id, owners in self._redis.hscan_iter(self._owners, count=1000):
+                if project in owners:
+                    self._scripts.call("disown", "", self._keys, [bundle_id, project])
 
     def unused_since(self, time: int) -> set[str]:
         with redis_errors():

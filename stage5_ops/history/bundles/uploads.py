@@ -13,6 +13,7 @@ from stage5_ops.base.agent_api.artifact_protocol import PIECE
 from stage5_ops.history.archive.objects import MissingObject, ObjectStore
 from stage5_ops.history.archive.objects.names import UPLOADS
 from stage5_ops.history.archive.reading.guard import Guard
+from stage5_ops.history.bundles.ownership import may_read, owner_for
 from stage5_ops.history.bundles.store import BundleIndex, BundleObject
 
 
@@ -23,6 +24,8 @@ class Upload:
     bundle_id: str
     sha256: str
     size: int
+    projects: frozenset[str] | None = None
+    """Those of its sender; None for the whole server."""
 
     def __post_init__(self) -> None:
         if not (re.fullmatch(ID, self.bundle_id) and re.fullmatch(ID, f"sha256:{self.sha256}")):
@@ -33,7 +36,11 @@ class Upload:
     @property
     def prefix(self) -> str:
         """Of its pieces. Two clients may pack the same files differently, and their pieces must not mix."""
-        return f"{UPLOADS}{self.bundle_id.removeprefix('sha256:')}-{self.sha256}-{self.size}/"
+        # With the pieces of another project, the last one would be enough to get its files.
+        sender = (
+            "" if self.projects is None else f"-{hashlib.sha256(owner_for(self.projects).encode()).hexdigest()[:32]}"
+        )
+        return f"{UPLOADS}{self.bundle_id.removeprefix('sha256:')}-{self.sha256}-{self.size}{sender}/"
 
 
 def is_intact(objects: ObjectStore, stored: BundleObject) -> bool:
@@ -53,7 +60,7 @@ class BundleUploads:
 
     def append(self, upload: Upload, offset: int, data: bytes) -> int:
         """Store a piece if it is the next one. Returns the next offset, or the upload's size if it is complete."""
-        if self._is_stored(upload.bundle_id):
+        if may_read(self._index, upload.bundle_id, upload.projects) and self._claim_stored(upload):
             return upload.size
         expected = self._next_offset(upload)
         if not data or offset != expected:
@@ -72,9 +79,10 @@ class BundleUploads:
         self._finish(upload, packed)
         return upload.size
 
-    def _is_stored(self, bundle_id: str) -> bool:
-        """A lost or damaged bundle is not, so that sending its files again repairs it."""
-        if self._index.renew([bundle_id]) or not (stored := self._index.get(bundle_id)):
+    def _claim_stored(self, upload: Upload) -> bool:
+        """Make the sender an owner, and return whether the bundle is intact. If not, its upload repairs it."""
+        bundle_id, owner = upload.bundle_id, owner_for(upload.projects)
+        if self._index.claim([bundle_id], owner) or not (stored := self._index.get(bundle_id)):
             return False
         try:
             return self._guard.call(lambda: is_intact(self._objects, stored))
@@ -96,8 +104,11 @@ class BundleUploads:
         except InvalidBundle:
             self._objects.delete_prefix(upload.prefix)
             raise
-        stored = BundleObject.new(upload.bundle_id, upload.sha256, upload.size)
-        self._objects.put(stored.name, packed)
-        failpoint("bundle-written")
-        self._index.add(stored)
+        # Replacing the object would break the downloads of another project that has the same files.
+        if not self._claim_stored(upload):
+            stored = BundleObject.new(upload.bundle_id, upload.sha256, upload.size)
+            self._objects.put(stored.name, packed)
+            failpoint("bundle-written")
+            self._index.add(stored)
+            self._index.claim([upload.bundle_id], owner_for(upload.projects))
         self._objects.delete_prefix(upload.prefix)

@@ -1,5 +1,5 @@
 -- add: makes an object the one of its bundle. An earlier object goes to the trash.
--- KEYS    8 stored  9 used  10 trash  11 lost
+-- KEYS    8 stored  9 used  10 trash  11 lost  12 owners
 -- ARGV    3 the bundle's id  4 the object's name
 --         5 1 if the object was only found in the archive: it replaces only a lost one, and undoes no deletion
 -- Returns nothing
@@ -18,4 +18,7 @@ redis.call('ZREM', KEYS[10], ARGV[4])
 if old then
   redis.call('ZADD', KEYS[10], now_text, old)
   redis.call('SREM', KEYS[11], old)
+elseif redis.call('EXISTS', space .. 'projects:all') == 1 then
+  -- Without an entry it would belong to default.
+  redis.call('HSET', KEYS[12], ARGV[3], '')
 end
