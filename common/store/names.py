@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 from functools import cached_property
-from typing import Literal, NotRequired, TypedDict
+from typing import Any, Literal, NotRequired, TypedDict
 
 from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
 from common.store.projects import Project, read_projects
@@ -37,18 +37,21 @@ class Names:
         """Return those of the names that are in the scope."""
         return [name for name in names if self._scope is None or self.project(name) in self._scope]
 
-    def listed(self, key: str, kind: Literal["set", "zset"]) -> list[str]:
+    def listed(self, key: str, kind: Literal["set", "zset", "hash"]) -> list[str]:
         """Return the members of an index that are in the scope, sorted. Redis leaves out those of other prefixes."""
-        redis, found = self._store.redis, set[object]()
+        redis = self._store.redis
+        found: Any
         with redis_errors():
             if self._scope is None or DEFAULT_PROJECT in self._scope:
-                found.update(redis.smembers(key) if kind == "set" else redis.zrange(key, 0, -1))
+                found = (
+                    redis.zrange(key, 0, -1)
+                    if kind == "zset"
+                    else (redis.smembers if kind == "set" else redis.hkeys)(key)
+                )
             else:
-                for pattern in (f"{project}-*" for project in self._scope):
-                    if kind == "set":
-                        found.update(redis.sscan_iter(key, pattern, SCANNED))
-                    else:
-                        found.update(name for name, _ in redis.zscan_iter(key, pattern, SCANNED))
+                scan: Any = {"set": redis.sscan_iter, "zset": redis.zscan_iter, "hash": redis.hscan_iter}[kind]
+                members = (member for project in self._scope for member in scan(key, f"{project}-*", SCANNED))
+                found = set(members) if kind == "set" else dict(members)
         return sorted(self.among(map(str, found)))
 
     def saw(self, name: str, at: str) -> bool:

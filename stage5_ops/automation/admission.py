@@ -3,6 +3,7 @@
 from functools import cache
 
 from common.domain.errors import NeedsAdmin
+from common.domain.notify import secrets_of_receivers
 from common.domain.phrases import phrase
 from common.domain.stage5.budget import check_budget
 from common.domain.task import Submission, TaskSpec
@@ -13,6 +14,7 @@ from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.service import stage5
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.checks import check_receivers, check_secrets, why_outdated
+from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.jobs.agent_values import check_agents
 from stage5_ops.automation.jobs.changes import JobChange
 from stage5_ops.automation.jobs.child_retry import why_not_alone
@@ -36,6 +38,8 @@ class Admission(stage5.Admission):
         first = work.tasks[0] if work.way is Way.RETRY and work.tasks else None
         if isinstance(first, Submission) and (why := why_not_alone(self._store, first.task_id or "")):
             raise work.refusal(why)
+        # Foreign secrets are refused first, because the next answer depends on whether a secret exists.
+        SecretStore(self._store).read_for(work.project, _secrets_of_definition(work), work.refusal)
         if not caller.get().trusted and (why := self._why_only_admins(work)):
             raise NeedsAdmin(why)
         check_agents(self._store, work)
@@ -51,10 +55,10 @@ class Admission(stage5.Admission):
             check_bundles(self._store, work)
         # Nobody waits for the answer at a schedule's time. Its run fails at the start gate, and so sends notifications.
         if work.way not in (Way.TIME, Way.DRAFT):
-            check_secrets(self._store, [(task, _job_of(task, work)) for task in work.tasks], work.refusal)
+            check_secrets(self._store, [(task, _job_of(task, work)) for task in work.tasks], work.refusal, work.project)
         # A receiver that was removed later must not keep the work from running.
         if work.way in (Way.SUBMIT, Way.DEFINE):
-            check_receivers(self._store, work.notify, work.job, work.refusal)
+            check_receivers(self._store, work.notify, work.job, work.refusal, work.project)
 
     def decide_inputs(self, workflow: Workflow) -> Workflow:
         if not any(task.job_run or task.job for task in workflow.tasks.values()):
@@ -92,6 +96,14 @@ class Admission(stage5.Admission):
             ):
                 return why
         return ""
+
+
+def _secrets_of_definition(work: Work) -> list[str]:
+    if work.way not in (Way.DEFINE, Way.DRAFT):
+        return []
+    hook = work.new.hook if isinstance(work, JobChange) and work.new else None
+    names = [name for task in work.tasks for name in task.secret_names] + ([hook.secret] if hook else [])
+    return names + [name for notify in work.notify for name in secrets_of_receivers(notify)]
 
 
 def _job_of(task: TaskSpec, work: Work) -> str:

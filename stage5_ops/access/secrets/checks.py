@@ -13,13 +13,16 @@ from stage5_ops.access.secrets.store import Secret, SecretStore
 from stage5_ops.base.store.jobs import JobHash, read_job
 
 
-def check_secrets(store: TaskStore, tasks: Iterable[tuple[TaskSpec, str]], refusal: type[Rejected]) -> None:
+def check_secrets(
+    store: TaskStore, tasks: Iterable[tuple[TaskSpec, str]], refusal: type[Rejected], project: str
+) -> None:
     """Raise `refusal` unless these tasks may use their secrets. Each comes with the job that it is a run of, or ''.
 
     Tasks without secrets cost no call to the store.
     """
     using = [(spec, job) for spec, job in tasks if spec.secrets or spec.secret_files]
-    found = SecretStore(store).read(name for spec, _ in using for name in spec.secret_names) if using else {}
+    names = [name for spec, _ in using for name in spec.secret_names]
+    found = SecretStore(store).read_for(project, names, refusal) if using else {}
     for spec, job in using:
         if why := why_refused(spec.secret_names, found, job) or _why_no_agent(spec, found):
             raise refusal(why)
@@ -49,12 +52,14 @@ def why_outdated(store: TaskStore, task_id: str, spec: TaskSpec, run: JobRun | N
     return ""
 
 
-def check_receivers(store: TaskStore, notify: Iterable[NotifyValue | None], job: str, refusal: type[Rejected]) -> None:
+def check_receivers(
+    store: TaskStore, notify: Iterable[NotifyValue | None], job: str, refusal: type[Rejected], project: str
+) -> None:
     """Raise `refusal` unless notifications about this job, or with '' about anything else, may use their secrets."""
     names = [name for value in notify for name in secrets_of_receivers(value)]
     if not names:
         return
-    found = SecretStore(store).read(names)
+    found = SecretStore(store).read_for(project, names, refusal)
     if why := why_refused(names, found, job):
         raise refusal(phrase("in-field", "{}: {}", "notify", why))
     if for_agents := [name for name in names if found[name].record.labels]:

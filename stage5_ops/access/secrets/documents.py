@@ -9,6 +9,8 @@ class SecretFields(TypedDict):
     """A secret, without its value."""
 
     name: str
+    project: NotRequired[str]
+    """Missing for the project default."""
     version: int
     """Rises with each new value."""
     jobs: list[str]
@@ -22,7 +24,7 @@ class SecretWarning(TypedDict):
     """A probable mistake in a change that was stored."""
 
     kind: str
-    """blanks, final-newline, no-final-newline, crlf or one-line-key for the value; lost if its users lose it."""
+    """blanks, final-newline, no-final-newline, crlf or one-line-key for the value; otherwise lost or foreign-jobs."""
     message: str
 
 

@@ -78,7 +78,7 @@ class SecretGate:
         why = why_outdated(self._store, task.task_id, task.spec, task.job, task.created_at)
         if why and not self._may_be_outdated(task, StoredTask(fields)):
             raise SecretError(why)
-        return self._vault.reveal(names, task.job.job_id if task.job else "", agent, labels)
+        return self._vault.reveal(names, task.job.job_id if task.job else "", agent, labels, project=task.project)
 
     def _may_be_outdated(self, task: Task, stored: StoredTask) -> bool:
         """Return whether no operator has brought an old revision back, or has kept it waiting."""

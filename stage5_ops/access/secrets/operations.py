@@ -3,6 +3,8 @@
 from typing import cast
 
 from common.domain.phrases import phrase
+from common.domain.stage5.projects import Ownership
+from common.domain.stage5.scope import scope
 from common.domain.status import Answer
 from common.domain.versions import SECRETS
 from common.domain.workflows.expansion import AGENT_LABEL
@@ -11,6 +13,8 @@ from common.rpc.privacy import SECRET
 from common.service.audit import Audited
 from common.service.codecs import Codec
 from common.service.operations import From, Operations, changes, reads
+from common.store.names import Names
+from common.store.projects import read_ownerships
 from common.store.tasks import TaskStore
 from dts_client.secrets import KEY_PATH, PATH
 from stage5_ops.access.secrets.documents import ListedSecret, RotationState, SecretList, SecretRemoval, StoredSecret
@@ -20,7 +24,7 @@ from stage5_ops.access.secrets.keyring import keyring_of
 from stage5_ops.access.secrets.models import SecretChange, check_name, secret_document
 from stage5_ops.access.secrets.rotation import Rotation
 from stage5_ops.access.secrets.store import SecretError, SecretStore
-from stage5_ops.access.secrets.users import losses, users_of
+from stage5_ops.access.secrets.users import foreign_jobs, losses, users_of
 from stage5_ops.access.secrets.vault import Vault
 from stage5_ops.base.store.leases import has_joined
 
@@ -30,17 +34,17 @@ CHANGE = Codec(SecretChange.document, SecretChange.of)
 def _storable(store: TaskStore, name: str, change: SecretChange, _by: str) -> None:
     check_name(name)
     if agent := (change.labels or {}).get(AGENT_LABEL):
-        _check_agent(store, agent)
+        _check_agent(store, agent, Names(store).project(name))
     if change.value is not None:
         keyring_of(store).keys()
         # From now on all task-managers are of stage 5, and report their keys.
         store.require([SECRETS], SecretError)
 
 
-def _check_agent(store: TaskStore, agent: str) -> None:
+def _check_agent(store: TaskStore, agent: str, project: str) -> None:
     """A machine that joins can pick any free name. That of an earlier agent needs a join token with --reuse."""
     taken = has_joined(store, agent) or agent in store.agents()
-    if not taken:
+    if not (taken and read_ownerships(store.redis, store.keys).get(agent, Ownership()).serves(project)):
         english = (
             "no agent is named {0}, so any machine that joins could take this name and get the secret. Let {0} join "
             "first (`dts agent list` shows the names), or use a label of its join token"
@@ -51,19 +55,21 @@ def _check_agent(store: TaskStore, agent: str) -> None:
 class StoreSecrets(Operations):
     """They raise SecretError, which callers by RPC get as Rejected."""
 
-    @reads(Role.OPERATOR, f"GET {PATH}", project=From.SERVER)
+    @reads(Role.OPERATOR, f"GET {PATH}", project=From.SCOPE)
     def list_secrets(self) -> SecretList:
         """List the secrets, without their values: who may use each, its version, and its last use."""
         secrets = SecretStore(self._store)
-        used = secrets.last_uses()
+        found, names = secrets.all(scope()), Names(self._store)
+        used = secrets.last_uses([secret.name for secret in found])
         managers = keyring_of(self._store).managers() if self._store.secret_gate else secrets.managers()
         listed: list[ListedSecret] = [
             {
                 **secret_document(one.name, one.record),
+                **names.field(one.name),
                 "lastUsedAt": used.get(one.name),
                 "keyMissingOn": sorted(name for name, held in managers.items() if one.record.key not in held),
             }
-            for one in secrets.all()
+            for one in found
         ]
         return {"secrets": listed}
 
@@ -80,7 +86,9 @@ class StoreSecrets(Operations):
     )
     def put_secret(self, name: str, secret_change: SecretChange, by: str) -> StoredSecret | None:
         """Create or change a secret. Returns it without its value; None if it does not exist and gets no value."""
-        warnings = list(flaws_of(name, secret_change.value or ""))
+        names = Names(self._store)
+        project = names.field(name)
+        warnings = [*flaws_of(name, secret_change.value or ""), *foreign_jobs(names, name, secret_change.jobs or ())]
         # Before the change, so that an outage here does not hide that it was stored.
         if old := SecretStore(self._store).read([name]).get(name):
             warnings += losses(self._store, name, old.record, old.record.model_copy(update=secret_change.access()))
@@ -88,7 +96,9 @@ class StoreSecrets(Operations):
         if stored is None:
             return None
         masked = None if secret_change.value is None else is_masked(secret_change.value)
-        document = cast(StoredSecret, {**secret_document(name, stored[0]), "created": stored[1], "masked": masked})
+        document = cast(
+            StoredSecret, {**secret_document(name, stored[0]), **project, "created": stored[1], "masked": masked}
+        )
         if warnings:
             document["warnings"] = [{"kind": kind, "message": message} for kind, message in warnings]
         return document

@@ -10,14 +10,18 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from pydantic.alias_generators import to_camel
 
 from common.domain.errors import Rejected, Unavailable
+from common.domain.phrases import phrase
+from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
 from common.domain.status import Answer
 from common.domain.timestamps import from_seconds
+from common.store.names import Names
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.access.secrets.keys import SecretKeys
 
 MAX_SECRETS = 2000
+"""For each project."""
 
 
 class SecretError(Rejected):
@@ -69,8 +73,23 @@ class SecretStore:
             texts = self._redis.hmget(self._keys.secrets, asked) if asked else []
         return {name: _secret(name, str(text)) for name, text in zip(asked, texts, strict=True) if text}
 
-    def all(self) -> list[Secret]:
-        """Return all secrets, sorted by name."""
+    def read_for(self, project: str, names: Iterable[str], refusal: type[Rejected] = SecretError) -> dict[str, Secret]:
+        """Like `read`, for the work of a project. Raises `refusal` for a foreign name, whether or not it exists."""
+        if not (asked := sorted(set(names))):
+            return {}
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            pipe.hmget(self._keys.secrets, asked)
+            pipe.hkeys(self._store.keys.projects)
+            texts, projects = pipe.execute()
+        for name in asked:
+            if project_of_name(name, projects) != project:
+                raise refusal(_not_in(project, name))
+        return {name: _secret(name, text) for name, text in zip(asked, texts, strict=True) if text}
+
+    def all(self, projects: frozenset[str] | None = None) -> list[Secret]:
+        """Return all secrets, or those of some projects, sorted by name."""
+        if projects is not None:
+            return list(self.read(Names(self._store, projects).listed(self._keys.secrets, "hash")).values())
         with redis_errors():
             found = dict(self._redis.hscan_iter(self._keys.secrets, count=100))
         return [_secret(name, text) for name, text in sorted(found.items())]
@@ -79,7 +98,7 @@ class SecretStore:
         """Replace or remove a secret. Returns OK, CONFLICT if it or the current key has changed, or FULL."""
         text = after.model_dump_json(by_alias=True) if after else ""
         key = after.key if after and after.sealed != before.record.sealed else ""
-        keys = [self._keys.secrets, self._keys.used, self._keys.key]
+        keys = [self._keys.secrets, self._keys.used, self._keys.key, self._store.keys.projects]
         return Answer(self._scripts.call("swap_secret", "", keys, [before.name, before.text, text, key, MAX_SECRETS]))
 
     def note_use(self, names: Iterable[str]) -> None:
@@ -87,9 +106,10 @@ class SecretStore:
         with redis_errors():
             self._redis.hset(self._keys.used, mapping=dict.fromkeys(names, self.stamp()))
 
-    def last_uses(self) -> Mapping[str, str]:
+    def last_uses(self, names: list[str]) -> Mapping[str, str]:
         with redis_errors():
-            return {str(name): str(at) for name, at in self._redis.hgetall(self._keys.used).items()}
+            times = self._redis.hmget(self._keys.used, names) if names else []
+        return {name: str(at) for name, at in zip(names, times, strict=True) if at}
 
     def key_ids(self) -> KeyIds:
         with redis_errors():
@@ -123,6 +143,14 @@ class SecretStore:
     def stamp(self) -> str:
         """Return the time of the store as text."""
         return from_seconds(self._store.now())
+
+
+def _not_in(project: str, name: str) -> str:
+    if project == DEFAULT_PROJECT:
+        english = "there is no secret {} in the project default; only the project with that prefix can use this name"
+        return phrase("secret.not-in-default", english, name)
+    english = "there is no secret {0} in the project {1}; use one whose name begins with {1}-, which its admin can set"
+    return phrase("secret.not-in-project", english, name, project)
 
 
 def _secret(name: str, text: str) -> Secret:

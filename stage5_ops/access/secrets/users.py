@@ -1,28 +1,43 @@
 """Finds the jobs and schedules that name a secret. Internal."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
 from common.domain.batches import batches
 from common.domain.phrases import phrase
 from common.domain.stage5.job_patterns import matches
+from common.store.names import Names
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.checks import job_options
 from stage5_ops.access.secrets.store import Record
-from stage5_ops.base.store.jobs import JobHash, field_of_jobs
+from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.base.store.jobs import JobHash, read_jobs
 
 BATCH = 200
 
 
 def users_of(store: TaskStore, name: str) -> dict[str, list[str]]:
-    """Return the ids of its `jobs` and `schedules`. Raises Unavailable."""
-    jobs = [job_id for job_id, spec in field_of_jobs(store, JobHash.spec_json).items() if _names(spec, name)]
-    schedule_ids, schedules = store.schedule_ids(), list[str]()
+    """Return the ids of its `jobs` and `schedules`, in its own project. Raises Unavailable."""
+    own = Names(store, frozenset([Names(store).project(name)]))
+    job_ids = own.listed(JobKeys(store.keys).all, "set")
+    specs = zip(job_ids, read_jobs(store, job_ids, JobHash.spec_json, strict=False), strict=True)
+    jobs = [job_id for job_id, job in specs if _names(job.spec_json, name)]
+    schedule_ids, schedules = own.listed(store.keys.schedules, "zset"), list[str]()
     for batch in batches(schedule_ids, BATCH):
         found = zip(batch, store.schedules(batch), strict=True)
         schedules += [key for key, stored in found if stored and _names(stored.spec_json, name)]
     return {"jobs": jobs, "schedules": sorted(schedules)}
+
+
+def foreign_jobs(names: Names, name: str, patterns: Iterable[str]) -> Iterator[tuple[str, str]]:
+    """Yield the kind and message of a warning for each pattern that no job of the secret's project can match."""
+    project = names.project(name)
+    for pattern in patterns:
+        beginning, star, _ = pattern.partition("*")
+        if names.project(beginning) != project and not (star and project.startswith(beginning)):
+            english = "{} matches no job of the project {}, and only that project can use this secret"
+            yield "foreign-jobs", phrase("secret.foreign-jobs", english, pattern, project)
 
 
 def losses(store: TaskStore, name: str, before: Record, after: Record) -> Iterator[tuple[str, str]]:

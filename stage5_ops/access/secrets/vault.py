@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from common.domain.audit import AuditEntry
 from common.domain.phrases import phrase
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.secret_values import SecretValues
 from common.domain.status import Answer
 from common.store.tasks import TaskStore
@@ -39,15 +40,21 @@ class Vault:
                 return after, not before.text
 
     def reveal(
-        self, names: Iterable[str], job: str = "", agent: str = "", labels: Mapping[str, str] | None = None
+        self,
+        names: Iterable[str],
+        job: str = "",
+        agent: str = "",
+        labels: Mapping[str, str] | None = None,
+        *,
+        project: str = DEFAULT_PROJECT,
     ) -> SecretValues:
-        """Return the values, if this job may use all of them on an agent with these labels.
+        """Return the values, if this job of this project may use all of them on an agent with these labels.
 
         '' for `job` means a task that is not a run of a job. Without `agent` the values are for the task-manager
         itself, which has no labels.
         """
         names = list(names)
-        found = self._secrets.read(names)
+        found = self._secrets.read_for(project, names)
         if why := why_refused(names, found, job):
             raise SecretError(why)
         for secret in found.values():
@@ -63,9 +70,9 @@ class Vault:
         self._store.audit([AuditEntry(USED, [*ids, *values], by) for ids, values in uses])
         self._secrets.note_use(name for _, values in uses for name in values)
 
-    def receivers(self, names: Sequence[str], job: str, *, by: str) -> SecretValues:
+    def receivers(self, names: Sequence[str], job: str, *, by: str, project: str = DEFAULT_PROJECT) -> SecretValues:
         """Like `reveal`, for a notification about this job. The use is audited."""
-        values = self.reveal(names, job)
+        values = self.reveal(names, job, project=project)
         self.record([(["notify", *([job] if job else [])], values)], by)
         return values
 

@@ -1,6 +1,9 @@
 """Checks that a hook may use its secret, and decrypts that. Internal."""
 
+from typing import cast
+
 from common.domain.phrases import phrase
+from common.store.names import Names
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.checks import why_refused
 from stage5_ops.access.secrets.store import SecretError, SecretStore
@@ -9,7 +12,10 @@ from stage5_ops.access.secrets.vault import Vault
 
 def why_unusable(store: TaskStore, job_id: str, name: str) -> str:
     """Return why the hook of this job can't use the secret `name`, or ''. Needs no key; raises Unavailable."""
-    found = SecretStore(store).read([name])
+    try:
+        found = SecretStore(store).read_for(Names(store).project(job_id), [name])
+    except SecretError as error:
+        return cast(str, error.args[0])
     if why := why_refused([name], found, job_id):
         return why
     if found[name].record.labels:
@@ -21,7 +27,7 @@ def why_unusable(store: TaskStore, job_id: str, name: str) -> str:
 def reveal(store: TaskStore, job_id: str, name: str) -> str:
     """Return the value of a hook's secret, in a task-manager. Raises SecretError and Unavailable."""
     try:
-        return Vault(store).reveal([name], job_id)[name]
+        return Vault(store).reveal([name], job_id, project=Names(store).project(job_id))[name]
     except SecretError as error:
         # The vault's text about labels is for agents.
         raise SecretError(why_unusable(store, job_id, name) or str(error)) from None
