@@ -8,8 +8,10 @@ from common.domain.audit import REFUSED
 from common.domain.errors import InvalidTask
 from common.domain.phrases import phrase
 from common.domain.stage5.approval import APPROVED, REJECTED
+from common.domain.stage5.scope import scope
 from common.domain.status import Answer
 from common.domain.task import Task
+from common.domain.tracing import caller
 from common.process.tokens import Role
 from common.service.audit import Audited, AuditRecorder, audit_entry
 from common.service.operations import Document, From, Operations, changes, reads
@@ -19,6 +21,7 @@ from stage5_ops.automation.approvals.covered_tasks import approval_of
 from stage5_ops.automation.approvals.refusals import Refusal
 from stage5_ops.automation.approvals.requests import RequestReader
 from stage5_ops.automation.approvals.store import ApprovalStore, Decision
+from stage5_ops.base.project_refusals import lacks_role
 
 PATH = "/api/v1/tasks/{taskId}"
 LONGEST_COMMENT = 500
@@ -44,13 +47,13 @@ class StoreApprovals(Operations):
         self._requests = RequestReader(store)
         self._approvals = ApprovalStore(store)
 
-    @reads(Role.VIEWER, "GET /api/v1/approvals", project=From.SERVER, fresh=1.0)
+    @reads(Role.VIEWER, "GET /api/v1/approvals", project=From.SCOPE, fresh=1.0)
     def approvals(self, limit: int, cursor: str = "", by: str = "", admin: bool = False) -> Document:
         """List the requests that wait for approval, oldest first.
 
         Returns up to `limit` `approvals`, their `total`, and the next `cursor` or ''.
         """
-        waiting = self._requests.waiting()
+        waiting = self._requests.waiting(scope())
         rest = [one for one in waiting if ",".join(one) > cursor]
         found = self._requests.summaries([task_id for _, task_id in rest[:limit]])
         return {
@@ -136,7 +139,11 @@ def checked_comment(comment: str) -> str:
 
 
 def _for_caller(request: Document, by: str, *, admin: bool) -> Document:
-    refusal = refusals.refusal_for(request, by, admin=admin)
+    # One list can have several projects, and the caller can have another role in each.
+    rights, project = caller.get().rights, request["project"]
+    refusal = refusals.refusal_for(request, by, admin=rights.allows(Role.ADMIN, project) if rights else admin)
+    if not refusal and rights and not rights.allows(Role.OPERATOR, project):
+        refusal = Refusal("FORBIDDEN", lacks_role(Role.OPERATOR, project).args[0])
     return request | {"refusal": refusal and _refused(refusal)["refusal"]}
 
 

@@ -28,10 +28,10 @@ class RequestReader:
     def __init__(self, store: TaskStore) -> None:
         self._store, self._approvals = store, ApprovalStore(store)
 
-    def waiting(self) -> list[tuple[str, str]]:
+    def waiting(self, projects: frozenset[str] | None = None) -> list[tuple[str, str]]:
         """Return when each open request was made, and one of its tasks; the oldest first."""
         found: dict[tuple[str, str], tuple[str, str]] = {}
-        for task_id, task in self._approvals.waiting(MOST_WAITING).items():
+        for task_id, task in self._approvals.waiting(MOST_WAITING, projects).items():
             # The index is only a hint, and one damaged task must not hide the others.
             with suppress(ValueError, TypeError, KeyError):
                 if (approval := decode_approval(task.approval_json, task.status))["state"] == WAITING:
@@ -76,7 +76,9 @@ class RequestReader:
             outer = step and read_tasks(self._store, [step], StoredTask.workflow_id, strict=False)[0].workflow_id
             return bool(outer and (outer == workflow_id or is_inside(outer)))
 
-        tasks = self._store.summaries([task_id for _, task_id in self.waiting()[-NEWEST_SEARCHED:]])
+        (outermost,) = read_workflows(self._store, [workflow_id], StoredWorkflow.project_text, strict=False)
+        waiting = self.waiting(frozenset([outermost.project]))
+        tasks = self._store.summaries([task_id for _, task_id in waiting[-NEWEST_SEARCHED:]])
         inside = [task.task_id for task in tasks if task.workflow and is_inside(task.workflow)]
         return list(filter(None, self._store.get_many(inside)))
 
@@ -124,6 +126,7 @@ class RequestReader:
         approvers = earlier_approvers(self._store, members) if approval["state"] == WAITING else {}
         return {
             "taskId": task.task_id,
+            "project": task.project,
             "workflowId": task.workflow or None,
             "name": run.job_id if approval["scope"] == "workflow" else step_name(task),
             "jobId": run.job_id,

@@ -33,6 +33,7 @@ class ApprovalSummary(TaskApproval):
     """
 
     task_id: str
+    project: str = "default"
     workflow_id: str | None
     name: str
     job_id: str

@@ -2,9 +2,12 @@
 
 from collections.abc import Mapping, Sequence
 from itertools import compress
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from common.domain.formatting import compact_json
+from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.status import Status
+from common.store.projects import read_projects
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
@@ -28,12 +31,28 @@ class ApprovalStore:
         self._store, self._waiting = store, waiting_key(store.keys)
         self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
 
-    def waiting(self, limit: int) -> dict[str, StoredTask]:
+    def waiting(self, limit: int, projects: frozenset[str] | None = None) -> dict[str, StoredTask]:
         """Return the status, approval and workflow of the tasks in the index, by id. The index is only a hint."""
         with redis_errors():
-            ids = list(map(str, self._store.redis.zrange(self._waiting, 0, limit - 1)))
-        fields = StoredTask.status, StoredTask.approval_json, StoredTask.workflow_id
-        return dict(zip(ids, read_tasks(self._store, ids, *fields, strict=False), strict=True))
+            ids = list(map(str, self._ids(limit, projects)))
+        fields = StoredTask.status, StoredTask.approval_json, StoredTask.workflow_id, StoredTask.project_text
+        tasks = zip(ids, read_tasks(self._store, ids, *fields, strict=False), strict=True)
+        return {task_id: task for task_id, task in tasks if projects is None or task.project in projects}
+
+    def _ids(self, limit: int, projects: frozenset[str] | None) -> list[Any]:
+        """The limit is for each project, so that the requests of one don't hide those of another."""
+        redis, keys, found = self._store.redis, self._store.keys, list[Any]()
+        if projects is None:
+            return list(redis.zrange(self._waiting, 0, limit - 1))
+        pending = {
+            project: keys.of_project(project, keys.index(Status.PENDING)) for project in read_projects(redis, keys)
+        }
+        for project in projects.intersection(pending):
+            if project == DEFAULT_PROJECT:
+                found += redis.zdiff([self._waiting, *pending.values()])[:limit]
+            else:
+                found += redis.zinter([self._waiting, pending[project]], aggregate="MAX")[:limit]
+        return found
 
     def decide(self, task_id: str, decision: Decision, *, by: str, admin: bool) -> str:
         """Decide on the request of a task. Returns the answer of decide.lua."""

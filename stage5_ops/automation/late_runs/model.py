@@ -6,6 +6,7 @@ from typing import Any, Literal, Self, cast
 
 from pydantic.alias_generators import to_camel, to_snake
 
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.timestamps import from_seconds
 from stage5_ops.base.overview import LateDocument, LateName
 from stage5_ops.base.runs import KINDS, Kind, RunRef
@@ -54,6 +55,7 @@ class LateRun:
     until: str | None = None
     """The last of the times without a run."""
     cause: Cause | None = None
+    project: str = DEFAULT_PROJECT
 
     @property
     def page(self) -> str:

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 
 from common.domain.stage5.job_patterns import matches
+from common.domain.stage5.scope import scope
 from common.process.tokens import Role
 from common.service.codecs import Codec
 from common.service.operations import From, Operations, reads
@@ -17,7 +18,7 @@ SEARCHED = 10_000
 class StoreLateRuns(Operations):
     """The operations on late runs."""
 
-    @reads(Role.VIEWER, "GET /api/v1/late-runs", project=From.SERVER, result=Codec(LateList.document, LateList.of))
+    @reads(Role.VIEWER, "GET /api/v1/late-runs", project=From.SCOPE, result=Codec(LateList.document, LateList.of))
     def late_runs(
         self, limit: int, ended: bool = False, job: str = "", patterns: Sequence[str] | None = None
     ) -> LateList:
@@ -29,11 +30,12 @@ class StoreLateRuns(Operations):
         filters = [one for one in ([job] if job else None, patterns) if one is not None]
 
         def chosen(*, ended: bool) -> Iterator[LateRun]:
-            runs = islice(store.newest(ended=ended), SEARCHED)
+            runs = islice(store.newest(ended=ended, projects=scope()), SEARCHED)
             return (run for run in runs if all(matches(one, run.job or "") for one in filters))
 
-        runs = list(islice(chosen(ended=False), None if filters else limit))
-        count = len(runs) if filters else store.count_open()
+        narrowed = bool(filters) or scope() is not None
+        runs = list(islice(chosen(ended=False), None if narrowed else limit))
+        count = len(runs) if narrowed else store.count_open()
         runs += islice(chosen(ended=True), max(0, limit - len(runs)) if ended else 0)
         return LateList(runs[:limit], count)
 

@@ -31,6 +31,7 @@ class LateRunShown(ApiModel):
     kind: Literal["task", "workflow", "schedule"]
     id: str
     job: str | None
+    project: str = "default"
     due_at: str
     late_at: str
     noticed_at: str

@@ -20,6 +20,7 @@ from stage5_ops.base.store.tasks import StoredTask
 FIELDS = (
     *(StoredRun.late_at, StoredRun.late_after, StoredRun.late, StoredRun.job_id, StoredRun.job_number),
     *(StoredRun.warnings_json, StoredTask.status, StoredTask.finished_at, StoredTask.approval_json),
+    StoredRun.project_text,
 )
 """The fields of a run's hash that checks need."""
 NAMED = 10
@@ -60,6 +61,7 @@ def late_run(run: Run, stored: StoredRun, now: float) -> LateRun:
         status=run.status,
         has_warnings=bool(run.warnings),
         waits_for_approval=run.waits_for_approval,
+        project=stored.project,
         number=run.number or None,
         finished_at=run.finished_at or None,
     )

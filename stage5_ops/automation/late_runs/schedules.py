@@ -16,6 +16,7 @@ from common.domain.status import Answer
 from common.domain.task import TaskSpec
 from common.domain.timestamps import to_seconds
 from common.service.stage5 import with_calendar
+from common.store.names import Names
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
@@ -142,9 +143,9 @@ class ScheduleChecks:
     def _entry(self, stored: WatchedSchedule, absent: Sequence[_Missing], late_after: float, now: float) -> MissingRuns:
         schedule_id, first, last = stored.due.schedule_id, absent[0], absent[-1]
         run_ids = [PendingRun(one.time).run_of(schedule_id) for one in absent]
-        name = stored.late_entry
+        name, project = stored.late_entry, Names(self._store).project(schedule_id)
         (before,) = self._late.entries([name])
-        if before and self._continues(before, stored, first.time, late_after):
+        if before and before.project == project and self._continues(before, stored, first.time, late_after):
             entry = replace(before, count=before.count + len(absent), until=stamp(last.time), cause=last.cause)
             return MissingRuns(name, replace(entry, open=self.is_open(entry)), run_ids, None)
         entry = LateRun(
@@ -158,6 +159,7 @@ class ScheduleChecks:
             count=len(absent),
             until=stamp(last.time),
             cause=last.cause,
+            project=project,
         )
         data = {"count": entry.count, "until": entry.until, "cause": last.cause, "reason": last.reason}
         return MissingRuns(f"missing:{run_ids[0]}", replace(entry, open=self.is_open(entry)), run_ids, data)

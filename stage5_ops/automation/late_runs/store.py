@@ -3,11 +3,14 @@
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from heapq import merge
 from typing import Any, NamedTuple
 
 from common.domain.formatting import json_object
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Answer
 from common.store.fields import mark_field, required_field, text_field
+from common.store.projects import Project, read_projects
 from common.store.scheduling import StoredSchedule
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
@@ -133,9 +136,21 @@ class LateStore:
         with redis_errors():
             return int(self._redis.zcard(self._keys.open))
 
-    def newest(self, *, ended: bool) -> Iterator[LateRun]:
+    def newest(self, *, ended: bool, projects: frozenset[str] | None = None) -> Iterator[LateRun]:
         """Yield the late runs that have ended, or those that have not; the one that became late last is first."""
-        key, first = self._keys.ended if ended else self._keys.open, 0
+        key = self._keys.ended if ended else self._keys.open
+        if projects is None:
+            return self._in_index(key)
+        known = read_projects(self._redis, self._store.keys)
+        each = [self._of_project(key, known[project]) for project in sorted(projects.intersection(known))]
+        return iter(merge(*each, key=lambda run: run.late_at, reverse=True))
+
+    def _of_project(self, key: str, project: Project) -> Iterator[LateRun]:
+        index = key if project.id == DEFAULT_PROJECT else self._store.keys.of_project(project.id, key)
+        return (run for run in self._in_index(index) if run.project == project.id and run.noticed_at > project.since)
+
+    def _in_index(self, key: str) -> Iterator[LateRun]:
+        first = 0
         while True:
             with redis_errors():
                 names = [str(name) for name in self._redis.zrange(key, first, first + PART - 1, desc=True)]

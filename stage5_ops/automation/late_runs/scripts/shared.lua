@@ -21,11 +21,21 @@ local ENDED_KEPT = 1000
 local function list_run(name, json)
   local run = cjson.decode(json)
   redis.call('HSET', KEYS[9], name, json)
-  redis.call('ZREM', run.open and KEYS[11] or KEYS[10], name)
-  redis.call('ZADD', run.open and KEYS[10] or KEYS[11], instant(run.lateAt), name)
   check_at(name, run.open and now + 1000 or '')
-  for _, old in ipairs(redis.call('ZRANGE', KEYS[11], 0, -ENDED_KEPT - 1)) do
-    redis.call('HDEL', KEYS[9], old)
-    redis.call('ZREM', KEYS[11], old)
+  -- Each project keeps its own ended runs, so only its own index deletes their entries.
+  local function index_in(open, ended, project)
+    redis.call('ZREM', run.open and ended or open, name)
+    redis.call('ZADD', run.open and open or ended, instant(run.lateAt), name)
+    for _, old in ipairs(redis.call('ZRANGE', ended, 0, -ENDED_KEPT - 1)) do
+      if (decoded(redis.call('HGET', KEYS[9], old)).project or 'default') == project then
+        redis.call('HDEL', KEYS[9], old)
+      end
+      redis.call('ZREM', ended, old)
+    end
+  end
+  index_in(KEYS[10], KEYS[11], 'default')
+  if run.project and run.project ~= 'default' then
+    local prefix = space .. 'project:' .. run.project .. ':late:'
+    index_in(prefix .. 'open', prefix .. 'ended', run.project)
   end
 end
