@@ -1,7 +1,7 @@
 """Whoever has the URL of a chat can write there, so viewers see only the scheme and host of receivers. Internal."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from common.domain.notify import HIDDEN, list_receivers
@@ -19,13 +19,18 @@ def hide_url(url: str) -> str:
     return f"{found[1]}/{HIDDEN}" if found and found[2].strip("/") else url
 
 
-def hide_urls(document: Any) -> Any:
-    """Return a copy of a JSON document in which each `notify`, at any depth, has hidden URLs."""
+def hide_urls(document: Any, exempt: Collection[str] = ()) -> Any:
+    """Return a copy of a JSON document in which each `notify`, at any depth, has hidden URLs.
+
+    Objects of the projects in `exempt` stay as they are.
+    """
     if isinstance(document, list | tuple):
-        return [hide_urls(item) for item in document]
-    if not isinstance(document, Mapping):
+        return [hide_urls(item, exempt) for item in document]
+    if not isinstance(document, Mapping) or (
+        exempt and str(document.get("project") or document.get("projectId")) in exempt
+    ):
         return document
-    return {name: _field(name, value) for name, value in document.items()}
+    return {name: _field(name, value, exempt) for name, value in document.items()}
 
 
 def hide_urls_in(message: str) -> str:
@@ -40,13 +45,13 @@ def receiver_urls(definition: Mapping[str, Any]) -> Iterator[str]:
         yield from receiver_urls(part) if part else ()
 
 
-def _field(name: str, value: Any) -> Any:
+def _field(name: str, value: Any, exempt: Collection[str]) -> Any:
     if name == "notify":
         return _receivers(value)
     if name == "tasks" and isinstance(value, Mapping):
         # These names are chosen by users.
         return {key: hide_urls(task) for key, task in value.items()}
-    return value if name in _USERS_DATA else hide_urls(value)
+    return value if name in _USERS_DATA else hide_urls(value, exempt)
 
 
 def _receivers(value: Any) -> Any:

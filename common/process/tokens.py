@@ -153,7 +153,11 @@ class Tokens:
 
     def roles(self) -> set[Role]:
         """Return the roles of the tokens that have not expired."""
-        return {token.role for token in self._current() if not token.expired(self._clock.time())}
+        return {token.role for token in self.valid()}
+
+    def valid(self) -> list[Token]:
+        """Return the tokens that have not expired."""
+        return [token for token in self._current() if not token.expired(self._clock.time())]
 
     def _current(self) -> Sequence[Token]:
         with self._lock:

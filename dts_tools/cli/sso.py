@@ -77,7 +77,16 @@ def end_session(login: "Login") -> None:
 
 def described(session: Mapping[str, Any]) -> str:
     """Return the words after "Logged in to URL"."""
-    return f" as {session['person']}, with the role {session['role']}, until {local_time(session['expiresAt'])}"
+    role = roles_text(session) or session["role"]
+    return f" as {session['person']}, with the role {role}, until {local_time(session['expiresAt'])}"
+
+
+def roles_text(holder: Mapping[str, Any]) -> str:
+    """Return a text like "admin in shop, viewer everywhere" for a session or a caller; '' if it has no projects."""
+    return ", ".join(
+        " ".join([held["role"], *(held["jobs"] or ()), f"in {held['project']}" if held["project"] else "everywhere"])
+        for held in holder.get("roles") or ()
+    )
 
 
 def local_time(text: str) -> str:

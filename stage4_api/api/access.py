@@ -3,7 +3,7 @@
 import codecs
 import re
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Protocol
 from urllib.parse import urlsplit
@@ -13,10 +13,11 @@ from werkzeug.datastructures import Headers
 from common.clock import Clock
 from common.domain.errors import BadSetting, Unavailable
 from common.domain.phrases import phrase
+from common.domain.rights import EVERYWHERE, Grant
 from common.domain.text import trimmed
 from common.process.plugins import Hook
 from common.process.settings import Settings
-from common.process.tokens import NAME, Role, Token, Tokens
+from common.process.tokens import Role, Token, Tokens
 from common.service.tasks import TaskService
 from stage4_api.api.hosts import is_local as is_local  # noqa: PLC0414  a released name
 from stage4_api.api.problems import (
@@ -65,6 +66,9 @@ class Logins(Protocol):
     def roles(self) -> set[Role]:
         """Return the roles that people can get."""
 
+    def groups(self) -> Mapping[str, Grant]:
+        """Return the role of each group, and where it holds."""
+
 
 class RunnerRules(Protocol):
     """The rules for the role runner, which stage 5 provides. Without these rules, runners may do nothing."""
@@ -112,6 +116,11 @@ class AccessControl:
     def configured_roles(self) -> set[Role]:
         """Return the roles of the valid tokens in the file, and of the groups that can log in."""
         return self._tokens.roles() | (self.logins.roles() if self.logins else set())
+
+    def configured_grants(self) -> list[tuple[str, str, Grant]]:
+        """Internal. Return "token" or "group", the name and the grant of each of those tokens and groups."""
+        tokens = [("token", token.name, Grant(token.role)) for token in self._tokens.valid()]
+        return tokens + [("group", *group) for group in (self.logins.groups() if self.logins else {}).items()]
 
     def check_caller(self, headers: Headers) -> None:
         """Refuse requests that a foreign web page sends through a browser on this machine. Call it if the API is
@@ -183,12 +192,19 @@ class AccessControl:
         self._count(token.digest if token.stored else token.name, token.name)
         if token.stored and self._stored:
             self._stored.used(token)
-        if token.role is Role.RUNNER and self._runners and self._runners.allows(route):
+        runner = token.role is Role.RUNNER or any(grant.role is Role.RUNNER for grant in token.grants)
+        if runner and self._runners and self._runners.allows(route):
             return
         if not token.role.covers(role):
-            who = phrase("access.token", "token {}", repr(token.name)) if NAME.fullmatch(token.name) else token.name
+            who = phrase("access.token", "token {}", repr(token.name)) if "~" not in token.name else token.name
             why = phrase("access.role", "{} has the role {}; this needs the role {}", who, token.role, role)
             raise self._refusal(FORBIDDEN, why, token.name)
+
+    def allow_on_server(self, token: Token, role: Role) -> None:
+        """Internal. Raise Problem unless the token has this role on the whole server."""
+        if not token.rights.allows(role, EVERYWHERE):
+            english = "this needs the role {} on the whole server, not only in a project; ask an admin of the server"
+            raise self._refusal(FORBIDDEN, phrase("project.server", english, str(role)), token.name)
 
     def _whose(self, secret: str) -> Token:
         token = self._tokens.whose(secret)

@@ -16,24 +16,44 @@ from flask import Flask, Response, g, request
 from werkzeug.routing import Rule
 
 from common.clock import Clock
+from common.domain.errors import NeedsAdmin
 from common.domain.ids import IdGenerator
 from common.domain.tracing import Caller, caller
 from common.process.logs import request as request_id
 from common.process.plugins import plugin_modules
 from common.process.settings import Settings
-from common.process.tokens import Role
+from common.process.tokens import Role, Token
 from common.service.tasks import TaskService
 from stage4_api.api import agents, audit, bulk, docs, history, output, schedules, system, tasks, workflows
 from stage4_api.api.access import AccessControl, bearer_token, create_access_control
 from stage4_api.api.denial_log import DenialLog
 from stage4_api.api.openapi import openapi
-from stage4_api.api.problems import BAD_PATH, NOT_FOUND, Problem
+from stage4_api.api.problems import BAD_PATH, FORBIDDEN, NOT_FOUND, Problem
 from stage4_api.api.requests import chosen_project, parse_body, parse_path, parse_query, read_body
-from stage4_api.api.routes import Context, Request, Route, hides_urls, make_response, register_error_handlers
+from stage4_api.api.routes import (
+    Context,
+    Request,
+    Route,
+    hides_urls,
+    make_response,
+    register_error_handlers,
+    shows_urls_of,
+)
 from stage4_api.api.task_watcher import HintedWatcher
 
 STREAMS_FOR_THREAD = 32
 """How many requests may wait for each request that is being handled. A waiting request only needs an idle thread."""
+
+
+def _plugin_routes(name: str) -> list[Route]:
+    # Plug-ins of other packages know nothing of projects.
+    return [
+        route if module.__name__.startswith("stage5_ops.") else replace(route, server=True)
+        for module in plugin_modules("routes")
+        for route in (module.ROUTES if name == "ROUTES" else getattr(module, name, ()))
+    ]
+
+
 ROUTES: Sequence[Route] = [
     *tasks.ROUTES,
     *bulk.ROUTES,
@@ -41,15 +61,13 @@ ROUTES: Sequence[Route] = [
     *history.ROUTES,
     *schedules.ROUTES,
     *workflows.ROUTES,
-    *(route for module in plugin_modules("routes") for route in module.ROUTES),
+    *_plugin_routes("ROUTES"),
     *agents.ROUTES,
     *audit.ROUTES,
     *docs.ROUTES,
     *system.ROUTES,
 ]
-UNLISTED_ROUTES: Sequence[Route] = [
-    route for module in plugin_modules("routes") for route in getattr(module, "UNLISTED_ROUTES", ())
-]
+UNLISTED_ROUTES: Sequence[Route] = _plugin_routes("UNLISTED_ROUTES")
 """Routes for other programs of dts. The OpenAPI document leaves them out."""
 log = logging.getLogger("dts.api")
 
@@ -182,6 +200,8 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
         token = access.token_of(sent.headers, route.role, sent.remote_addr or "", endpoint) if route.role else None
         name, jobs = (token.name, token.jobs or None) if token else ("", None)
         hides_urls.set(token is not None and not token.role.covers(Role.OPERATOR))
+        if token and token.grants:
+            _limit_to_projects(token, route, access)
         by = f"{settings.api}/{name}" if name else settings.api
         query = parse_query(route.query, sent.args) if route.reads_query else None
         project = chosen_project(sent.args) if route.role else ""
@@ -193,7 +213,12 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
         request = Request(ids, query, body, sent.headers, by, name, jobs, admin, token.rights if token else None)
         # Health checks are answered even if the API is busy.
         with app.context.working if route.role else nullcontext():
-            answer = route.handler(access.context_for(token, app.context, project), request)
+            try:
+                answer = route.handler(access.context_for(token, app.context, project), request)
+            except NeedsAdmin:
+                if token and token.grants:
+                    app.refusals.note(FORBIDDEN.code, name)
+                raise
         if not isinstance(answer, Response):
             return make_response(answer)
         return output.end_with_session(answer, access.logins, bearer_token(sent.headers))
@@ -201,6 +226,14 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
     # Only a parameter named `path` can have slashes.
     rule = re.sub(r"\{(\w+)\}", r"<\1>", route.path.replace("{path}", "<path:path>"))
     app.add_url_rule(rule, endpoint, view, methods=[route.method], provide_automatic_options=False)
+
+
+def _limit_to_projects(token: Token, route: Route, access: AccessControl) -> None:
+    """Check what the highest role of a caller with projects does not decide. Raises Problem."""
+    if route.server and route.role:
+        access.allow_on_server(token, route.role)
+    hides_urls.set(not all(token.rights.allows(Role.OPERATOR, grant.project) for grant in token.grants))
+    shows_urls_of.set(token.rights.projects(Role.OPERATOR) or frozenset())
 
 
 def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins: Collection[str]) -> None:
@@ -242,6 +275,7 @@ def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins:
         request_id.set("")
         caller.set(Caller())
         hides_urls.set(False)
+        shows_urls_of.set(frozenset())
 
     _allow_origins(app, origins)
 

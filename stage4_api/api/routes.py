@@ -224,6 +224,8 @@ class Route:
     """The route's group in the OpenAPI document, if that does not follow from the path."""
     ids: Mapping[str, tuple[str, str]] = field(default_factory=lambda: IN_PATH)
     """Like IN_PATH, for a path with other parameters."""
+    server: bool = False
+    """Whether it needs its role on the whole server, and not only in a project. Plug-ins of other packages do."""
 
     def __call__(self, context: Context, request: Request) -> Reply | Response:
         """Handle a request."""
@@ -250,6 +252,8 @@ hides_urls = ContextVar("hides_urls", default=False)
 
 `encode_json` then hides the URLs of notification receivers, so that no route can forget to hide them.
 """
+shows_urls_of = ContextVar[frozenset[str]]("shows_urls_of", default=frozenset())
+"""Internal. The projects that are exempt from `hides_urls`, because the caller is an operator there."""
 _HAS_RECEIVERS = re.compile(rb'"notify":[^n]')
 
 
@@ -260,7 +264,7 @@ def encode_json(document: Any) -> bytes:
     """
     text = _as_json(document)
     if hides_urls.get() and _HAS_RECEIVERS.search(text):
-        return _as_json(hide_urls(json.loads(text)))
+        return _as_json(hide_urls(json.loads(text), shows_urls_of.get()))
     return text
 
 

@@ -15,7 +15,6 @@ from common.domain.tracing import caller
 from common.process.tokens import Role, Token
 from stage4_api.api.problems import FORBIDDEN, UNAVAILABLE, Problem
 from stage4_api.api.requests import chosen_project
-from stage5_ops.base.project_refusals import only_for_server
 from stage5_ops.console.caching_service import stale
 from stage5_ops.console.catalogue import Catalogue, language_of, load_catalogue
 from stage5_ops.console.page_request import LIVE, Console, FlashMessage, PageRequest, PageRoute
@@ -177,8 +176,8 @@ def _continue_session(visit: PageRequest, token: Token | None, page: PageRoute, 
     visit.token, visit.role, visit.by = token, token.role, f"{console.settings.api}/{token.name}"
     if role is not None:
         console.access.allow(token, role, f"{page.method} {page.path}")
-        if page.server and not visit.may_open(role, server=True):
-            raise only_for_server(role)
+        if page.server:
+            console.access.allow_on_server(token, role)
 
 
 def _token_of(session: Session, console: Console) -> Token | None:

@@ -4,7 +4,7 @@ import click
 
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.options import api_option, json_option
-from dts_tools.cli.sso import local_time
+from dts_tools.cli.sso import local_time, roles_text
 from dts_tools.output.console import print_details, print_json
 
 
@@ -44,8 +44,8 @@ def whoami(ctx: click.Context, as_json: bool) -> None:
     details = {
         "server": me["url"],
         "person" if me["kind"] == "person" else "token": me["name"] or "none; this server needs no token",
-        "role": me["role"],
-        "jobs": ", ".join(me.get("jobs") or ()),
+        "role": roles_text(me) or me["role"],
+        "jobs": "" if me.get("roles") else ", ".join(me.get("jobs") or ()),
         "groups": ", ".join(session.get("groups") or ()),
         "session": session and f"{session['sessionId']}, until {local_time(session['expiresAt'])}",
     }

@@ -8,6 +8,7 @@ import click
 
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.options import api_option, json_option
+from dts_tools.cli.sso import roles_text
 from dts_tools.output.console import on_terminal, print_json, print_note, print_table
 
 if TYPE_CHECKING:
@@ -53,7 +54,8 @@ def list_sessions(person: str | None, as_json: bool) -> None:
     else:
         rows = [
             [
-                *(one["sessionId"], one["person"], " ".join([one["role"], *(one["jobs"] or ())]), one["via"]),
+                *(one["sessionId"], one["person"], roles_text(one) or " ".join([one["role"], *(one["jobs"] or ())])),
+                one["via"],
                 *(one["address"] or "", f"{one['createdAt'][:19]}Z", f"{one['expiresAt'][:19]}Z"),
             ]
             for one in found["sessions"]

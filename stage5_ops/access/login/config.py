@@ -1,7 +1,7 @@
 """Internal. The login file of DTS_OIDC_CONFIG: the provider, and the role of each group."""
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from difflib import get_close_matches
 from importlib.util import find_spec
@@ -11,6 +11,8 @@ from urllib.parse import urlsplit
 
 from common.domain.durations import parse_duration
 from common.domain.errors import BadSetting, BadText
+from common.domain.rights import Grant
+from common.domain.stage5.projects import DEFAULT_PROJECT, PROJECT_ID
 from common.domain.yaml_files import parse_documents, read_file
 from common.process.tokens import Role, jobs_of_role
 from dts_client.tls import certificates_in, is_loopback
@@ -29,16 +31,7 @@ _EXAMPLES = {
     "sessionLength": "8h",
     "ca": "ca.pem",
 }
-_PRECEDENCE = (Role.ADMIN, Role.OPERATOR, Role.RUNNER, Role.VIEWER)
 _SHORTEST, _LONGEST = 60, 30 * 86_400
-
-
-@dataclass(frozen=True, slots=True)
-class Grant:
-    """A role, with the job patterns of a runner."""
-
-    role: Role
-    jobs: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,14 +56,6 @@ class LoginConfig:
     @property
     def redirect_uri(self) -> str:
         return f"{self.url}/login/callback"
-
-    def grant_for(self, groups: Iterable[str]) -> Grant | None:
-        """Return the highest role of these groups, or None. A runner gets the jobs of all its groups."""
-        grants = [self.groups[group] for group in groups if group in self.groups]
-        if not grants:
-            return None
-        role = min((grant.role for grant in grants), key=_PRECEDENCE.index)
-        return Grant(role, tuple(sorted({job for grant in grants if grant.role is role for job in grant.jobs})))
 
 
 def checked_config(path: Path) -> LoginConfig:
@@ -180,10 +165,19 @@ def _groups(groups: object) -> dict[str, Grant]:
 
 def _grant(group: str, value: object) -> Grant:
     fields: dict[str, Any] = value if isinstance(value, dict) else {"role": value}
-    if fields.keys() - {"role", "jobs"} or fields.get("role") not in list(Role):
-        raise ValueError(f"{group}: write viewer, operator, admin or {{role: runner, jobs: [report*]}}")
+    if fields.keys() - {"role", "jobs", "project"} or fields.get("role") not in list(Role):
+        raise ValueError(
+            f"{group}: write viewer, operator, admin or {{role: runner, jobs: [report*]}}; "
+            "in a project, {role: admin, project: shop}"
+        )
+    project = fields.get("project", "")
+    # An empty value must not give the role everywhere.
+    if "project" in fields and not (isinstance(project, str) and PROJECT_ID.fullmatch(project)):
+        raise ValueError(f"{group}: project: write the id of one project, with small letters and digits")
+    if project == DEFAULT_PROJECT and fields["role"] == Role.ADMIN:
+        raise ValueError(f"{group}: the project default has no admin of its own; use the role operator")
     jobs = _words(fields.get("jobs", []), f"{group}: jobs")
     try:
-        return Grant(Role(fields["role"]), jobs_of_role(fields["role"], jobs))
+        return Grant(Role(fields["role"]), project, jobs_of_role(fields["role"], jobs))
     except ValueError as error:
         raise ValueError(f"{group}: {error}") from None

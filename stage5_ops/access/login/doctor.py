@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from common.clock import SystemClock
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
+from common.store.projects import read_projects
 from common.store.tasks import TaskStore
 from dts_tools.doctor.verdicts import CheckResult, bad, ok, warn
 
@@ -20,7 +21,7 @@ _EDITABLE = re.compile(r"(?!email$)(.*[./])?(preferred_username|nickname|e?mails
 """Claims of a person's profile, for which a login can't tell whether they are verified."""
 
 
-def checks(_store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
+def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
     """Yield the checks; none without DTS_OIDC_CONFIG."""
     if settings.oidc_config is None:
         return
@@ -35,6 +36,10 @@ def checks(_store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
     from stage5_ops.access.login.oidc.provider import Provider
 
     yield ok("login file", f"groups with a role: {len(config.groups)}; the redirect URI is {config.redirect_uri}")
+    for group, grant in config.groups.items():
+        if grant.project and grant.project not in read_projects(store.redis, store.keys):
+            seen = f"the group {group} has no role, because there is no project {grant.project}"
+            yield warn("login projects", seen, f"correct the login file, or run `dts project add {grant.project}`")
     if _EDITABLE.fullmatch(config.groups_claim) and not config.allow_unverified:
         seen = f"roles come from the claim {config.groups_claim}, which people can choose themselves at many providers"
         yield warn(

@@ -1,9 +1,29 @@
 """The JSON objects that the operations on sessions return, and the REST API sends. Internal."""
 
+from typing import NotRequired
+
 from typing_extensions import TypedDict
 
 
-class Session(TypedDict):
+class RoleIn(TypedDict):
+    """A role in a project. If `project` is null, it holds on the whole server."""
+
+    role: str
+    project: str | None
+    jobs: list[str] | None
+
+
+class RoleFields(TypedDict):
+    """What a person or a token may do."""
+
+    role: str
+    jobs: list[str] | None
+    """The job patterns of a runner; null for other roles."""
+    roles: NotRequired[list[RoleIn]]
+    """All roles, if one holds only in a project. `role` is then the highest of them."""
+
+
+class Session(RoleFields):
     """The session of a person who has logged in with the provider. It has no secret."""
 
     sessionId: str
@@ -11,9 +31,6 @@ class Session(TypedDict):
     """The name in the audit log. The part after ~ identifies the person."""
     subject: str
     """The provider's id of the person."""
-    role: str
-    jobs: list[str] | None
-    """The job patterns of a runner; null for other roles."""
     groups: list[str]
     """The person's groups that had a role at the login."""
     via: str

@@ -9,10 +9,11 @@ from common.domain.status import Answer
 from common.process.tokens import Role
 from common.service.audit import Audited
 from common.service.operations import Document, From, Operations, changes, reads
+from common.store.projects import read_projects
 from stage5_ops.access.login.documents import Session, SessionList, SessionStart, StoredSession
 from stage5_ops.access.login.identity import person_id, readable_part
-from stage5_ops.access.login.session_store import SessionStore, session_id
-from stage5_ops.access.tokens.store import TokenStore
+from stage5_ops.access.login.session_store import SessionStore, guarded, session_id
+from stage5_ops.access.tokens.store import IN_PROJECTS, TokenStore
 
 T = TypeVar("T")
 MAX_LISTED = 1000
@@ -43,7 +44,12 @@ class StoreSessions(Operations):
     def session_by_hash(self, digest: str) -> Session | None:
         """Return the session whose secret has this hash, or None if it has ended."""
         found = SessionStore(self._store).get([session_id(digest)])
-        return _public(found[0]) if found and hmac.compare_digest(found[0].get("digest", ""), digest) else None
+        return guarded(_public(found[0])) if found and hmac.compare_digest(found[0].get("digest", ""), digest) else None
+
+    @reads(Role.VIEWER, project=From.SERVER)
+    def missing_projects(self, projects: list[str]) -> list[str]:
+        """Return those of these projects that don't exist."""
+        return sorted(projects - read_projects(self._store.redis, self._store.keys).keys())
 
     @reads(Role.VIEWER, project=From.SERVER)
     def get_session(self, session: str) -> Session | None:
@@ -81,4 +87,6 @@ def on_new_manager(call: Callable[[], T]) -> T:
 
 
 def _public(record: StoredSession) -> Session:
+    if "roles" in record:
+        record["role"] = record["role"].removeprefix(IN_PROJECTS)
     return cast(Session, {field: value for field, value in record.items() if field != "digest"})

@@ -32,6 +32,7 @@ _LONGEST_BACK = 1500
 """A longer path would not fit into the cookie."""
 _TEXTS = {
     "no-group": ("sso.no-group", "sso.no-group-do"),
+    "no-project": ("sso.no-group", "sso.no-group-do"),
     "unverified": ("sso.no-group", "sso.unverified-do"),
     "groups-withheld": ("sso.failed", "sso.withheld-do"),
     "expired": ("sso.expired", "sso.expired-do"),

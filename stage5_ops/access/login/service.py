@@ -2,12 +2,14 @@
 
 import logging
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from common.clock import Clock
-from common.domain.errors import BadSetting, DtsError
+from common.domain.errors import BadSetting, DtsError, UnknownMethod
+from common.domain.rights import Grant
 from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.process.settings import Settings
@@ -20,8 +22,9 @@ from stage5_ops.access.login.errors import LoginRefused, ProviderRefused, Provid
 from stage5_ops.access.login.oidc.claims import person_and_groups
 from stage5_ops.access.login.oidc.provider import LEEWAY, Provider
 from stage5_ops.access.login.operations import StoreSessions, on_new_manager
+from stage5_ops.access.login.roles import added_up, role_fields
 from stage5_ops.access.login.session_check import PREFIX, SessionCheck
-from stage5_ops.access.login.session_store import session_id
+from stage5_ops.access.login.session_store import guarded, session_id
 from stage5_ops.console.sessions import Signer
 
 log = logging.getLogger("dts.login")
@@ -76,10 +79,13 @@ class LoginService:
         self.sessions.end(secret, self._settings.api)
 
     def roles(self) -> set[Role]:
+        return {grant.role for grant in self.groups().values()}
+
+    def groups(self) -> Mapping[str, Grant]:
         try:
-            return {grant.role for grant in self.config.groups.values()}
+            return self.config.groups
         except ProviderUnavailable:
-            return set()
+            return {}
 
     def start_session(self, answer: Mapping[str, Any], nonce: str | None = None, via: str = "cli") -> NewSession:
         """Check an answer of the token endpoint, and start a session. `via` is `console` or `cli`.
@@ -113,8 +119,8 @@ class LoginService:
     def _start(self, provider: Provider, answer: Mapping[str, Any], nonce: str | None, via: str) -> NewSession:
         config, checked = provider.config, provider.checked_claims(answer, nonce)
         person, groups = person_and_groups(config, checked, lambda: provider.user_info(answer, checked["sub"]))
-        grant = config.grant_for(groups)
-        if grant is None:
+        grants = [config.groups[group] for group in groups if group in config.groups]
+        if not grants:
             raise _no_group(person, groups, config.groups_claim)
         secret = self.sessions.new_secret()
         record = {
@@ -122,13 +128,23 @@ class LoginService:
             "digest": hash_secret(secret),
             "person": person,
             "subject": printable(str(checked["sub"]), 255),
-            "role": str(grant.role),
-            "jobs": list(grant.jobs) or None,
+            **guarded(role_fields(added_up(self._in_known_projects(person, grants)))),
             "groups": [group for group in config.groups if group in groups],
             "via": via,
             "address": caller.get().address or None,
         }
         return NewSession(secret, self._save(record, config.session_length, answer["id_token"], checked["exp"]))
+
+    def _in_known_projects(self, person: str, grants: list[Grant]) -> list[Grant]:
+        """Leave out the grants whose project does not exist. Raises LoginRefused if none is left."""
+        missing = sorted({grant.project for grant in grants if grant.project})
+        # A task-manager without this call has no projects.
+        with suppress(UnknownMethod):
+            missing = missing and retry_once(lambda: self._store.missing_projects(missing))
+        if known := [grant for grant in grants if grant.project not in missing]:
+            return known
+        why = f"{person} has a role only in the project {missing[0]}, which does not exist"
+        raise LoginRefused("no-project", f"{why}. Ask an admin of the server to add it, then log in again", person)
 
     def _save(self, record: Document, seconds: int, id_token: str, expiry: float) -> Session:
         # Without the signature, which can be written in more than one way.

@@ -15,6 +15,7 @@ from common.service.tasks import TaskService
 from stage5_ops.access.login.calls import BoundedCalls
 from stage5_ops.access.login.documents import Session
 from stage5_ops.access.login.operations import StoreSessions, on_new_manager
+from stage5_ops.access.login.roles import grants_of
 from stage5_ops.access.login.session_store import session_id
 from stage5_ops.access.tokens.access import MAX_AGE, MAX_WAITING, TIMEOUT
 from stage5_ops.console.sessions import Signer
@@ -77,6 +78,8 @@ class SessionCheck:
 
 
 def _token(session: Session | None, digest: str) -> Token | None:
+    if session and (grants := grants_of(session)):
+        return Token(session["person"], grants[0].role, digest, jobs=grants[0].jobs, grants=grants)
     if session is None or session.get("role") not in list(Role):
         return None
     return Token(session["person"], Role(session["role"]), digest, jobs=tuple(session["jobs"] or ()))

@@ -1,19 +1,23 @@
 """Internal. SessionStore: sessions in Redis. It stores the hash of each secret, never the secret."""
 
 import json
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import Any, TypeVar
 
 from common.domain.status import Answer
 from common.domain.timestamps import to_seconds
 from common.service.operations import Document
+from common.store.projects import Project, read_projects
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
-from stage5_ops.access.login.documents import StoredSession
+from stage5_ops.access.login.documents import RoleFields, StoredSession
 from stage5_ops.access.login.identity import person_id
 from stage5_ops.access.login.keys import LoginKeys
+from stage5_ops.access.login.roles import grants_of, role_fields
+from stage5_ops.access.tokens.store import IN_PROJECTS
 
+Fields = TypeVar("Fields", bound=RoleFields)
 SESSION_ID = "[0-9a-f]{12}"
 MAX_OF_PERSON = 20
 """A further login of a person ends their oldest session."""
@@ -22,6 +26,13 @@ MAX_OF_PERSON = 20
 def session_id(digest: str) -> str:
     """Return the public id of the session whose secret has this hash."""
     return digest[:12]
+
+
+def guarded(fields: Fields) -> Fields:
+    """Mark a role that holds only in projects, so that an older API refuses the session. Changes `fields`."""
+    if "roles" in fields:
+        fields["role"] = IN_PROJECTS + fields["role"]
+    return fields
 
 
 class SessionStore:
@@ -51,7 +62,9 @@ class SessionStore:
         with redis_errors():
             texts: Any = self._redis.hmget(self._keys.sessions, ids)
         now = self._store.now()
-        return [record for text in texts if text and (record := _valid(text, now))]
+        records = [record for text in texts if text and (record := _valid(text, now))]
+        projects = read_projects(self._redis, self._store.keys) if any("roles" in record for record in records) else {}
+        return [current for record in records if (current := _without_removed(record, projects))]
 
     def newest(self, person: str = "") -> list[StoredSession]:
         """Return the sessions of the person with this id, or of all people, newest first."""
@@ -61,6 +74,16 @@ class SessionStore:
 
     def _keys_of(self, person: str) -> list[str]:
         return [self._keys.sessions, self._keys.ends, self._keys.person(person)]
+
+
+def _without_removed(record: StoredSession, projects: Mapping[str, Project]) -> StoredSession | None:
+    """Take the projects that were removed since the login out of a session. Returns None if it has no role left."""
+    if "roles" not in record:
+        return record
+    places = {"", *(project.id for project in projects.values() if project.since <= record["createdAt"])}
+    grants = [grant for grant in grants_of(record) if grant.project in places]
+    del record["roles"]
+    return {**record, **role_fields(grants)} if grants else None
 
 
 def _valid(text: str, now: float) -> StoredSession | None:

@@ -37,6 +37,7 @@ from stage5_ops.access.tokens.store import (
 )
 from stage5_ops.console.sessions import LINK_PATH
 
+REVOKED = "token.revoke"
 _CREATED = Audited(CREATED, lambda _, result: [result["token"]["name"]] if result["answer"] == Answer.OK else [])
 _LINKED = Audited("token.link", changed=lambda name, result: [name] if result["answer"] == Answer.OK else [])
 
@@ -118,7 +119,7 @@ class StoreTokens(Operations):
     def _named(self, name: str) -> TokenRecord | None:
         return next((record for record in self.token_hashes() if record["name"] == name), None)
 
-    @changes("token.revoke", Role.ADMIN, f"DELETE {PATH}/{{name}}", project=From.SCOPE, result=ANSWER)
+    @changes(REVOKED, Role.ADMIN, f"DELETE {PATH}/{{name}}", project=From.SCOPE, result=ANSWER)
     def revoke_token(self, name: str, digest: str, by: str) -> Answer:
         """Revoke the token with this name and hash. Returns OK, SAME or NOT_FOUND."""
         tokens = TokenStore(self._store)
@@ -248,9 +249,11 @@ def _find(tokens: StoreTokens, name: str) -> tuple[str, str | None]:
 
 
 def _public(record: TokenRecord) -> PublicToken:
+    lost_projects = record["role"].startswith(IN_PROJECTS) and not record["projects"]
+    role = "" if lost_projects else record["role"].removeprefix(IN_PROJECTS)
     return {
         "name": record["name"],
-        "role": (record["role"].removeprefix(IN_PROJECTS) if record["projects"] else record["role"]) or None,
+        "role": role or None,
         "until": record["until"] or None,
         "createdAt": record["createdAt"] or None,
         "createdBy": record["createdBy"] or None,

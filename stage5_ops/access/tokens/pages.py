@@ -5,6 +5,7 @@ from collections.abc import Mapping
 
 from flask import Response, request
 
+from common.domain.errors import Rejected
 from common.domain.stage5.job_patterns import MAX_PATTERNS, PATTERN
 from common.domain.status import Answer
 from common.process.tokens import NAME, Role
@@ -18,12 +19,12 @@ from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 
 def show_tokens(visit: PageRequest) -> Response:
     """Show the tokens, and a form for a new one."""
-    return _page(visit, 200, {"name": "", "role": Role.OPERATOR, "days": "", "jobs": ""}, "")
+    return _page(visit, 200, {"name": "", "role": Role.OPERATOR, "days": "", "jobs": "", "owner": visit.project}, "")
 
 
 def create_token(visit: PageRequest) -> Response:
     """Create a token. Its secret is only in this response: never in a redirect, a cookie or a cache."""
-    form = {field: request.form.get(field, "").strip()[:200] for field in ("name", "role", "days")}
+    form = {field: request.form.get(field, "").strip()[:200] for field in ("name", "role", "days", "owner")}
     form["jobs"] = request.form.get("jobs", "").strip()
     if visit.console.access.open:
         return _page(visit, 409, form, "")
@@ -31,9 +32,12 @@ def create_token(visit: PageRequest) -> Response:
         return _page(visit, 422, form, wrong)
     try:
         days = int(form["days"]) if form["days"] else None
-        created = issue(visit.context.service, form["name"], form["role"], days, visit.by, jobs=_jobs(form))
+        service, projects = visit.context.service, form["owner"].split()
+        created = issue(service, form["name"], form["role"], days, visit.by, jobs=_jobs(form), projects=projects)
     except TokenRefused as error:
         return _page(visit, 409, form, "tokens.full" if error.answer is Answer.FULL else "tokens.taken")
+    except Rejected as error:
+        return _page(visit, 422, {**form, "refusal": str(error)}, "")
     return visit.page("token-created.html", 201, live=False, created=created)
 
 

@@ -15,7 +15,17 @@ from stage4_api.api.models import RunDecision, RunWarning, TaskApproval
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import Problem
 from stage4_api.api.requests import json_body
-from stage4_api.api.routes import ApiModel, Context, Handler, Reply, Request, ResponseSpec, Route, hides_urls
+from stage4_api.api.routes import (
+    ApiModel,
+    Context,
+    Handler,
+    Reply,
+    Request,
+    ResponseSpec,
+    Route,
+    hides_urls,
+    shows_urls_of,
+)
 from stage5_ops.automation.approvals.operations import LONGEST_COMMENT, StoreApprovals
 
 
@@ -177,7 +187,7 @@ def _decide(context: Context, request: Request, decide: Callable[..., Document])
 
 def _for_role(request: Document) -> Document:
     """Task-managers are not told who is only a viewer."""
-    if request["refusal"] or not hides_urls.get():
+    if request["refusal"] or not hides_urls.get() or shows_urls_of.get():
         return request
     return request | {"refusal": {"code": problems.FORBIDDEN.code, "detail": f"this needs the role {Role.OPERATOR}"}}
 

@@ -100,6 +100,7 @@ def routes(own: CollectorRegistry, registry: Registry) -> list[Route]:
             path="/metrics",
             role=Role.VIEWER,
             handler=metrics,
+            server=True,
             answers={200: ResponseSpec("The metrics.", content_type="text/plain")},
         ),
         Route(
@@ -107,6 +108,7 @@ def routes(own: CollectorRegistry, registry: Registry) -> list[Route]:
             path="/metrics/targets",
             role=Role.VIEWER,
             handler=targets,
+            server=True,
             answers={200: ResponseSpec("The processes that export metrics.", Targets)},
         ),
     ]

@@ -22,6 +22,7 @@ from stage4_api.api.requests import json_body
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec, Route
 from stage5_ops.access.login.access import current_login
 from stage5_ops.access.login.device import flow
+from stage5_ops.access.login.documents import RoleIn
 from stage5_ops.access.login.errors import ProviderRefused, ProviderUnavailable, problem_of
 
 if TYPE_CHECKING:
@@ -79,6 +80,7 @@ class DeviceSession(ApiModel):
     role: str
     jobs: list[str] | None
     expires_at: str
+    roles: list[RoleIn] | None = None
 
 
 def offers_device_login(context: Context, request: Request) -> Reply:  # noqa: ARG001
@@ -101,7 +103,11 @@ def poll_device_login(context: Context, request: Request) -> Reply:
         if isinstance(answer, str):
             return Reply({"status": answer}, 202)
         found = login.start_session(answer, via="cli")
-    shown = {name: found.session.get(name) for name in ("person", "role", "jobs", "expiresAt")}
+    shown = {
+        name: found.session.get(name)
+        for name in ("person", "role", "jobs", "roles", "expiresAt")
+        if name in found.session
+    }
     return Reply({"token": found.secret, **shown}, 201, _SECRET)
 
 

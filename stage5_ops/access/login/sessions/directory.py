@@ -74,5 +74,5 @@ class SessionDirectory:
         if person and not self._is_own(person) and person != readable_part(self._name):
             if login := current_login():
                 login.refused(FORBIDDEN.code, self._name)
-            raise Problem(FORBIDDEN, "the sessions of other people need the role admin")
+            raise Problem(FORBIDDEN, "the sessions of other people need the role admin on the whole server")
         return self._name

@@ -55,6 +55,6 @@ def _directory(visit: PageRequest, *, admin: bool) -> SessionDirectory:
 SESSION_PAGES = [
     PageRoute("GET", "/me", Role.VIEWER, show_own),
     PageRoute("POST", "/me/end", Role.VIEWER, end_own),
-    PageRoute("GET", "/sessions", Role.ADMIN, show_all, menu="sessions", menu_group="access"),
-    PageRoute("POST", "/sessions/end", Role.ADMIN, end_any),
+    PageRoute("GET", "/sessions", Role.ADMIN, show_all, menu="sessions", menu_group="access", server=True),
+    PageRoute("POST", "/sessions/end", Role.ADMIN, end_any, server=True),
 ]

@@ -3,13 +3,14 @@
 from typing import Literal
 
 from pydantic import BaseModel, ConfigDict, Field
-from typing_extensions import TypedDict
 
+from common.domain.rights import EVERYWHERE
 from common.process.tokens import Role, Token
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, Route
-from stage5_ops.access.login.documents import EndedSessions, Session, SessionList
+from stage5_ops.access.login.documents import EndedSessions, RoleFields, Session, SessionList
 from stage5_ops.access.login.identity import person_id
+from stage5_ops.access.login.roles import role_fields
 from stage5_ops.access.login.session_store import SESSION_ID, session_id
 from stage5_ops.access.login.sessions.directory import SessionDirectory
 from stage5_ops.base.current_api import current_api
@@ -17,13 +18,11 @@ from stage5_ops.base.current_api import current_api
 _PERSON = "a name like alice~3f9a1c0b2d4e5f60, or only alice"
 
 
-class Identity(TypedDict):
+class Identity(RoleFields):
     """The caller. `kind` is `open`, and `name` null, if the API requires no token."""
 
     name: str | None
     kind: Literal["person", "token", "open"]
-    role: str
-    jobs: list[str] | None
     session: Session | None
 
 
@@ -50,8 +49,7 @@ def get_identity(_: Context, request: Request) -> Reply:
         return Reply({"name": None, "kind": "open", "role": str(Role.ADMIN), "jobs": None, "session": None})
     kind = "person" if person_id(token.name) else "token"
     session = _directory(request).get(session_id(token.digest)) if kind == "person" else None
-    known = {"name": token.name, "kind": kind, "role": str(token.role), "jobs": list(token.jobs) or None}
-    return Reply(known | {"session": session})
+    return Reply({"name": token.name, "kind": kind, **role_fields(token.rights.grants), "session": session})
 
 
 def log_out(_: Context, request: Request) -> Reply:
@@ -90,7 +88,8 @@ def _token(request: Request) -> Token | None:
 def _directory(request: Request) -> SessionDirectory:
     # Not the service of the handler: that of a runner has only jobs and runs.
     service = current_api().context.service
-    return SessionDirectory(service, request.token, request.by, admin=request.admin)
+    admin = request.rights.allows(Role.ADMIN, EVERYWHERE) if request.rights else request.admin
+    return SessionDirectory(service, request.token, request.by, admin=admin)
 
 
 SESSION_ROUTES = [

@@ -2,18 +2,27 @@
 
 import json
 from pathlib import Path
-from typing import Any
+from types import SimpleNamespace
+from typing import Any, cast
 
 import pytest
 
+from common.clock import SystemClock
 from common.domain.errors import NeedsAdmin, NeedsProject
+from common.domain.ids import IdGenerator
 from common.domain.timestamps import from_ms, to_ms
+from common.process.settings import Settings
 from common.process.tokens import Role
+from stage4_api.api import app
+from stage4_api.api.routes import Reply, Route
+from stage5_ops.access.members import forget_project
 from stage5_ops.access.tokens.operations import issue
 from stage5_ops.access.tokens.store import TokenStore, token_of
+from stage5_ops.system.metrics.api import routes as metrics_routes
 from tests.stage5.access.tokens.conftest import PATH, ask
 from tests.stage5.access.tokens.test_api import create, listed
 from tests.stage5.access.tokens.test_command import dts
+from tests.stage5.access.tokens.test_console import logged_in
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend
 from tests.stage5.projects import add_projects, member
 
@@ -120,3 +129,45 @@ def test_a_projects_token_never_becomes_one_of_the_server(backend: ConsoleBacken
     assert token_of(tokens.records()[1]) is None
     store.redis.hset(store.keys.projects, "billing", json.dumps({"since": from_ms(to_ms(record["createdAt"]) + 1)}))
     assert token_of(tokens.records()[1]) is None
+
+
+def test_the_console_makes_and_links_tokens_of_a_project(api: ConsoleApp, admin: str, lead: str) -> None:
+    team, root = logged_in(api, lead), logged_in(api, admin)
+    assert ['name="owner"' in browser.get("/tokens").text for browser in (team, root)] == [False, True]
+    assert root.post("/tokens", name="till", role="viewer", owner="shop").status == 201
+    assert "needs the role admin in the project shop" in team.post("/tokens", name="x", role="admin", owner="shop").text
+    assert "ci@billing" in team.post("/tokens", name="ci", role="admin").text
+    assert 'data-key="till"' not in team.get("/tokens").text
+    colleague, deputy = api.browser(), create(api, lead, "deputy", "admin")
+    assert colleague.post("/login/link", link=ask(api, deputy, "POST", f"{PATH}/ci/link").json["path"]).status == 303
+    assert [colleague.get(page).status for page in ("/tokens", "/sessions")] == [200, 403]
+    ask(api, lead, "DELETE", f"{PATH}/deputy")
+    assert listed(api, lead)["ci@billing"]["links"] == []
+
+
+def test_a_removed_project_leaves_its_tokens(api: ConsoleApp, admin: str, lead: str, backend: ConsoleBackend) -> None:
+    create(api, lead, "ci")
+    create(api, admin, "both", projects=["billing", "shop"])
+    backend.redis.hdel(backend.keys.projects, "billing")
+    assert forget_project(backend.store, "billing", "cli") == ["ci@billing", "lead"]
+    assert {name: token["projects"] for name, token in listed(api, admin).items()} == {"admin": None, "both": ["shop"]}
+
+
+def test_metrics_and_routes_of_other_packages_need_the_whole_server(
+    admin: str, lead: str, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    plugin = SimpleNamespace(
+        __name__="lamps.routes",
+        ROUTES=[Route(method="GET", path="/lamps", role=Role.VIEWER, handler=lambda *_: Reply({}), answers={})],
+    )
+    monkeypatch.setattr(app, "plugin_modules", lambda _: [plugin])
+    clock, unused = SystemClock(), cast(Any, None)
+    more = [*app._plugin_routes("ROUTES"), *metrics_routes(unused, unused)]
+    api = app.create_app(
+        backend.service, Settings(api_require_token=True), clock, IdGenerator(clock), ready=str, more=more
+    )
+
+    def status(secret: str, path: str) -> int:
+        return api.test_client().get(path, headers={"Authorization": f"Bearer {secret}"}).status_code
+
+    assert ([status(lead, route.path) for route in more], status(admin, "/lamps")) == ([403] * 3, 200)
