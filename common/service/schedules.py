@@ -168,20 +168,22 @@ class StoreSchedules(Operations):
         following = page[-1]["scheduleId"] if len(rest) > limit else ""
         return {"schedules": page, "cursor": following, "total": len(found), "failing": len(bad)}
 
-    @reads(Role.VIEWER, project=From.SERVER, fresh=1.0)
+    @reads(Role.VIEWER, project=From.SCOPE, fresh=1.0)
     def recent_failures(self, seconds: float, limit: int) -> Document:
         """Return the `total` of tasks that failed in the last `seconds`, and up to `limit` of their `jobs`.
 
         A job stands for all failures with one name and `scheduleId`: it has their `count`, and the newest one's
         `taskId`, `name`, `reason`, `exitCode`, `updatedAt`, and the end of its `result`.
         """
-        groups, total = self._store.failures(self._store.now() - seconds)
+        groups, total = self._store.failures(self._store.now() - seconds, scope())
+        own = self._store.run_scope(scope())
         newest = self._store.each([group.task_ids[0] for group in groups[:limit]])
         jobs = [
             {name: value for name, value in task_document(task).items() if name in _OF_A_FAILURE}
             | {"scheduleId": group.schedule_id, "count": len(group.task_ids), "result": _end_of(task)}
             for group, task in zip(groups, newest, strict=False)
-            if isinstance(task, Task)
+            # Another project can have taken the id of an archived task.
+            if isinstance(task, Task) and (own is None or own.has(task))
         ]
         return {"jobs": jobs, "total": total}
 

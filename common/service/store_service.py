@@ -34,6 +34,7 @@ from common.service.schedule_documents import schedule_document
 from common.service.schedules import StoreSchedules
 from common.service.task_operations import StoreTaskOperations
 from common.service.workflows import StoreWorkflows
+from common.store.names import Names
 from common.store.tasks import TaskStore
 
 __all__ = ["OPERATIONS", "AuditRecorder", "StoreService", "all_operations", "audit_entry"]
@@ -204,15 +205,16 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
             "health": [health, *(cluster["health"] or ())],
         }
 
-    @reads(Role.VIEWER, project=From.SERVER, fresh=5.0)
+    @reads(Role.VIEWER, project=From.SCOPE, fresh=5.0)
     def activity(self) -> Activity:
         """Return what happened in the last day, and what comes next, for the console."""
         # Schedules are sorted by when the leader checks them next.
-        now, soon = self._store.now(), self._store.schedules(self._store.schedule_ids()[:SOON])
+        ids = Names(self._store, scope()).among(self._store.schedule_ids())
+        now, soon = self._store.now(), self._store.schedules(ids[:SOON])
         calendars = stage5.stored_calendars(self._store.redis, self._store.keys)
         documents = [schedule_document(one, now, calendars) for one in soon if one]
         runs = [UpcomingRun(scheduleId=one["scheduleId"], at=one["next"][0]["utc"]) for one in documents if one["next"]]
-        return {"minutes": self._store.minutes(), "upcoming": sorted(runs, key=lambda run: run["at"])}
+        return {"minutes": self._store.minutes(scope()), "upcoming": sorted(runs, key=lambda run: run["at"])}
 
 
 OPERATIONS = operations_of(StoreService)

@@ -8,6 +8,7 @@ from common.domain.attempt import Attempt
 from common.domain.ids import IdGenerator
 from common.domain.query import Query
 from common.domain.responses import LARGEST_RESULT, LogPage, Page
+from common.domain.stage5.scope import scope
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
 from common.domain.versions import PARAMS_0_7
@@ -108,10 +109,10 @@ class StoreTaskOperations(Operations):
         task = self.get(task_id)
         return task_document(task) if task else None
 
-    @reads(Role.VIEWER, "GET /api/v1/tasks", project=From.SERVER, forms={"query": codecs.QUERY}, result=codecs.PAGE)
+    @reads(Role.VIEWER, "GET /api/v1/tasks", project=From.SCOPE, forms={"query": codecs.QUERY}, result=codecs.PAGE)
     def find(self, query: Query, limit: int, cursor: str = "") -> Page:
         """Return up to `limit` tasks that match the query; see TaskReader.find. Raises InvalidTask for a bad cursor."""
-        return self._store.find(query, limit, cursor)
+        return self._store.find(self._store.scoped(query, scope()), limit, cursor)
 
     @reads(Role.VIEWER, f"GET {PATH}/log", project=From.TASK, rpc="log", first="task", result=codecs.LOG)
     def read_log(self, task_id: str, attempt: int, offset: int = 0, limit: int = 65_536) -> LogPage:
@@ -197,15 +198,15 @@ class StoreTaskOperations(Operations):
         """Take the hints that `watch` has asked for; see TaskStore.hints."""
         return self._store.hints(watcher, wait)
 
-    @reads(Role.VIEWER, "GET /api/v1/counts", project=From.SERVER, fresh=1.0, result=codecs.COUNTS)
+    @reads(Role.VIEWER, "GET /api/v1/counts", project=From.SCOPE, fresh=1.0, result=codecs.COUNTS)
     def counts(self) -> Mapping[Status, int]:
         """Count the tasks in each status."""
-        return self._store.counts()
+        return self._store.counts(scope())
 
-    @reads(Role.VIEWER, project=From.SERVER, fresh=2.0, forms={"query": codecs.QUERY}, result=codecs.TUPLE)
+    @reads(Role.VIEWER, project=From.SCOPE, fresh=2.0, forms={"query": codecs.QUERY}, result=codecs.TUPLE)
     def count(self, query: Query) -> tuple[int, bool]:
         """Return how many tasks match the query, and whether all were counted; see TaskFinder.count."""
-        return self._store.count(query)
+        return self._store.count(self._store.scoped(query, scope()))
 
 
 def _logged(what: str, task_ids: Sequence[str], answers: list[Answer]) -> list[Answer]:

@@ -46,7 +46,7 @@ class Sampler:
         """Read a workflow that has `many_items`. The other arguments are those of `with_steps`."""
         # The steps come first: if one has ended by now, the counts of its items are final.
         steps, names = self._store.members(stored.only_steps()), many_items(stored)
-        outlines = self._store.outlines(stored.workflow_id, names)
+        outlines = self._store.outlines(stored, names)
         if outlines is None:
             read = self._archived if all(step.status.final for step in steps) else self._read_completely
             ends = tuple(step.finished_at for step in steps)

@@ -9,6 +9,7 @@ from common.domain.notify import NotifyValue, is_hidden, list_receivers
 from common.domain.notify_headers import HIDDEN_URL
 from common.domain.phrases import Phrase, id_of
 from common.domain.stage5.approval import WAITING
+from common.domain.stage5.scope import scope
 from common.domain.status import Answer, Status
 from common.domain.work import Way
 from common.domain.workflows.dependencies import RETRIED, WorkflowTaskState, without_items, workflow_status
@@ -92,13 +93,13 @@ class StoreWorkflows(Operations):
                     task["value"] = text if len(text) <= VALUE_LENGTH else f"{text[:VALUE_LENGTH]}…"
         return shown
 
-    @reads(Role.VIEWER, "GET /api/v1/workflows", project=From.SERVER, result=TUPLE)
+    @reads(Role.VIEWER, "GET /api/v1/workflows", project=From.SCOPE, result=TUPLE)
     def workflows(self, limit: int, cursor: str = "") -> tuple[list[Document], str]:
         """List workflows, newest first.
 
         Returns up to `limit` of them without their tasks, and the next cursor ('' at the end).
         """
-        found, following = self._store.workflow_page(limit, cursor)
+        found, following = self._store.workflow_page(limit, cursor, self._store.run_scope(scope()))
         members = iter(self._store.members_of_each([stored for stored in found if not many_items(stored)]))
         return [
             self._summary_of_large(stored)

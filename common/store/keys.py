@@ -39,7 +39,11 @@
     projects:all               hash     project -> JSON with its receiver and quotas
     project:<id>:tasks:<index> zset     a project's part of tasks:<STATUS> or tasks:all; the project default has none
     project:<id>:workflows:all zset     the same for workflows:all
+<<<<<<< HEAD
     projects:lanes             hash     project -> the number of its range of scores in queue:pending
+=======
+    project:<id>:figures       hash     a project's part of figures, without the minutes in which it had no tasks
+>>>>>>> 062fdc63 (Keep lists, counts and searches to their projects)
     agents:projects            hash     agent -> JSON with its owner and guests, unless only the project default uses it
     agents:joined              hash     joined agent -> the hash of its credential; no direct agent can have its name
     agents:drained             set      ids of drained agents
@@ -177,7 +181,7 @@ class Keys:
         return f"{self.namespace}tasks:{status}"
 
     def of_project(self, project: str, index: str) -> str:
-        """Return the key of a project's part of `all`, `workflows` or the index of a status. Internal."""
+        """Return the key of a project's part of `all`, `workflows`, `figures` or the index of a status. Internal."""
         return f"{self.namespace}project:{project}:{index.removeprefix(self.namespace)}"
 
     def joined(self, name: str) -> str:

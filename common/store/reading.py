@@ -23,6 +23,8 @@ from common.store.attempt_logs import LogReader
 from common.store.codec import decode_task
 from common.store.dependencies import limit_text, needs_text
 from common.store.keys import Keys
+from common.store.project_indexes import ProjectIndexes, Projects, RunScope, with_scope
+from common.store.projects import read_projects
 from common.store.reasons import decode_entry
 from common.store.scripts import Scripts
 from common.store.search import TaskFinder, matches_query
@@ -57,6 +59,7 @@ class TaskReader(AgentReader):
         super().__init__(redis, keys)
         self._scripts = Scripts(redis, self.keys)
         self._finder = TaskFinder(redis, self.keys)
+        self._by_project = ProjectIndexes(redis, self.keys)
         self._log_reader = LogReader(redis, self.keys)
 
     def await_replicas(self) -> None:
@@ -142,8 +145,22 @@ class TaskReader(AgentReader):
             found = pipe.execute()
         return [decode_progress(task_id, *values) for task_id, values in zip(task_ids, found, strict=True)]
 
-    def counts(self) -> dict[Status, int]:
+    def run_scope(self, projects: Projects) -> RunScope | None:
+        """Return what selects the runs of some projects of stage 5. Unknown projects have none. Internal."""
+        if projects is None:
+            return None
+        known = read_projects(self._redis, self.keys)
+        since = {name: "" if name == DEFAULT_PROJECT else project.since for name, project in known.items()}
+        return RunScope({name: since[name] for name in projects if name in since})
+
+    def scoped(self, query: Query, projects: Projects) -> Query:
+        """Return a query with which `find` and `count` keep to some projects. Internal."""
+        return query if projects is None else with_scope(query, self.run_scope(projects))
+
+    def counts(self, projects: Projects = None) -> dict[Status, int]:
         """Return the number of tasks in each status."""
+        if scope := self.run_scope(projects):
+            return dict(zip(Status, self._by_project.counts(scope.since, self.keys.indexes), strict=True))
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for status in Status:
                 pipe.zcard(self.keys.index(status))

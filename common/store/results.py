@@ -5,12 +5,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from common.domain.query import Query
 from common.domain.schedules.runs import TAG
 from common.domain.stage5.approval import has_open_request
 from common.domain.stage5.run_warnings import Warnings, decode_warnings, task_warnings, workflow_warnings
 from common.domain.status import Status
 from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.domain.workflows.expansion import task_id_of
+from common.store.project_indexes import Projects
 from common.store.workflows import WorkflowOperations
 from common.transports.redis.client import redis_errors
 
@@ -89,17 +91,15 @@ class ResultReader(WorkflowOperations):
         states = {one: decode_run_state(fields) for one, fields in zip(ids, tasks, strict=True)}
         return states | self._workflow_states([one for one in ids if one and states[one].status is None])
 
-    def failures(self, since: float) -> tuple[list[FailureGroup], int]:
+    def failures(self, since: float, projects: Projects = None) -> tuple[list[FailureGroup], int]:
         """Return the tasks that failed after `since` in groups, and the total number of these tasks.
 
         `since` is in seconds since 1970. The group with the newest failure comes first. Only the newest FAILURES tasks
         are grouped.
         """
-        index, first = self.keys.index(Status.FAILED), int(since * 1000)
-        with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
-            pipe.zrange(index, "+inf", first, desc=True, byscore=True, offset=0, num=FAILURES)
-            pipe.zcount(index, first, "+inf")
-            ids, total = pipe.execute()
+        query = self.scoped(Query((Status.FAILED,), since=int(since * 1000) / 1000), projects)
+        ids = self._finder.find(query, FAILURES).task_ids
+        total = len(ids) if len(ids) < FAILURES else self._finder.count(query)[0]
         groups: dict[tuple[str, str | None], list[str]] = {}
         for task_id, (name, tags) in zip(ids, self._fields_of(map(self.keys.task, ids), "name", "tags"), strict=True):
             groups.setdefault((name or task_id, _schedule_in(tags)), []).append(task_id)

@@ -14,6 +14,7 @@ from common.domain.stage5.job_patterns import matches
 from common.domain.status import IN_PROGRESS
 from common.domain.task import Task
 from common.store.keys import Keys
+from common.store.project_indexes import ProjectIndexes, scope_of
 from common.transports.redis.client import redis_errors
 
 COUNTED = 5000
@@ -67,6 +68,7 @@ class TaskFinder:
 
     def __init__(self, redis: Redis, keys: Keys) -> None:
         self._redis, self._keys = redis, keys
+        self._by_project = ProjectIndexes(redis, keys)
 
     def find(self, query: Query, limit: int, cursor: str = "") -> SearchResult:
         """Return up to `limit` ids from `cursor` on. Raises InvalidTask if the cursor is invalid.
@@ -92,6 +94,8 @@ class TaskFinder:
         """Return how many tasks match the query, and whether all were counted: it reads at most COUNTED tasks."""
         if not has_field_filters(query):
             first, last = _bounds(query)
+            if scope := scope_of(query):
+                return sum(self._by_project.counts(scope.since, self._sources(query), first, last)), True
             with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
                 for source in self._sources(query):
                     pipe.zcount(source, first, last)
@@ -130,7 +134,7 @@ class TaskFinder:
 
     def _sources(self, query: Query) -> list[str]:
         keys = self._keys
-        if query.agents and query.statuses and set(query.statuses) <= IN_PROGRESS:
+        if query.agents and query.statuses and set(query.statuses) <= IN_PROGRESS and not scope_of(query):
             # Read the agents' indexes: they are short, while the index of a status can have a million members.
             return [keys.held_tasks(agent) for agent in dict.fromkeys(query.agents)]
         return [keys.index(status) for status in dict.fromkeys(query.statuses)] or [keys.all]
@@ -142,6 +146,10 @@ class TaskFinder:
         rising = query.oldest_first
         first, last = _bounds(query) if rising else reversed(_bounds(query))
         first = f"{entry.score:.0f}" if entry else first
+        if scope := scope_of(query):
+            scores = (first, last) if rising else (last, first)
+            parts = self._by_project.slices(scope.since, sources, scores, size, rising=rising)
+            return [list(map(IndexEntry._make, part)) for part in parts]
         with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
             for source in sources:
                 pipe.zrange(source, first, last, desc=not rising, byscore=True, withscores=True, offset=0, num=size)
@@ -160,8 +168,17 @@ class TaskFinder:
         ]
 
 
+class WorkflowFinder(TaskFinder):
+    """Reads the index of workflows in the same way. Its queries have no filters. Internal."""
+
+    def _sources(self, query: Query) -> list[str]:
+        return [self._keys.workflows]
+
+
 def matches_query(query: Query, task: Task) -> bool:
     """Return whether the task matches the query."""
+    if (scope := scope_of(query)) and not scope.has(task):
+        return False
     job = task.job.job_id if task.job else ""
     traits = FilterFields(task.status, task.spec.type, task.spec.name, task.agent, task.spec.tags, job)
     return _matches(query, task.task_id, traits)

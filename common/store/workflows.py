@@ -10,6 +10,7 @@ from common.domain.batches import batches
 from common.domain.errors import CorruptTask, InvalidWorkflow
 from common.domain.formatting import json_object
 from common.domain.phrases import Phrase, phrase
+from common.domain.query import Query
 from common.domain.stage5.approval import WAITING, decode_approval, decode_decisions, expired_text
 from common.domain.stage5.budget import check_budget, within_budget
 from common.domain.stage5.job_run import JobRun
@@ -36,7 +37,9 @@ from common.domain.workflows.workflow import Workflow
 from common.store.codec import StoredRun, decode_error, decode_job, encode_job, encode_submission
 from common.store.fields import Field, mark_field, optional_field, text_field
 from common.store.left_out import agent_of, joined_agents, left_out_warnings, returning_agents
+from common.store.project_indexes import RunScope, with_scope
 from common.store.reasons import quota_reason
+from common.store.search import WorkflowFinder
 from common.store.writing import NOTIFIES, TaskWriter, decode_answers
 from common.transports.redis.client import redis_errors
 from dts_client.status import Submitted
@@ -233,8 +236,14 @@ class WorkflowOperations(TaskWriter):
                 first = 0 if rank is None else rank + 1
             return [str(one) for one in self._redis.zrange(self.keys.workflows, first, first + limit - 1, desc=True)]
 
-    def workflow_page(self, limit: int, cursor: str = "") -> tuple[list[StoredWorkflow], str]:
+    def workflow_page(
+        self, limit: int, cursor: str = "", scope: RunScope | None = None
+    ) -> tuple[list[StoredWorkflow], str]:
         """Return up to `limit` workflows, newest first, and the next cursor ('' at the end)."""
+        if scope:
+            # A cursor that is only an id would tell whether a foreign workflow exists.
+            found = WorkflowFinder(self._redis, self.keys).find(with_scope(Query(), scope), limit, cursor)
+            return [run for run in self.workflows(found.task_ids) if run and scope.has(run)], found.next_cursor
         ids = self.workflow_ids(limit + 1, cursor)
         return [stored for stored in self.workflows(ids[:limit]) if stored], ids[limit - 1] if len(ids) > limit else ""
 
@@ -252,11 +261,11 @@ class WorkflowOperations(TaskWriter):
         hashes = [dict(zip(MEMBER_FIELDS, one, strict=True)) if isinstance(one, list) else {} for one in answers]
         return decode_members(kept, hashes)
 
-    def outlines(self, workflow_id: str, names: Sequence[str]) -> list[TaskOutline] | None:
+    def outlines(self, stored: StoredWorkflow, names: Sequence[str]) -> list[TaskOutline] | None:
         """Return the outlines of these tasks of a workflow; None if one of them is not in Redis. Internal."""
-        found, prefix = [], self.keys.task(task_id_of(workflow_id, ""))
+        found, prefix = [], self.keys.task(task_id_of(stored.workflow_id, ""))
         for batch in batches(names, OUTLINES_AT_ONCE):
-            text = self._scripts.call("outline", "", [prefix], [" ".join(batch)])
+            text = self._scripts.call("outline", "", [prefix], [" ".join(batch), stored.created_at])
             if not text:
                 return None
             found += [TaskOutline(name, *row.split(",")) for name, row in zip(batch, text.split(), strict=True)]

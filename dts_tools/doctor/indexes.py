@@ -34,8 +34,11 @@ def check_indexes(facts: TaskData, keys: Keys) -> Iterator[Finding]:
 
 
 def _in_indexes(facts: TaskData, status: Status, keys: Keys) -> Iterator[Finding]:
-    own = {keys.index(status), keys.all}
-    missing, wrong = own - facts.places, (facts.places & set(keys.indexes)) - own
+    own, indexes = {keys.index(status), keys.all}, set(keys.indexes)
+    if project := facts.indexed_under:
+        own |= {keys.of_project(project, index) for index in own}
+        indexes |= {keys.of_project(project, index) for index in indexes}
+    missing, wrong = own - facts.places, (facts.places & indexes) - own
     if missing:
         yield Finding(INDEXES, facts.task_id, f"{status}, but not in {_list(missing)}")
     elif wrong:

@@ -9,6 +9,7 @@ from redis import Redis
 
 from common.clock import Clock
 from common.domain.batches import batches
+from common.domain.versions import PROJECTS
 from common.store.tasks import TaskStore
 from common.store.writing import BATCH as PROMOTED_AT_ONCE
 from common.transports.redis.client import redis_errors
@@ -111,11 +112,19 @@ class StoreCheck:
             self._progress(f"checking tasks: {self.looked} of about {expected} …")
 
     def _walk_members(self) -> None:
-        for key in (name for name, kind in self._space.types.items() if kind == "zset"):
+        for key in (*(name for name, kind in self._space.types.items() if kind == "zset"), *self._project_indexes):
             self._progress(f"checking {key} …")
             for ids in scan_members(self._redis, key, BATCH):
                 # Tasks with a hash were checked already.
                 self._task_check.check(self._without_hash(ids))
+
+    @property
+    def _project_indexes(self) -> list[str]:
+        pattern = self._space.pattern.removesuffix("*") + "project:*:tasks:*"
+        with redis_errors():
+            if not self._redis.sismember(self._keys.used_features, PROJECTS):
+                return []
+            return list(self._redis.scan_iter(pattern, 5000, "zset"))
 
     def _without_hash(self, task_ids: Sequence[str]) -> list[str]:
         tasks = [self._keys.task(task_id) for task_id in task_ids]

@@ -46,6 +46,8 @@ class TaskData:
     """The sorted sets that contain its id."""
     expiring: frozenset[str]
     """Its keys that have a TTL."""
+    indexed_under: str = ""
+    """The project in whose indexes it belongs, unless that is `default`."""
 
     @property
     def there(self) -> bool:
@@ -71,8 +73,8 @@ class TaskInspector:
         shared = [keys.all, keys.pending, keys.delayed, keys.agent(""), keys.cancelling, keys.expiring]
         answers = self._scripts.call("inspect", BY, [*shared, *own], task_ids)
         return [
-            TaskData(task_id, kind, Fields(*fields), frozenset(places), frozenset(expiring))
-            for task_id, (kind, fields, places, expiring) in zip(task_ids, answers, strict=True)
+            TaskData(task_id, kind, Fields(*fields), frozenset(places), frozenset(expiring), project)
+            for task_id, (kind, fields, places, expiring, project) in zip(task_ids, answers, strict=True)
         ]
 
     def mend(self, tasks: Sequence[TaskData]) -> list[str]:

@@ -1,10 +1,19 @@
-"""Release 0.4.0 has no archive: its data gets into one, and its processes must not delete what is not archived."""
+"""Release 0.4.0 has no archive, so it must not delete what is not archived. Release 0.11.0 can share today's."""
 
+import os
+import subprocess
+import sys
+from collections.abc import Mapping
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from common.domain.query import Query
+from common.store.project_indexes import RunScope, with_scope
 from dts_tools.lab.until import until
+from stage5_ops.history.archive.sql.database import ArchiveDatabase
+from stage5_ops.history.archive.sql.migrations import project_columns
 from tests.conftest import OwnRedis
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.stage5.roles import WITHIN, roles
@@ -64,3 +73,39 @@ def test_archiving_waits_for_the_upgrade_and_then_no_process_of_0_4_0_starts(
         system.restart("scheduler-1")
         until(lambda: redis.client().exists("archive:id"), WITHIN)
         system.start("scheduler-2", "manager-2", source=old, logs="version 0.4.0 lacks: archive")
+
+
+STORES_EACH_LINE = """
+import sys
+from common.domain.query import Query
+from stage5_ops.history.archive.sql.database import ArchiveDatabase, ArchivedTask
+database = ArchiveDatabase(sys.argv[1])
+for line in sys.stdin:
+    database.store([ArchivedTask(line.strip(), 1, 2, 1, {"status": "SUCCESS", "job": "report"})])
+    print(len(database.find(Query(), 10).entries), flush=True)
+"""
+
+
+def test_0_11_0_goes_on_using_an_archive_that_has_got_the_columns_of_projects(
+    source_of: SourceOf, archive_settings: Mapping[str, str], tmp_path: Path
+) -> None:
+    url, old = archive_settings["DTS_ARCHIVE_URL"], source_of("18020055")
+    url = f"sqlite:///{tmp_path}/new.db" if url.startswith("sqlite") else url
+    command, env = [sys.executable, "-c", STORES_EACH_LINE, url], os.environ | {"PYTHONPATH": str(old)}
+    with (
+        subprocess.Popen(
+            command, cwd=old, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        ) as manager,
+        closing(ArchiveDatabase(url)) as database,
+    ):
+        assert manager.stdout
+        print("a", file=manager.stdin, flush=True)
+        assert manager.stdout.readline() == "1\n"
+        with database.connections.transaction(write=False) as connection:
+            assert not project_columns.exist(connection)
+        database.check_storing()
+        database.prepare()
+        assert manager.communicate("b\n")[0] == "2\n"
+        assert subprocess.check_output(command, cwd=old, env=env, input="c\n", text=True) == "3\n"
+        found = database.find(with_scope(Query(), RunScope({"default": ""})), 10)
+        assert [entry.task_id for entry in found.entries] == ["c", "b", "a"]

@@ -5,7 +5,7 @@
 --         The task's hash has its agent, so the script builds the key of the agent's list of tasks.
 -- ARGV    per task, from 3 on: id
 -- Returns per task {type of its key ('none' if it does not exist), the fields NAMES of the hash ('' if missing), the
---         sorted sets that contain the id, its keys that have a TTL}
+--         sorted sets that contain the id, its keys that have a TTL, the project in whose indexes it belongs or ''}
 local NAMES = { 'status', 'attempt', 'agent', 'boot', 'requestId', 'createdAt', 'updatedAt', 'cancelRequested',
   'startedAt', 'expiresAt', 'stub' }
 local places = { KEYS[8], KEYS[9], KEYS[10], KEYS[12], KEYS[13] }
@@ -24,6 +24,9 @@ local function look(task, history, id)
       standing[#standing + 1] = place
     end
   end
+  for place in pairs(stage5.project_places(task)) do
+    standing[#standing + 1] = redis.call('ZSCORE', place, id) and place or nil
+  end
   local held = KEYS[11] .. values[3] .. ':tasks'
   if redis.call('ZSCORE', held, id) then
     standing[#standing + 1] = held
@@ -33,7 +36,7 @@ local function look(task, history, id)
       expiring[#expiring + 1] = key
     end
   end
-  return { redis.call('TYPE', task).ok, values, standing, expiring }
+  return { redis.call('TYPE', task).ok, values, standing, expiring, stage5.indexed_under(task) or '' }
 end
 
 local answers = {}

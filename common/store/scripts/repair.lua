@@ -45,6 +45,18 @@ local function remembered(task, request, id, request_id)
   end
 end
 
+-- Makes the indexes of projects agree with those of the server.
+local function follow_in_projects(task, id)
+  for place, whole in pairs(stage5.project_places(task)) do
+    local score = redis.call('ZSCORE', whole, id)
+    if not score then
+      leaves(place, id)
+    elseif redis.call('ZADD', place, score, id) == 1 then
+      done[#done + 1] = 'put into ' .. place
+    end
+  end
+end
+
 local function forget(id)
   for _, place in pairs(index) do
     leaves(place, id)
@@ -61,6 +73,7 @@ local function mend(task, history, request, id, status, updated, request_id, mad
   if status == '' then
     if redis.call('EXISTS', task) == 0 then
       forget(id)
+      follow_in_projects(task, id)
     end
     return
   elseif found[1] ~= status or found[3] ~= updated or not index[status] or not tonumber(found[2]) then
@@ -73,6 +86,7 @@ local function mend(task, history, request, id, status, updated, request_id, mad
   end
   enters(index[status], id, reached)
   enters(KEYS[8], id, made)
+  follow_in_projects(task, id)
   local held = KEYS[12] .. (found[4] or '') .. ':tasks'
   if status == 'SCHEDULED' or status == 'DISPATCHED' or status == 'RUNNING' then
     enters(held, id, reached)

@@ -32,6 +32,7 @@ local function remember(owner, run, task)
   end
   redis.call('HSET', owner, 'purgedRun', run, 'purgedStatus', status, 'purgedFinishedAt', finished)
   stage5.remember_warnings(owner, task, kept[2] ~= run)
+  stage5.remember_project(owner, task)
 end
 
 -- Updates the schedule of a task that is about to be deleted.

@@ -17,7 +17,7 @@ def newer_runs(store: TaskStore, run: StoredWorkflow) -> Iterator[Run]:
     """Yield the later runs of this run's job, newest first. Raises Unavailable."""
     cursor = ""
     while run.job_id:
-        page = RunReader(store).page(run.job_id, 50, cursor)
+        page = RunReader(store, [run.project]).page(run.job_id, 50, cursor)
         for other in page.runs:
             if other.ref.id == run.workflow_id:
                 return

@@ -55,7 +55,7 @@ class StoreJobs(Operations):
 
     def __init__(self, store: TaskStore, recorder: AuditRecorder | None = None) -> None:
         super().__init__(store, recorder)
-        self._jobs, self._runs = JobStore(store), RunReader(store)
+        self._jobs = JobStore(store)
         self._starter = JobStarter(store)
 
     @reads(Role.VIEWER, "GET /api/v1/jobs", project=From.SCOPE, fresh=0.5)
@@ -76,10 +76,10 @@ class StoreJobs(Operations):
         ids = [one for one in self._jobs.ids(scope()) if patterns is None or matches(patterns, one)]
         if words := search.casefold().split():
             ids = [one.job_id for one in self._jobs.summaries(ids) if _has_words(one, words)]
-        bad = self._runs.failing(ids, stage5.STUCK_IDS.target(self._store, "jobs"))
+        bad = RunReader(self._store, scope()).failing(ids, stage5.STUCK_IDS.target(self._store, "jobs"))
         rest = [one for one in (bad if failing else ids) if one > cursor]
         page = self._jobs.summaries(rest[:limit])
-        runs = self._runs.newest([one.job_id for one in page], whole=False)
+        runs = RunReader(self._store, scope()).newest([one.job_id for one in page], whole=False)
         return {
             "jobs": list(map(partial(_brief, Names(self._store)), page, self._jobs.timetables(page), runs)),
             "cursor": rest[limit - 1] if len(rest) > limit else "",
@@ -98,7 +98,7 @@ class StoreJobs(Operations):
         if current is None or stored is None:
             return None
         (timetable,) = self._jobs.timetables([current])
-        runs = [run.document() for run in self._runs.newest([job_id], whole=True)[0]]
+        runs = [run.document() for run in RunReader(self._store, scope()).newest([job_id], whole=True)[0]]
         found = {"jobId": job_id, **_definition(stored.job), **_origin(stored), **timetable, "runs": runs}
         found.update(Names(self._store).field(job_id))
         if agents := allowed_agents(self._store, stored.job.params):
@@ -176,14 +176,14 @@ class StoreJobs(Operations):
         Returns `runs` and the next `cursor` or ''; None if there is neither such a job nor a run of a deleted one.
         Raises InvalidTask for an invalid cursor.
         """
-        page = self._runs.page(job_id, limit, cursor)
+        page = RunReader(self._store, scope()).page(job_id, limit, cursor)
         runs = [run.document() for run in page.runs]
         return {"runs": runs, "cursor": page.cursor} if runs or self._jobs.summaries([job_id]) else None
 
     @reads(Role.VIEWER, f"GET {PATH}/runs/{{number}}", project=From.NAME)
     def job_run(self, job_id: str, number: int) -> RunId | None:
         """Find a run by its number, also one of a deleted job."""
-        run = self._runs.numbered(job_id, number)
+        run = RunReader(self._store, scope()).numbered(job_id, number)
         return run.document() if run else None
 
 

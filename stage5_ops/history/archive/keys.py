@@ -16,6 +16,7 @@ KEYS = {
     "archive:kept": ("zset", "ids of archived tasks whose hash is still in Redis, by when their retention began (ms)"),
     "archive:stubs": ("zset", "`task:<id>` or `workflow:<id>` of each stub, by when it became one (ms)"),
     "archive:counts": ("hash", "status -> how many tasks are only in the archive"),
+    "archive:projects": ("hash", "<project>:<status> -> that project's part of archive:counts; default has the rest"),
     "archive:state": ("hash", "how far the indexes and the audit log are archived, totals, and the last error"),
     "archive:lock": ("string", "the task-manager that archives now; expires"),
     "archive:wanted": (

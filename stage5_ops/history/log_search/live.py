@@ -10,15 +10,17 @@ from common.domain.responses import Page
 from common.domain.stage5.job_patterns import matches
 from common.domain.task import Task
 from common.domain.timestamps import to_ms_or_zero
+from common.store.project_indexes import scope_of
 from common.store.search import entry_of, matches_query
 from common.store.tasks import TaskStore
+from stage5_ops.base.store.tasks import StoredTask, read_tasks
 from stage5_ops.history.archive.sql.search.search_text import MatchingLine, SearchRequest
 from stage5_ops.history.archive.sql.search.whole_logs import search_log
 from stage5_ops.history.archive.store.backlog import unarchived_tasks
 from stage5_ops.history.archive.store.logs import log_bytes, log_size, total_log_size
 from stage5_ops.history.log_search.archived import is_lost_log
 from stage5_ops.history.log_search.results import Match
-from stage5_ops.history.runs.operations import StoreRuns
+from stage5_ops.history.runs.finder import find_in_runs
 
 AT_ONCE, BYTES_AT_ONCE = 50, 8 * 2**20
 """How many tasks, with how much output, are read before the time is checked again."""
@@ -57,6 +59,9 @@ class LiveSearch:
     def _backlog(self) -> list[tuple[int, str]]:
         scores, patterns = unarchived_tasks(self._store.redis, self._store.keys), self._request.patterns
         ids = list(scores)
+        if scope := scope_of(self._request.query):
+            origins = read_tasks(self._store, ids, StoredTask.created_at, StoredTask.project_text, strict=False)
+            ids = [task_id for task_id, origin in zip(ids, origins, strict=True) if scope.has(origin)]
         if patterns is not None:
             # Not even a cursor may name a task of another job.
             tasks = [task for batch in batches(ids, AT_ONCE) for task in self._store.each(batch)]
@@ -73,7 +78,7 @@ class LiveSearch:
     def _find(self, query: Query, limit: int, cursor: str) -> Page:
         if self._request.patterns is None:
             return self._store.find(query, limit, cursor)
-        return StoreRuns(self._store).find_runs(query, self._request.patterns, limit, cursor)
+        return find_in_runs(self._store, query, self._request.patterns, limit, cursor)
 
     def _match(self, task: Task) -> Match | None:
         for attempt in range(task.attempt, 0, -1):

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from common.clock import SystemClock
 from common.domain.query import Query
+from common.domain.stage5.scope import scope
 from common.process.tokens import Role
 from common.service import codecs
 from common.service.operations import From, Operations, reads
@@ -17,7 +18,7 @@ MATCHES = codecs.Codec(MatchPage.document, MatchPage.of)
 class StoreSearch(Operations):
     """The search in output."""
 
-    @reads(Role.VIEWER, "GET /api/v1/tasks:search", project=From.SERVER, forms={"query": codecs.QUERY}, result=MATCHES)
+    @reads(Role.VIEWER, "GET /api/v1/tasks:search", project=From.SCOPE, forms={"query": codecs.QUERY}, result=MATCHES)
     def search_output(
         self, text: str, query: Query, limit: int, cursor: str = "", patterns: Sequence[str] | None = None
     ) -> MatchPage:
@@ -25,15 +26,15 @@ class StoreSearch(Operations):
 
         With `patterns`, only runs of these jobs are searched. Raises InvalidTask for an invalid text or cursor.
         """
-        request = SearchRequest(checked_text(text), query, patterns)
+        request = SearchRequest(checked_text(text), self._store.scoped(query, scope()), patterns)
         return OutputSearch(self._store, SystemClock(), request).page(limit, cursor)
 
-    @reads(Role.VIEWER, project=From.SERVER, forms={"query": codecs.QUERY}, result=MATCHES)
+    @reads(Role.VIEWER, project=From.SCOPE, forms={"query": codecs.QUERY}, result=MATCHES)
     def search_excerpts(
         self, text: str, query: Query, limit: int, cursor: str = "", patterns: Sequence[str] | None = None
     ) -> MatchPage:
         """Like `search_output`, but it searches only the beginning and end of archived logs, by the index."""
-        request = SearchRequest(checked_text(text), query, patterns, quick=True)
+        request = SearchRequest(checked_text(text), self._store.scoped(query, scope()), patterns, quick=True)
         return OutputSearch(self._store, SystemClock(), request).page(limit, cursor)
 
 

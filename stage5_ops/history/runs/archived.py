@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from common.domain.status import Status
 from common.domain.timestamps import from_ms
 from common.domain.workflows.expansion import name_of
+from common.store.project_indexes import RunScope
 from common.store.search import IndexEntry, entry_of
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
@@ -23,7 +24,9 @@ if TYPE_CHECKING:
 Fields = Mapping[str, Any]
 
 
-def with_archived(source: ArchiveSource, live: dict[str, RunPage], query: RunQuery) -> dict[str, RunPage]:
+def with_archived(
+    source: ArchiveSource, live: dict[str, RunPage], query: RunQuery, scope: RunScope | None
+) -> dict[str, RunPage]:
     """Return the page of each job, given that from Redis. Raises ArchiveUnavailable."""
     border = source.border()
     lacking = [job for job, page in live.items() if border and not _suffices(page, query, border)]
@@ -37,6 +40,9 @@ def with_archived(source: ArchiveSource, live: dict[str, RunPage], query: RunQue
         rows |= {
             job: _with_moved(database, job, live[job], query.count + 1, before) for job in lacking if live[job].moved
         }
+        if scope:
+            foreign = database.newest_foreign_runs((job for job in lacking if rows[job]), scope)
+            rows = {job: [row for row in own if row.created_ms > foreign[job]] for job, own in rows.items()}
         merged = {job: _merged(live[job], rows[job], query) for job in lacking}
         detailed = [] if query.detail == "ended" else [runs for runs, _ in merged.values()]
         chosen = [run for runs in detailed for run in runs if isinstance(run, ArchivedRun)]

@@ -12,8 +12,10 @@ from common.domain.stage5.job_patterns import matches
 from common.domain.status import Status
 from common.domain.timestamps import to_ms_or_zero
 from common.service import stage5
+from common.store.names import Names
 from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
+from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.machines import machines_of
 from stage5_ops.base.runs import shown_state
 from stage5_ops.base.store.jobs import JobHash, read_jobs
@@ -30,7 +32,7 @@ from stage5_ops.history.runs.recent import (
     recent_tasks,
     recovered_owners,
 )
-from stage5_ops.history.runs.store import read_json
+from stage5_ops.history.runs.store import projects_argument, read_json
 
 DAY, PERIOD = 86_400, 1800
 """In seconds. A row shows the newest run of each period, and one that has failed and one that runs."""
@@ -76,21 +78,27 @@ class Day(TypedDict):
 class DayReader:
     """Reads for one request; raises Unavailable. With `patterns` it returns only what their runner may see."""
 
-    def __init__(self, store: TaskStore, patterns: Sequence[str] | None) -> None:
+    def __init__(
+        self, store: TaskStore, patterns: Sequence[str] | None, projects: frozenset[str] | None = None
+    ) -> None:
         self._store, self._patterns, self._now = store, patterns, int(store.now())
+        self._projects, self._scope = projects, store.run_scope(projects)
         self._since = self._now - DAY
         self._calendars = stage5.stored_calendars(store.redis, store.keys)
 
     def read(self, page: int) -> Day:
         """Rows with failures come first, then those that run, then the others; each group is sorted by id."""
-        store, patterns = self._store, self._patterns
+        store, patterns, projects = self._store, self._patterns, self._projects
         source = source_of(store)
         archived = source is not None and source.border() > self._since * 1000
         try:
-            tasks, complete = recent_tasks(store, Status.FAILED, self._since, patterns, archived=archived), True
+            tasks, complete = (
+                recent_tasks(store, Status.FAILED, self._since, patterns, projects, archived=archived),
+                True,
+            )
         except ArchiveUnavailable:
-            tasks, complete = recent_tasks(store, Status.FAILED, self._since, patterns), False
-        failed, running = by_owner(tasks), by_owner(recent_tasks(store, Status.RUNNING, 0, patterns))
+            tasks, complete = recent_tasks(store, Status.FAILED, self._since, patterns, projects), False
+        failed, running = by_owner(tasks), by_owner(recent_tasks(store, Status.RUNNING, 0, patterns, projects))
         schedules = self._schedules()
         owners = {owner for owner in (*schedules, *failed, *running) if owner.kind != "name"}
         ordered = sorted(owners, key=lambda owner: (owner not in failed, owner not in running, owner))
@@ -110,7 +118,11 @@ class DayReader:
     def _schedules(self) -> dict[Owner, list[str]]:
         """Return all that has run or will run, with the ids of its schedules."""
         found: dict[Owner, list[str]] = {}
-        for job, schedule in read_json(self._store, "timeline_rows", self._since * 1000, (self._now + DAY) * 1000):
+        names, keys, own = Names(self._store, self._projects), self._store.keys, []
+        if self._scope:
+            own = [names.listed(keys.schedules, "zset"), names.listed(JobKeys(keys).all, "set")]
+        times = self._since * 1000, (self._now + DAY) * 1000
+        for job, schedule in read_json(self._store, "timeline_rows", *times, *map(json.dumps, own)):
             if self._patterns is None or (job and schedule in ("", job) and matches(self._patterns, job)):
                 ids = found.setdefault(Owner(job, "job") if job else Owner(schedule, "schedule"), [])
                 ids += [schedule] if schedule else []
@@ -148,9 +160,9 @@ class DayReader:
         return []
 
     def _bars(self, owner: Owner, members: Sequence[str]) -> Iterator[Bar]:
-        first = self._since - self._since % PERIOD
+        first, projects = self._since - self._since % PERIOD, projects_argument(self._scope)
         for found in read_json(
-            self._store, "timeline_runs", owner.kind, owner.id, first * 1000, PERIOD * 1000, *members
+            self._store, "timeline_runs", owner.kind, owner.id, first * 1000, PERIOD * 1000, projects, *members
         ):
             run = decode_found({**found, "job": owner.id, "name": owner.id})
             yield Bar(

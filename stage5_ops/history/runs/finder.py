@@ -5,15 +5,31 @@ them, and a runner with few runs would wait for all of them to be read.
 """
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from common.domain.query import Query
+from common.domain.responses import Page
+from common.domain.stage5.job_patterns import matches
 from common.domain.workflows.expansion import task_id_of
+from common.store.codec import StoredRun
+from common.store.names import Names
+from common.store.project_indexes import RunScope, scope_of, with_scope
 from common.store.search import IndexEntry, TaskFinder
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import RunRef
-from stage5_ops.base.store.runs import read_workflows
+from stage5_ops.base.store.runs import read_runs, read_workflows
+from stage5_ops.history.runs.store import all_job_ids
+
+
+def find_in_runs(store: TaskStore, query: Query, patterns: Sequence[str], limit: int, cursor: str) -> Page:
+    """Like TaskStore.find, among the runs of the jobs that match the patterns."""
+    scope = scope_of(query)
+    ids = Names(store, frozenset(scope.since) if scope else None).among(all_job_ids(store))
+    ids = [job for job in ids if matches(patterns, job) and matches(query.jobs or ["*"], job)]
+    # The indexes have chosen the jobs. A task in the workflow of one of them can be a run of any job.
+    return store.find(replace(query, jobs=("*",)), limit, cursor, RunFinder(store, ids))
 
 
 class RunFinder(TaskFinder):
@@ -32,14 +48,23 @@ class RunFinder(TaskFinder):
         rising, size = query.oldest_first, count + 1
         start = entry and IndexEntry(entry.score, "" if rising else "~")
         while True:
-            runs = super()._walk(query, start, size)
+            runs = super()._walk(with_scope(query, None), start, size)
             last = len(runs) < size
             # Otherwise the final millisecond may have more runs, whose tasks sort between these.
-            tasks = self._tasks(runs if last else [run for run in runs if run.score != runs[-1].score])
+            runs = runs if last else [run for run in runs if run.score != runs[-1].score]
+            tasks = self._tasks(self._within(runs, scope_of(query)))
             found = sorted({at for at in tasks if not entry or (at > entry if rising else at < entry)})
             if last or len(found) >= count:
                 return (found if rising else found[::-1])[:count]
             size *= 2
+
+    def _within(self, runs: Sequence[IndexEntry], scope: RunScope | None) -> Sequence[IndexEntry]:
+        """Leave out the runs from a time when their job belonged to another project."""
+        if scope is None:
+            return runs
+        refs = [RunRef.parse(run.task_id) for run in runs]
+        stored = read_runs(self._store, refs, StoredRun.created_at, StoredRun.project_text, strict=False)
+        return [run for run, origin in zip(runs, stored, strict=True) if scope.has(origin)]
 
     def _tasks(self, runs: Sequence[IndexEntry]) -> Iterator[IndexEntry]:
         """Yield the tasks of runs."""

@@ -1,12 +1,11 @@
 """Internal. The operations that the list of runs and a RunnerService need from the task-managers."""
 
 from collections.abc import Sequence
-from dataclasses import replace
 from functools import cached_property
 
 from common.domain.query import Query
 from common.domain.responses import Page
-from common.domain.stage5.job_patterns import matches
+from common.domain.stage5.scope import scope
 from common.domain.status import Status
 from common.domain.workflows.dependencies import WorkflowTaskState
 from common.domain.workflows.expansion import task_id_of
@@ -20,30 +19,27 @@ from common.store.workflows import StoredWorkflow
 from stage5_ops.base.runs import Kind, RunRef
 from stage5_ops.history.runs.children import ChildSteps, read_child_steps
 from stage5_ops.history.runs.day import Day, DayReader
-from stage5_ops.history.runs.finder import RunFinder
+from stage5_ops.history.runs.finder import find_in_runs
 from stage5_ops.history.runs.reader import RunReader
-from stage5_ops.history.runs.store import all_job_ids
 
 
 class StoreRuns(Operations):
     """The operations on runs."""
 
-    @reads(Role.VIEWER, project=From.SERVER, fresh=0.5)
+    @reads(Role.VIEWER, project=From.SCOPE, fresh=0.5)
     def runs_of_day(self, page: int, patterns: Sequence[str] | None = None) -> Day:
         """Return the failures of the last 24 hours and a page of the timeline, for the console. Pages count from 1."""
-        return DayReader(self._store, patterns).read(page)
+        return DayReader(self._store, patterns, scope()).read(page)
 
-    @reads(Role.VIEWER, project=From.SERVER)
+    @reads(Role.VIEWER, project=From.SCOPE)
     def jobs_of_run(self, kind: Kind, run_id: str) -> list[str]:
         """Return the job of a "workflow", or those of a "task" and of its workflow. Empty if there are none."""
-        return RunReader(self._store).jobs_of(RunRef(kind, run_id))
+        return RunReader(self._store, scope()).jobs_of(RunRef(kind, run_id))
 
-    @reads(Role.VIEWER, project=From.SERVER, forms={"query": codecs.QUERY}, result=codecs.PAGE)
+    @reads(Role.VIEWER, project=From.SCOPE, forms={"query": codecs.QUERY}, result=codecs.PAGE)
     def find_runs(self, query: Query, patterns: Sequence[str], limit: int, cursor: str = "") -> Page:
         """Like `find`, among the runs of the jobs that match the patterns, also of deleted ones."""
-        ids = [one for one in all_job_ids(self._store) if matches(patterns, one) and matches(query.jobs or ["*"], one)]
-        # The indexes have chosen the jobs. A task in the workflow of one of them can be a run of any job.
-        return self._store.find(replace(query, jobs=("*",)), limit, cursor, RunFinder(self._store, ids))
+        return find_in_runs(self._store, self._store.scoped(query, scope()), patterns, limit, cursor)
 
     @reads(Role.VIEWER, project=From.WORKFLOW)
     def workflow_summaries(self, workflow_ids: Sequence[str]) -> list[Document]:

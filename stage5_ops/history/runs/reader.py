@@ -14,6 +14,7 @@ from common.domain.status import Status
 from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.domain.workflows.expansion import task_id_of
 from common.store.codec import StoredRun
+from common.store.project_indexes import Projects
 from common.store.tasks import TaskStore
 from stage5_ops.base.runs import Kind, Run, RunRef
 from stage5_ops.base.store.runs import read_runs
@@ -22,7 +23,7 @@ from stage5_ops.history.archive.handle import source_of
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.archived import jobs_of_run, with_archived
 from stage5_ops.history.runs.records import RunPage, RunQuery, decode_run
-from stage5_ops.history.runs.store import numbered_run, read_json
+from stage5_ops.history.runs.store import numbered_run, projects_argument, read_json
 
 RUNS_SHOWN = 10
 BATCH = 200
@@ -33,10 +34,12 @@ class RunReader:
     """Thread-safe; raises Unavailable. Writes nothing, so it works when the disk is full or replicas are away.
 
     While the archive is away, a job shows the runs that Redis has, so that it can still be changed and run.
+    With `projects`, it is for one call, and a job's runs end before the newest one that belongs to another project.
     """
 
-    def __init__(self, store: TaskStore) -> None:
+    def __init__(self, store: TaskStore, projects: Projects = None) -> None:
         self._store, self._source = store, source_of(store)
+        self._scope = store.run_scope(projects)
 
     def page(self, job_id: str, limit: int, cursor: str = "") -> RunPage:
         """Return up to `limit` runs of a job after `cursor`. Raises InvalidTask if the cursor is invalid.
@@ -51,7 +54,7 @@ class RunReader:
         if not self._source:
             return live[job_id]
         try:
-            return with_archived(self._source, live, query)[job_id]
+            return with_archived(self._source, live, query, self._scope)[job_id]
         except ArchiveUnavailable:
             border = self._source.border()
             if not (sure := [run for run in live[job_id].runs if live[job_id].place_of(run).score > border]):
@@ -101,6 +104,8 @@ class RunReader:
             return None
         # A later run can have taken its id.
         found = store.get(ref.id) if ref.kind == "task" else store.workflows([ref.id])[0]
+        if found and self._scope and not self._scope.has(found):
+            return None
         return ref if found and (job := found.job) and (job.job_id, job.number) == (job_id, number) else None
 
     def name_of(self, ref: RunRef) -> str:
@@ -149,11 +154,19 @@ class RunReader:
                 found |= {stored.workflow_id: stored for stored in self._store.workflows(left) if stored}
         return [found[run_id] for run_id in ids]
 
+    def foreign(self, kind: Kind, ids: Collection[str]) -> set[str]:
+        """Return those of these ids that don't name a run of the reader's projects."""
+        if (scope := self._scope) is None:
+            return set()
+        return {run_id for run_id, run in zip(ids, self.origins(kind, list(ids)), strict=True) if not scope.has(run)}
+
     def jobs_of(self, ref: RunRef) -> list[str]:
         """Return the job of a workflow, or those of a task and of its workflow.
 
         A damaged run has none, because an error would tell a runner that it exists.
         """
+        if self.foreign(ref.kind, [ref.id]):
+            return []
         if self._source:
             return jobs_of_run(self._store, self._source, ref)
         (run,) = read_runs(self._store, [ref], StoredTask.job_id, StoredTask.workflow_id, strict=False)
@@ -179,13 +192,13 @@ class RunReader:
     def _of_jobs(self, job_ids: Sequence[str], query: RunQuery) -> dict[str, RunPage]:
         live = self._in_redis(job_ids, query)
         with suppress(ArchiveUnavailable):
-            return with_archived(self._source, live, query) if self._source else live
+            return with_archived(self._source, live, query, self._scope) if self._source else live
         return live
 
     def _in_redis(self, job_ids: Sequence[str], query: RunQuery) -> dict[str, RunPage]:
-        found: list[Any] = []
+        found, projects = list[Any](), projects_argument(self._scope)
         for batch in batches(job_ids, BATCH):
-            found += read_json(self._store, "read_runs", query.count, *query.after, query.detail, *batch)
+            found += read_json(self._store, "read_runs", query.count, *query.after, query.detail, projects, *batch)
         return {
             job_id: RunPage(
                 [decode_found({**run, "job": job_id}) for run in page["runs"]],

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
+from itertools import chain
 from typing import NamedTuple, TypedDict
 
 from common.domain.errors import CorruptTask
@@ -13,6 +14,8 @@ from common.domain.task import Task
 from common.domain.timestamps import to_ms_or_zero
 from common.domain.workflows.expansion import name_of, task_id_of
 from common.domain.workflows.steps import step_name
+from common.store.names import Names
+from common.store.project_indexes import Projects, with_scope
 from common.store.results import FAILURES, RunState
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
@@ -65,19 +68,31 @@ class Failure(TypedDict):
 
 
 def recent_tasks(
-    store: TaskStore, status: Status, since: int, patterns: Sequence[str] | None, *, archived: bool = False
+    store: TaskStore,
+    status: Status,
+    since: int,
+    patterns: Sequence[str] | None,
+    projects: frozenset[str] | None = None,
+    *,
+    archived: bool = False,
 ) -> list[RecentTask]:
     """Return the newest FAILURES tasks that got a status since then (s). `patterns` leave out those of other jobs."""
-    rows = {row[0]: row for row in read_json(store, "recent_tasks", status, since * 1000, FAILURES)}
+    own = store.run_scope(projects)
+    parts = (
+        read_json(store, "recent_tasks", status, since * 1000, FAILURES, name) for name in (own.since if own else "*")
+    )
+    rows = {row[0]: row for row in sorted(chain.from_iterable(parts), key=lambda row: -row[1])}
     if archived:
-        tasks = store.find(Query((status,), since=since), FAILURES).tasks
+        tasks = _with_own_ids(
+            store, store.find(with_scope(Query((status,), since=since), own), FAILURES).tasks, projects
+        )
         left = {task.workflow for task in tasks if task.workflow and task.task_id not in rows}
         runs = {stored.workflow_id: stored for stored in store.workflows(list(left)) if stored}
         steps = ((run, step) for run, stored in runs.items() if stored.warnings_json for step in store.members(stored))
         allowed = {task_id_of(run, step.name) for run, step in steps if step.failure_allowed}
         tasks = [task for task in tasks if task.task_id not in allowed]
         rows = {task.task_id: _row(task, runs.get(task.workflow)) for task in tasks} | rows
-    found = []
+    found, names = [], Names(store, projects)
     for task_id, at_ms, name, agent, workflow, schedule, job, outer, parent in rows.values():
         run = RunRef("workflow", workflow) if workflow else RunRef("task", task_id)
         if outer and (patterns is None or matches(patterns, outer)):
@@ -88,8 +103,19 @@ def recent_tasks(
             owner = Owner(schedule, "schedule") if schedule else Owner(name, "name")
         else:
             continue
+        if not names.among([owner.id]):
+            # A project can have adopted the job since, and anybody can set the tag that names a schedule.
+            owner = Owner(name, "name")
         found.append(RecentTask(task_id, int(at_ms), agent, run, owner, parent))
     return _with_causes(found) if status is Status.FAILED else found
+
+
+def _with_own_ids(store: TaskStore, tasks: Sequence[Task], projects: Projects) -> Sequence[Task]:
+    """Leave out archived tasks whose ids another project has taken since, because their details are read by id."""
+    reader = RunReader(store, projects)
+    taken = reader.foreign("task", {task.task_id for task in tasks})
+    taken_runs = reader.foreign("workflow", {task.workflow for task in tasks if task.workflow})
+    return [task for task in tasks if task.task_id not in taken and task.workflow not in taken_runs]
 
 
 def _with_causes(tasks: Sequence[RecentTask]) -> list[RecentTask]:

@@ -4,6 +4,7 @@ import json
 from typing import Any
 
 from common.domain.status import Status
+from common.store.project_indexes import RunScope
 from common.store.scripts import source
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
@@ -17,6 +18,11 @@ def read_json(store: TaskStore, script: str, *args: str | int) -> Any:
     run = store.redis.register_script(source(script, f"{__package__}.scripts"))
     with redis_errors():
         return json.loads(run(store.keys.indexes, [final, "", *args]))
+
+
+def projects_argument(scope: RunScope | None) -> str:
+    """Return a scope as the scripts of this folder take it."""
+    return " ".join(scope.since) if scope else "*"
 
 
 def numbered_run(store: TaskStore, job_id: str, number: int) -> RunRef | None:

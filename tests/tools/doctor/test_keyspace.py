@@ -14,6 +14,7 @@ PLUGINS = {name: kind for module in plugin_modules("keys") for name, (kind, _) i
 KINDS = {
     "project:<id>:tasks:<index>": KeyKind.PLUGIN,
     "project:<id>:workflows:all": KeyKind.PLUGIN,
+    "project:<id>:figures": KeyKind.PLUGIN,
     "task:<taskId>": KeyKind.TASK,
     "task:<taskId>:history": KeyKind.HISTORY,
     "task:<taskId>:log:<n>": KeyKind.LOG,

@@ -59,16 +59,76 @@ local function unindex_by_project(hash, id, ...)
   end
 end
 
--- Returns how many tasks of a project have this status. The project can be 'default'.
-local function count_in_project(project, status)
+-- Returns how many members of an index between two scores belong to a project, which can be 'default'.
+local function project_count(project, key, low, high)
   if project ~= 'default' then
-    return redis.call('ZCARD', project_index(project, index[status]))
+    return redis.call('ZCOUNT', project_index(project, key), low, high)
   end
-  local count = redis.call('ZCARD', index[status])
+  local count = redis.call('ZCOUNT', key, low, high)
   for _, other in ipairs(indexed_projects()) do
-    count = count - redis.call('ZCARD', project_index(other, index[status]))
+    count = count - redis.call('ZCOUNT', project_index(other, key), low, high)
   end
-  return count
+  return math.max(0, count)
+end
+
+-- Returns how many tasks of a project have this status.
+local function count_in_project(project, status)
+  return project_count(project, index[status], '-inf', '+inf')
+end
+
+-- Returns the first `size` members of an index between two scores that belong to a project.
+-- For `default` it halves the range again and again, and skips the parts in which the other projects have all members.
+local function project_range(project, key, lowest, highest, size, rising)
+  local function read(from, low, high, most)
+    return rising and redis.call('ZRANGEBYSCORE', from, low, high, 'LIMIT', 0, most)
+      or redis.call('ZREVRANGEBYSCORE', from, high, low, 'LIMIT', 0, most)
+  end
+  if project ~= 'default' then
+    return read(project_index(project, key), lowest, highest, size)
+  end
+  local found, prefix = {}, space .. (key == space .. 'workflows:all' and 'workflow:' or 'task:')
+  local function visit(low, high, candidates)
+    local total, foreign, others = redis.call('ZCOUNT', key, low, high), 0, {}
+    for _, other in ipairs(candidates) do
+      local count = redis.call('ZCOUNT', project_index(other, key), low, high)
+      foreign, others[#others + 1] = foreign + count, count > 0 and other or nil
+    end
+    if total > foreign and (foreign <= 32 or low == high) then
+      for _, id in ipairs(read(key, low, high, size - #found + foreign)) do
+        found[#found + 1] = #found < size and not (foreign > 0 and indexed_under(prefix .. id)) and id or nil
+      end
+    elseif total > foreign then
+      local rank = redis.call('ZCOUNT', key, '-inf', high) - math.ceil(total / 2)
+      local middle = redis.call('ZSCORE', key, redis.call('ZRANGE', key, rank, rank)[1])
+      local parts = { { low, '(' .. middle }, { middle, middle }, { '(' .. middle, high } }
+      for i = 1, 3 do
+        local part = parts[rising and i or 4 - i]
+        if #found < size then
+          visit(part[1], part[2], others)
+        end
+      end
+    end
+  end
+  visit(lowest, highest, indexed_projects())
+  return found
+end
+
+-- Returns the indexes of projects that can have this task. Each key maps to the index of which it is a part.
+local function project_places(task)
+  local places, gone = {}, has_project_indexes() and redis.call('EXISTS', task) == 0
+  for _, project in ipairs(gone and indexed_projects() or { indexed_under(task) }) do
+    for _, key in ipairs({ space .. 'tasks:all', unpack(KEYS, 1, 7) }) do
+      places[project_index(project, key)] = key
+    end
+  end
+  return places
+end
+
+-- Notes in a job or schedule whose its newest deleted run was.
+local function remember_project(owner, task)
+  if has_project_indexes() then
+    redis.call('HSET', owner, 'purgedProject', indexed_under(task) or 'default')
+  end
 end
 
 -- Called in the script that removes a project.
@@ -79,5 +139,17 @@ local function drop_project_indexes(project)
       redis.call('ZUNIONSTORE', removed, 2, removed, own, 'AGGREGATE', 'MAX')
       redis.call('UNLINK', own)
     end
+  end
+  redis.call('UNLINK', project_index(project, space .. 'figures'))
+  for status in pairs(final) do
+    local archived = redis.call('HGET', space .. 'archive:projects', project .. ':' .. status)
+    if archived then
+      redis.call('HDEL', space .. 'archive:projects', project .. ':' .. status)
+      redis.call('HINCRBY', space .. 'archive:projects', '-:' .. status, archived)
+    end
+  end
+  -- A count or a deletion that is under way in the archive has the project's name, so all is counted again.
+  if redis.call('HDEL', space .. 'archive:state', 'counting', 'deleting') > 0 then
+    redis.call('HDEL', space .. 'archive:state', 'counted')
   end
 end

@@ -99,7 +99,7 @@ class StoreJobListing(Operations):
         page = rest[:limit]
         stored = JobStore(self._store).read([place for place in page if place in briefs])
         job_rows: dict[str, JobRow] = {job.job_id: {**briefs[job.job_id], **_plan_of(job)} for job in stored if job}
-        for job_id, time in RunReader(self._store).missed(list(job_rows)).items():
+        for job_id, time in RunReader(self._store, scope()).missed(list(job_rows)).items():
             job_rows[job_id]["lastResult"] = {"outcome": "missed", "time": time}
         rows: dict[str, JobRow | ScheduleRow] = dict(job_rows)
         for row in self._schedule_rows([records[place] for place in page if place in records]):

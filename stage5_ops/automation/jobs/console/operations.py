@@ -10,6 +10,7 @@ from typing_extensions import TypedDict
 
 from common.domain.errors import Unavailable
 from common.domain.schedules.schedule import load_zone
+from common.domain.stage5.scope import scope
 from common.domain.status import Status
 from common.domain.timestamps import to_seconds
 from common.process.tokens import Role
@@ -71,7 +72,7 @@ class StoreJobYear(Operations):
 
         Days are those of the job's time zone. Without an archive, `days` is null. Returns None for an unknown job.
         """
-        runs = RunReader(self._store).page(job_id, 2 * COMPARED).runs
+        runs = RunReader(self._store, scope()).page(job_id, 2 * COMPARED).runs
         stored = JobStore(self._store).summaries([job_id])
         if not (runs or stored):
             return None
@@ -95,7 +96,7 @@ class StoreJobYear(Operations):
         """
         with suppress(Unavailable):
             cursor = cursor_before(to_seconds(before))
-            return usual_duration(RunReader(self._store).page(job_id, COMPARED, cursor).runs)
+            return usual_duration(RunReader(self._store, scope()).page(job_id, COMPARED, cursor).runs)
         return None
 
     @reads(Role.VIEWER, project=From.NAME, fresh=5.0)
@@ -103,7 +104,7 @@ class StoreJobYear(Operations):
         """Find the job's last successful run that was created before this time; None while the archive is away."""
         with suppress(Unavailable):
             for limit in SEARCHED:
-                page = RunReader(self._store).page(job_id, limit, cursor_before(to_seconds(before)))
+                page = RunReader(self._store, scope()).page(job_id, limit, cursor_before(to_seconds(before)))
                 success = next((run.document() for run in page.runs if run.status is Status.SUCCESS), None)
                 if success or not page.cursor:
                     break
@@ -119,7 +120,8 @@ class StoreJobYear(Operations):
 
         days = [first + timedelta(number) for number in range((last - first).days + 2)]
         times = [round(start_of(day, zone) * 1000) for day in days]
-        totals = source.ask(lambda database: totals_between(database, job_id, times))
+        own = self._store.run_scope(scope())
+        totals = source.ask(lambda database: totals_between(database, job_id, times, own))
         return [
             {
                 "day": day.isoformat(),

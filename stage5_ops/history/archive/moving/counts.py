@@ -5,14 +5,21 @@ At all other times, the scripts that move a task keep these counts.
 
 import secrets
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from typing import Any
 
+from common.domain.timestamps import to_ms_or_zero
+from common.store.project_indexes import REMOVED
+from common.store.projects import read_projects
 from stage5_ops.history.archive.moving.link import Link
+from stage5_ops.history.archive.sql import counts as sql_counts
 from stage5_ops.history.archive.sql import lookups
 from stage5_ops.history.archive.store.tasks import tasks_by_rank
 
 PAGE = 1000
+COUNT_WITHIN = 600.0
+"""How long it may take to count the rows of all projects, in seconds."""
 
 
 class Recount:
@@ -22,6 +29,9 @@ class Recount:
         self._link, self._token, self._rank = link, secrets.token_hex(8), 0
         link.call("counts", "counting", self._token, "begin")
         self._counts = Counter(link.archive.tables.totals())
+        self._since = project_starts(link)
+        with link.archive.tables.reading(COUNT_WITHIN) as connection:
+            self._counts.update(sql_counts.project_totals(connection, self._since))
 
     def step(self) -> bool:
         """Look at the next tasks. Returns whether more follow. Raises Unavailable."""
@@ -30,9 +40,24 @@ class Recount:
             self._link.call("counts", "counting", self._token, "end", *_flat(+self._counts))
             return False
         with self._link.archive.tables.reading() as connection:
-            self._counts.subtract(row.status for row in lookups.task_rows(connection, keys).values())
+            self._counts.subtract(counted_under(lookups.task_rows(connection, keys).values(), self._since))
         self._rank += len(keys)
         return True
+
+
+def project_starts(link: Link) -> dict[str, int]:
+    """Return the `since` of each project in ms."""
+    projects = read_projects(link.store.redis, link.store.keys)
+    return {name: to_ms_or_zero(project.since) for name, project in projects.items()}
+
+
+def counted_under(rows: Iterable[Any], since: Mapping[str, int]) -> Iterator[str]:
+    """Yield the fields that count each of these rows of `tasks`: its status, and that of its project."""
+    for row in rows:
+        yield row.status
+        if row.project:
+            is_current = row.project in since and row.created_ms > since[row.project]
+            yield f"{row.project if is_current else REMOVED}:{row.status}"
 
 
 @contextmanager

@@ -11,10 +11,11 @@ from common.process.settings import Settings
 from common.store.tasks import TaskStore
 from common.store.writing import milliseconds
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
-from stage5_ops.history.archive.moving.counts import Recount, deleting
+from stage5_ops.history.archive.moving.counts import Recount, counted_under, deleting, project_starts
 from stage5_ops.history.archive.moving.link import BATCH, Link, workflow_records
 from stage5_ops.history.archive.moving.writer import QueueWriter
 from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.sql import lookups
 from stage5_ops.history.archive.sql.records import ListEntry, TaskKey
 from stage5_ops.history.archive.sql.retention import Retention
 from stage5_ops.history.archive.store.binding import bind
@@ -131,9 +132,12 @@ class Mover:
             return self._retention.delete_audit(now) or int(expired.more)
         with deleting(self.link) as deleted:
             failpoint("archive-delete-noted")
-            deleted.update(entry.status for entry in self._retention.delete(groups, now))
+            with self.link.archive.tables.reading() as connection:
+                rows = lookups.task_rows(connection, (entry.key for group in groups for entry in group))
+            gone = self._retention.delete(groups, now)
+            deleted.update(counted_under((rows[entry.key] for entry in gone), project_starts(self.link)))
             failpoint("archive-rows-deleted")
-        return deleted.total() or int(expired.more)
+        return len(gone) or int(expired.more)
 
     def delete_objects(self) -> int:
         """Delete the output and files of deleted rows."""

@@ -6,6 +6,7 @@ from dataclasses import replace
 from common.domain.query import Query
 from common.domain.schedules.runs import TAG
 from common.domain.status import Status
+from common.store.project_indexes import Projects, scope_of, with_scope
 from common.store.results import FAILURES, FailureGroup
 from common.store.search import COUNTED
 from stage5_ops.history.archive.reading.lists import TaskLists, archived_part
@@ -26,15 +27,16 @@ class TaskCounts:
 
     def count(self, query: Query) -> tuple[int, bool]:
         """While the archive is away, the tasks in Redis are counted, and the answer says that there may be more."""
-        if replace(query, statuses=(), oldest_first=False) == Query():
+        scope = scope_of(query)
+        if replace(query, statuses=(), oldest_first=False) == with_scope(Query(), scope):
             return sum(
-                count for one, count in self._live.total_counts().items() if one in (query.statuses or Status)
+                count for one, count in self._live.total_counts(scope).items() if one in (query.statuses or Status)
             ), True
         for _ in range(TRIES):
             before = self._progress.left_counts()
             (live, exact), border = self._live.count(query), self._source.border()
             # The archive also has rows of tasks that are still in Redis, or there again.
-            staying = self._live.created_until(border, COUNTED + 1) if archived_part(query, border) else []
+            staying = self._live.created_until(border, COUNTED + 1, scope) if archived_part(query, border) else []
             if self._progress.left_counts() == before:
                 break
         older = archived_part(query, border)
@@ -48,8 +50,9 @@ class TaskCounts:
             return max(live, archived), False
         return live + archived, exact and all_counted
 
-    def failures(self, since: float) -> tuple[list[FailureGroup], int]:
-        found, query = self._live.failures(since), Query((Status.FAILED,), since=int(since * 1000) / 1000)
+    def failures(self, since: float, projects: Projects) -> tuple[list[FailureGroup], int]:
+        found = self._live.failures(since, projects)
+        query = self._live.scoped(Query((Status.FAILED,), since=int(since * 1000) / 1000), projects)
         if archived_part(query, self._source.border()):
             with suppress(ArchiveUnavailable):
                 groups: dict[tuple[str, str | None], list[str]] = {}

@@ -26,6 +26,7 @@ from common.startup.resources import Resources
 from common.store.audit import Document, entry_document
 from common.store.keys import Keys
 from common.store.limits import limits_of
+from common.store.project_indexes import Projects, RunScope
 from common.store.reading import Progress
 from common.store.results import FailureGroup, RunState
 from common.store.search import TaskFinder
@@ -96,17 +97,14 @@ class ReadingStore(TaskStore):
     def find(self, query: Query, limit: int = 50, cursor: str = "", finder: TaskFinder | None = None) -> Page:
         return self._task_lists.find(query, limit, cursor, finder)
 
-    def counts(self) -> dict[Status, int]:
-        return self._live.total_counts()
+    def counts(self, projects: Projects = None) -> dict[Status, int]:
+        return self._live.total_counts(self.run_scope(projects))
 
     def count(self, query: Query) -> tuple[int, bool]:
         return self._task_counts.count(query)
 
-    def failed_lately(self, within: int = 3600) -> int:
-        return self.count(Query((Status.FAILED,), since=int(self.now()) - within))[0]
-
-    def failures(self, since: float) -> tuple[list[FailureGroup], int]:
-        return self._task_counts.failures(since)
+    def failures(self, since: float, projects: Projects = None) -> tuple[list[FailureGroup], int]:
+        return self._task_counts.failures(since, projects)
 
     def workflows(self, workflow_ids: Sequence[str]) -> list[StoredWorkflow | None]:
         return self._workflow_reads.workflows(workflow_ids)
@@ -117,8 +115,10 @@ class ReadingStore(TaskStore):
     def members_of_each(self, workflows: Sequence[StoredWorkflow]) -> list[list[WorkflowTaskState]]:
         return self._workflow_reads.members_of_each(workflows)
 
-    def workflow_page(self, limit: int, cursor: str = "") -> tuple[list[StoredWorkflow], str]:
-        return self._workflow_reads.workflow_page(limit, cursor)
+    def workflow_page(
+        self, limit: int, cursor: str = "", scope: RunScope | None = None
+    ) -> tuple[list[StoredWorkflow], str]:
+        return self._workflow_reads.workflow_page(limit, cursor, scope)
 
     def run_states(self, run_ids: Iterable[str]) -> dict[str, RunState]:
         return self._workflow_reads.run_states(run_ids)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from common.domain.batches import batches
 from common.domain.workflows.dependencies import WorkflowTaskState
 from common.store.fields import text_field
+from common.store.project_indexes import RunScope
 from common.store.results import RunState, decode_run_state, workflow_run_state
 from common.store.search import IndexEntry
 from common.store.workflows import MEMBER_FIELDS, StoredWorkflow, decode_members
@@ -65,22 +66,22 @@ class WorkflowReads:
             key: {name: text for name, text in rows.get(key, {}).items() if name in MEMBER_FIELDS} for key in left
         }
 
-    def workflow_page(self, limit: int, cursor: str = "") -> tuple[list[StoredWorkflow], str]:
+    def workflow_page(self, limit: int, cursor: str, scope: RunScope | None) -> tuple[list[StoredWorkflow], str]:
         """Cursors have a time, because an id can recur. While the archive is away, a page may end early."""
-        after = self._position(cursor)
-        live = self._live.workflow_positions(after, limit + 1)
+        after = self._position(cursor, scope)
+        live = self._live.workflow_positions(after, limit + 1, scope)
         border, found = self._source.border(), set(live)
         if border and (len(live) <= limit or live[-1].score <= border):
             before = after and TaskKey(after.task_id, int(after.score))
             try:
-                keys = self._source.ask(lambda database: database.workflow_keys(limit + 1, before))
+                keys = self._source.ask(lambda database: database.workflow_keys(limit + 1, before, scope))
             except ArchiveUnavailable:
                 if not (sure := [at for at in live if at.score > border][:limit]):
                     raise
-                return self._workflows_at(sure), str(sure[-1])
+                return self._workflows_at(sure, scope), str(sure[-1])
             found |= {IndexEntry(key.created_ms, key.task_id) for key in keys}
         page = sorted(found, reverse=True)
-        return self._workflows_at(page[:limit]), str(page[limit - 1]) if len(page) > limit else ""
+        return self._workflows_at(page[:limit], scope), str(page[limit - 1]) if len(page) > limit else ""
 
     def run_states(self, run_ids: Iterable[str]) -> dict[str, RunState]:
         """While the archive is away, runs without a stub have no status: schedules can still be read and changed."""
@@ -92,20 +93,20 @@ class WorkflowReads:
                 states |= self._source.ask(lambda database: _archived_states(database, left))
         return states
 
-    def _position(self, cursor: str) -> IndexEntry | None:
+    def _position(self, cursor: str, scope: RunScope | None) -> IndexEntry | None:
         time, _, workflow_id = cursor.partition(":")
         if workflow_id and time.isascii() and time.isdecimal() and len(time) < 16:
             return IndexEntry(int(time), workflow_id)
         # A store without an archive gives only the id.
-        (stored,) = self.workflows([cursor]) if cursor else (None,)
+        (stored,) = self.workflows([cursor]) if cursor and not scope else (None,)
         return IndexEntry(key_of(cursor, stored).created_ms, cursor) if stored else None
 
-    def _workflows_at(self, places: Sequence[IndexEntry]) -> list[StoredWorkflow]:
+    def _workflows_at(self, places: Sequence[IndexEntry], scope: RunScope | None) -> list[StoredWorkflow]:
         keys = [TaskKey(at.task_id, int(at.score)) for at in places]
         live = [one for one in self._live.workflows([key.task_id for key in keys]) if one]
         found = {key_of(one.workflow_id, one): one for one in live}
         found |= self._archived_workflows([key for key in keys if key not in found])
-        return [found[key] for key in keys if key in found]
+        return [found[key] for key in keys if key in found and (scope is None or scope.has(found[key]))]
 
     def _archived_workflows(self, keys: Sequence[TaskKey]) -> Mapping[TaskKey, StoredWorkflow]:
         rows = self._source.ask(lambda database: database.workflows_by_key(keys)) if keys else {}

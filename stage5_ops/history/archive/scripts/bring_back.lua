@@ -82,7 +82,7 @@ local function restore_task(item, id)
     -- A newer task has it.
     redis.call('HSET', task, 'requestId', '')
   end
-  redis.call('HINCRBY', archive .. 'counts', status, -1)
+  count_left(task, status, -1)
   -- A count that is under way has to begin again.
   redis.call('HDEL', archive .. 'state', 'counting')
 end

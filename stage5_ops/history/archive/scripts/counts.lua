@@ -1,7 +1,7 @@
 -- counts: changes archive:counts together with the database, which no transaction can do. The caller stores a token
 -- first, and shows it afterwards. If it does not, or the token is gone, all is counted again.
 -- ARGV    4 'counting': the numbers replace the counts; 'deleting': they are subtracted  5 the token
---         6 'begin', or 'end' and then: status, number, ...
+--         6 'begin', or 'end' and then: status or <project>:<status>, number, ...
 -- Returns OK; STALE_STATE: the token is gone
 if not bound() then
   return
@@ -22,10 +22,11 @@ elseif redis.call('HGET', state, ARGV[4]) ~= ARGV[5] then
 end
 redis.call('HDEL', state, ARGV[4])
 if counting then
-  redis.call('DEL', archive .. 'counts')
+  redis.call('DEL', archive .. 'counts', archive .. 'projects')
   redis.call('HSET', state, 'counted', 1, 'leftUntil', #ARGV > 6 and now_text or '0')
 end
 for at = 7, #ARGV, 2 do
-  redis.call('HINCRBY', archive .. 'counts', ARGV[at], (counting and '' or '-') .. ARGV[at + 1])
+  local key = archive .. (string.find(ARGV[at], ':') and 'projects' or 'counts')
+  redis.call('HINCRBY', key, ARGV[at], (counting and '' or '-') .. ARGV[at + 1])
 end
 return 'OK'

@@ -47,7 +47,7 @@ local function remove(id, created, workflow)
     archive .. 'output' }) do
     redis.call('ZREM', key, id)
   end
-  redis.call('HINCRBY', archive .. 'counts', status, 1)
+  count_left(task, status, 1)
 end
 
 -- Returns {id, revision, created} of those of the tasks that are in Redis, or nothing if one of them has to stay.

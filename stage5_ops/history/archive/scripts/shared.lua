@@ -96,3 +96,12 @@ end
 local function postponed(before, full)
   return before + math.max(full and 1000 or 0, math.min(20000, now - before))
 end
+
+-- Changes the number of tasks that are only in the archive, because this task leaves Redis or comes back.
+local function count_left(task, status, change)
+  local project = indexed_under(task)
+  redis.call('HINCRBY', archive .. 'counts', status, change)
+  if project then
+    redis.call('HINCRBY', archive .. 'projects', project .. ':' .. status, change)
+  end
+end

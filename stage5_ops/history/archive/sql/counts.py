@@ -1,12 +1,15 @@
 """Internal. Counts tasks by status and time without reading them: `task_counts` has the sum of each day."""
 
+from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
 import sqlalchemy as sa
 
 from common.domain.query import Query
-from stage5_ops.history.archive.sql.lists.filters import bounds
+from common.store.project_indexes import REMOVED, scope_of
+from stage5_ops.history.archive.sql.lists import projects
+from stage5_ops.history.archive.sql.lists.filters import MAX_MS, bounds, score
 from stage5_ops.history.archive.sql.rows import DAY_MS, MAX_INDEXED
 from stage5_ops.history.archive.sql.schema import task_counts, tasks
 from stage5_ops.history.archive.sql.statements import upsert
@@ -35,10 +38,30 @@ def totals(connection: sa.Connection) -> dict[str, int]:
     return {name: int(count) for name, count in connection.execute(select)}
 
 
+def project_totals(connection: sa.Connection, since: Mapping[str, int]) -> Counter[str]:
+    """Count the tasks outside `default` by `<project>:<status>`. `since` has the start of each project in ms."""
+    row, found = tasks.c, Counter[str]()
+    start = sa.case(*((row.project == name, _big(ms)) for name, ms in since.items()), else_=_big(MAX_MS))
+    select = sa.select(row.project, row.status, sa.func.count(), sa.func.count(sa.case((row.created_ms > start, 1))))
+    select = select.where(row.project > "").group_by(row.project, row.status)
+    for project, status, total, current in connection.execute(select):
+        found.update({f"{project}:{status}": current, f"{REMOVED}:{status}": total - current})
+    return found
+
+
+def _big(number: int) -> sa.ColumnElement[int]:
+    return sa.literal(number, sa.BigInteger)
+
+
 def count(connection: sa.Connection, query: Query) -> int:
     """Return how many tasks match the statuses and times of a query."""
     first, last = bounds(query)
     statuses = [str(status) for status in query.statuses]
+    if scope := scope_of(query):
+        # Projects have no sums, so this reads their own part of an index.
+        select = sa.select(sa.func.count()).select_from(tasks).where(score(query).between(first, last))
+        select = select.where(tasks.c.status.in_(statuses)) if statuses else select
+        return sum(connection.scalar(select.where(own)) or 0 for own in projects.ranges(scope, tasks))
     # The days from `start` to before `end` are wholly within the times.
     start, end = -(-first // DAY_MS), (last + 1) // DAY_MS
     edges = [(first, start * DAY_MS - 1), (end * DAY_MS, last)] if start < end else [(first, last)]

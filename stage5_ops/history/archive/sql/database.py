@@ -9,10 +9,12 @@ import sqlalchemy as sa
 from common.domain.audit import AuditQuery
 from common.domain.batches import batches
 from common.domain.query import Query, has_field_filters
+from common.store.project_indexes import RunScope
 from stage5_ops.base.runs import RunRef
 from stage5_ops.history.archive.sql import audit, counts, lookups, migrations, move_mark, run_numbers, schema, writing
 from stage5_ops.history.archive.sql.connections import Connections
-from stage5_ops.history.archive.sql.lists import filters, finding, job_tasks
+from stage5_ops.history.archive.sql.lists import filters, finding, job_tasks, projects
+from stage5_ops.history.archive.sql.migrations import project_columns
 from stage5_ops.history.archive.sql.records import (
     ArchivedOutput,
     ArchivedRun,
@@ -96,11 +98,12 @@ class ArchiveDatabase:
             writing.store(connection, encoded, workflows)
 
     def check_storing(self) -> None:
-        """Store a task and roll that back, to see that archiving works. It does not migrate."""
+        """Store a task and roll that back, to see that archiving works, unless a migration is due."""
         output = ArchivedOutput(1, 0, excerpt="check")
         task = ArchivedTask("dts doctor", 0, 0, 1, {"status": "SUCCESS", "job": "check"}, (), [output])
         with self.connections.transaction(write=True) as connection:
-            writing.store(connection, writing.encode([task]), ())
+            if project_columns.exist(connection):
+                writing.store(connection, writing.encode([task]), ())
             connection.rollback()
 
     def protect(self, keys: Sequence[TaskKey]) -> None:
@@ -188,10 +191,10 @@ class ArchiveDatabase:
             rows = lookups.member_rows(connection, [key])[key]
             return lookups.load_tasks(connection, sorted(rows, key=lambda row: row.task_id))
 
-    def workflow_keys(self, limit: int, before: TaskKey | None = None) -> list[TaskKey]:
+    def workflow_keys(self, limit: int, before: TaskKey | None = None, scope: RunScope | None = None) -> list[TaskKey]:
         """Return the newest workflows, or those that are older than `before`."""
         with self.reading() as connection:
-            return lookups.workflow_keys(connection, limit, before)
+            return lookups.workflow_keys(connection, limit, before, scope)
 
     def runs_of_jobs(
         self, job_ids: Sequence[str], limit: int, before: tuple[int, str] | None = None
@@ -202,6 +205,11 @@ class ArchiveDatabase:
         """
         with self.reading() as connection:
             return lookups.runs_of_jobs(connection, job_ids, limit, before)
+
+    def newest_foreign_runs(self, job_ids: Iterable[str], scope: RunScope) -> dict[str, int]:
+        """Return when the newest run of each job that is outside the scope was created (ms), or 0."""
+        with self.reading() as connection:
+            return {job: projects.newest_foreign_run(connection, job, scope) for job in job_ids}
 
     def numbered_run(self, job_id: str, number: int) -> RunRef | None:
         with self.reading() as connection:

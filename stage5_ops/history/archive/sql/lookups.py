@@ -8,8 +8,10 @@ from typing import Any
 import sqlalchemy as sa
 
 from common.domain.batches import batches
+from common.store.project_indexes import RunScope
 from stage5_ops.history.archive.sql import schema
 from stage5_ops.history.archive.sql.columns import safe_text
+from stage5_ops.history.archive.sql.lists import projects
 from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedRun, ArchivedTask, ArchivedWorkflow, TaskKey
 from stage5_ops.history.archive.sql.rows import unpack
 from stage5_ops.history.archive.sql.schema import outputs, task_bodies, tasks, workflows
@@ -84,13 +86,18 @@ def load_workflow(row: Any) -> ArchivedWorkflow:
     return ArchivedWorkflow(row.workflow_id, row.created_ms, fields, row.revision)
 
 
-def workflow_keys(connection: sa.Connection, limit: int, before: TaskKey | None) -> list[TaskKey]:
+def workflow_keys(
+    connection: sa.Connection, limit: int, before: TaskKey | None, scope: RunScope | None
+) -> list[TaskKey]:
     """See ArchiveDatabase.workflow_keys."""
     order = workflows.c.created_ms, workflows.c.workflow_id
     select = sa.select(*reversed(order)).order_by(*(column.desc() for column in order)).limit(limit)
     if before:
         select = select.where(sa.tuple_(*order) < (before.created_ms, before.task_id))
-    return [TaskKey(*row) for row in connection.execute(select)]
+    found = [
+        TaskKey(*row) for own in projects.ranges(scope, workflows) for row in connection.execute(select.where(own))
+    ]
+    return sorted(found, key=lambda key: (key.created_ms, key.task_id), reverse=True)[:limit]
 
 
 def runs(connection: sa.Connection, job_id: str, limit: int) -> list[ArchivedRun]:

@@ -73,6 +73,7 @@ def task_row(task: ArchivedTask) -> Row:
         "agent": agent,
         "job": job or None,
         "workflow": workflow or None,
+        "project": stored.project_text[:MAX_INDEXED],
         "prefix": task_prefix(*task.key) if _has_objects(task) else None,
     }
 
@@ -102,6 +103,7 @@ def task_run(task: ArchivedTask, workflow_job: str | None) -> Row | None:
         return None
     run = {
         "run": RunRef("task", task.task_id).member,
+        "project": task.stored.project_text[:MAX_INDEXED],
         "created_ms": task.created_ms,
         "status": task.status[:MAX_INDEXED],
     }
@@ -112,6 +114,7 @@ def workflow_run(workflow: ArchivedWorkflow, members: Sequence[ArchivedTask], co
     """Return a workflow's row in `runs`, given its archived steps, and the `count` of all its archived tasks."""
     run = {"run": RunRef("workflow", workflow.workflow_id).member, "created_ms": workflow.created_ms, "status": ""}
     run |= {"job": workflow.stored.job_id[:MAX_INDEXED] or None, "schedule": _schedule_of(workflow.workflow_id)}
+    run["project"] = workflow.stored.project_text[:MAX_INDEXED]
     if count < len(workflow.stored.names) or not members:
         return run | _times(members) | {"finished_ms": None}
     states = [

@@ -4,12 +4,14 @@ Triggers on `runs` keep the sums of each quarter of an hour, at which the days o
 derived, so it is not in schema.metadata: a copy of `runs` fills it again.
 """
 
+from bisect import bisect_right
 from collections.abc import Sequence
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
 import sqlalchemy as sa
 
+from common.store.project_indexes import RunScope
 from stage5_ops.history.archive.sql.database import ArchiveDatabase
 
 SLOT_MS = 900_000
@@ -26,18 +28,37 @@ class Totals(NamedTuple):
 
 _SUMS = sa.text(
     "SELECT (slot - :first) / :width, sum(succeeded), sum(failed), sum(cancelled), sum(succeeded_ms)"
-    " FROM run_totals WHERE job = :job AND slot >= :first AND slot < :end GROUP BY 1"
+    " FROM run_totals WHERE job = :job AND slot >= :start AND slot < :end GROUP BY 1"
+)
+_OF_RUNS = sa.text(
+    "SELECT count(CASE status WHEN 'SUCCESS' THEN 1 END), count(CASE status WHEN 'FAILED' THEN 1 END),"
+    " count(CASE status WHEN 'CANCELLED' THEN 1 END),"
+    " coalesce(sum(CASE status WHEN 'SUCCESS' THEN finished_ms - started_ms END), 0)"
+    " FROM runs WHERE job = :job AND created_ms > :after AND created_ms < :end"
 )
 
 
-def totals_between(database: ArchiveDatabase, job: str, times_ms: Sequence[int]) -> list[Totals]:
-    """Return the totals of the runs that were created between each time and the next. Raises Unavailable."""
+def totals_between(
+    database: ArchiveDatabase, job: str, times_ms: Sequence[int], scope: RunScope | None = None
+) -> list[Totals]:
+    """Return the totals of the runs that were created between each time and the next. Raises Unavailable.
+
+    With a scope, only the runs after the job's newest foreign one count.
+    """
+    after = database.newest_foreign_runs([job], scope)[job] if scope else 0
+    own_slot = after // SLOT_MS + 1 if after else 0
     periods, found = pairwise(one // SLOT_MS for one in times_ms), list[Totals]()
     with database.reading() as connection:
         # One statement for each series of days with the same length; a change to summer time ends a series.
         for width, group in groupby(periods, lambda period: period[1] - period[0]):
             series = list(group)
             values = {"job": job, "first": series[0][0], "end": series[-1][1], "width": max(width, 1)}
+            values["start"] = max(series[0][0], own_slot)
             sums = {row[0]: Totals(*map(int, row[1:])) for row in connection.execute(_SUMS, values)}
             found += [sums.get(number, Totals()) for number in range(len(series))]
+        if after and times_ms[0] <= after < times_ms[-1]:
+            # The sums of this one slot include foreign runs.
+            rest = connection.execute(_OF_RUNS, {"job": job, "after": after, "end": own_slot * SLOT_MS}).one()
+            at = bisect_right(times_ms, after) - 1
+            found[at] = Totals(*(total + int(more) for total, more in zip(found[at], rest, strict=True)))
     return found

@@ -24,6 +24,11 @@ def _task() -> Column[int]:
     return Column("task", ROW_ID, sa.ForeignKey("tasks.id", ondelete="CASCADE"), primary_key=True, autoincrement=False)
 
 
+def _project() -> Column[str]:
+    """Return the column that migrations/project_columns.py adds. It is '' for `default`."""
+    return Column("project", SafeText, nullable=False, server_default="")
+
+
 def _partial(name: str, first: str, *others: str) -> Index:
     """Return an index of the rows that have a value in its first column."""
     where = sa.text(f"{first} IS NOT NULL")
@@ -50,9 +55,12 @@ tasks = Table(
     _text("workflow", nullable=True),
     _text("prefix", nullable=True),  # Of its objects, if it has any.
     _number("protected_ms", nullable=True),  # When it was last read for a retry.
+    _project(),
     Index("tasks_key", "task_id", "created_ms", unique=True),
     Index("tasks_by_creation", "created_ms", "task_id"),
     Index("tasks_by_status", "status", "ended_ms", "task_id"),
+    Index("tasks_by_project", "project", "created_ms", "task_id"),
+    Index("tasks_by_project_status", "project", "status", "ended_ms", "task_id", "created_ms"),
     Index("tasks_by_job", "job", "created_ms", "task_id"),
     _partial("tasks_by_job_status", "job", "status", "ended_ms", "task_id"),
     Index("tasks_by_agent", "agent", "created_ms", "task_id"),
@@ -116,6 +124,8 @@ workflows = Table(
     _number("revision"),
     _text("job", nullable=True),
     Column("body", LargeBinary, nullable=False),
+    _project(),
+    Index("workflows_by_project", "project", "created_ms", "workflow_id"),
     Index("workflows_by_creation", "created_ms", "workflow_id"),
 )
 
@@ -129,6 +139,8 @@ runs = Table(
     _text("status"),
     _number("started_ms", nullable=True),
     _number("finished_ms", nullable=True),
+    _project(),
+    _partial("runs_by_project", "job", "project", "created_ms"),
     _partial("runs_by_job", "job", "created_ms", "run", "status", "started_ms", "finished_ms"),
     _partial("runs_by_schedule", "schedule", "created_ms", "run"),
     sqlite_with_rowid=False,

@@ -49,6 +49,7 @@ def _store_workflows(connection: sa.Connection, workflows: Sequence[ArchivedWork
             "created_ms": one.created_ms,
             "revision": one.revision,
             "job": one.stored.job_id[: rows.MAX_INDEXED] or None,
+            "project": one.stored.project_text[: rows.MAX_INDEXED],
             "body": rows.pack(dict(one.fields)),
         }
         for one in sorted(workflows, key=lambda one: one.revision)

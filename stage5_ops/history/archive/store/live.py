@@ -1,16 +1,21 @@
 """LiveStore: the side of Redis for the readers in archive/reading. Internal."""
 
+import json
 import math
 from collections.abc import Sequence
 from typing import Any
 
-from common.domain.status import Status
+from common.domain.query import Query
+from common.domain.status import FINAL, Status
+from common.store.project_indexes import RunScope, with_scope
 from common.store.reading import Hash
-from common.store.search import IndexEntry, TaskFinder
+from common.store.scripts import source
+from common.store.search import IndexEntry, TaskFinder, WorkflowFinder
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.sql.records import ListEntry, TaskKey
+from stage5_ops.history.archive.store.binding import SCRIPTS
 
 
 class LiveStore(TaskStore):
@@ -46,8 +51,13 @@ class LiveStore(TaskStore):
         with redis_errors():
             return list(map(str, self._redis.lrange(self.keys.history(task_id), 0, -1)))
 
-    def total_counts(self) -> dict[Status, int]:
+    def total_counts(self, scope: RunScope | None = None) -> dict[Status, int]:
         """Return the number of tasks in each status, including those that are only in the archive."""
+        if scope:
+            script = self._redis.register_script(source("project_counts", SCRIPTS))
+            with redis_errors():
+                counts = json.loads(script(self.keys.indexes, [",".join(FINAL), "", *scope.since]))
+            return {status: int(counts[status]) for status in Status}
         with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
             pipe.hgetall(ArchiveKeys(self.keys).counts)
             for status in Status:
@@ -55,9 +65,12 @@ class LiveStore(TaskStore):
             left, *live = pipe.execute()
         return {status: count + max(0, int(left.get(status, 0))) for status, count in zip(Status, live, strict=True)}
 
-    def created_until(self, time_ms: float, limit: int) -> list[TaskKey]:
+    def created_until(self, time_ms: float, limit: int, scope: RunScope | None) -> list[TaskKey]:
         """Return up to `limit` tasks that were created by this time, oldest first."""
         last = "+inf" if math.isinf(time_ms) else f"{time_ms:.0f}"
+        if scope:
+            (own,) = self._by_project.slices(scope.since, [self.keys.all], ("-inf", last), limit, rising=True)
+            return [TaskKey(task_id, int(score)) for score, task_id in own]
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             pipe.zrange(self.keys.all, "-inf", last, byscore=True, withscores=True, offset=0, num=limit)
             (found,) = pipe.execute()
@@ -76,14 +89,10 @@ class LiveStore(TaskStore):
         places = zip(rows, scores[::2], scores[1::2], strict=True)
         return {row: bool(live) for row, own, live in places if own != row.score}
 
-    def workflow_positions(self, after: IndexEntry | None, count: int) -> list[IndexEntry]:
+    def workflow_positions(self, after: IndexEntry | None, count: int, scope: RunScope | None) -> list[IndexEntry]:
         """Return up to `count` positions in the index of workflows, newest first."""
-        index, time = self.keys.workflows, f"{after.score:.0f}" if after else "+inf"
-        with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
-            pipe.zrange(index, time, time, desc=True, byscore=True, withscores=True)
-            pipe.zrange(index, f"({time}", "-inf", desc=True, byscore=True, withscores=True, offset=0, num=count)
-            found = [IndexEntry(float(score), name) for part in pipe.execute() for name, score in part]
-        return [at for at in found if after is None or at < after][:count]
+        finder = WorkflowFinder(self._redis, self.keys)
+        return list(finder.find(with_scope(Query(), scope), count, str(after or "")).entries)
 
     def audit_may_have_left(self, since_ms: int) -> bool:
         """Return whether the archive may have entries of the audit log since then that Redis no longer has."""

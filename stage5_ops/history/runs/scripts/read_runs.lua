@@ -2,6 +2,7 @@
 -- The indexes name the runs, so the script builds their keys, and those of the jobs and their schedules.
 -- ARGV    3 how many runs of each job  4 and 5 the time (ms) and name of the run after which to begin, or ''
 --         6 what to return: 'ended': only the newest run that has ended; 'brief'; 'whole': also their parameters
+--         7 the projects, as for `among`: a job's list ends before its newest run that belongs to another
 --         then the ids of the jobs
 -- Returns JSON, per job: {runs, more: `<time>:<name>` of the last run if older ones follow, trouble: why its own
 --         schedule can't start runs, missed: its last time if that was missed, moved: the job's field `movedRuns`}
@@ -22,6 +23,12 @@ local function of_job(id)
   local job, found, listed, ended = space .. 'job:' .. id, {}, {}, false
   local first = first_rank(job .. ':runs')
   local names = redis.call('ZREVRANGE', job .. ':runs', first, first + count)
+  for i, name in ipairs(names) do
+    if not is_visible(ARGV[7], name) and redis.call('EXISTS', space .. name) == 1 then
+      names = { unpack(names, 1, i - 1) }
+      break
+    end
+  end
   local last = names[count + 1] and names[count]
   local more = last and string.format('%.0f:', tonumber(redis.call('ZSCORE', job .. ':runs', last))) .. last or ''
   for i = 1, math.min(#names, count) do
@@ -38,7 +45,7 @@ local function of_job(id)
   if not ended and after == '' and #names < count then
     local name, status, finished = unpack(fields(job, 'purgedRun', 'purgedStatus', 'purgedFinishedAt'), 1, 3)
     -- A retry can have brought that run back from the archive.
-    if name and index[status] and not listed[name] then
+    if name and index[status] and not listed[name] and among(ARGV[7], fields(job, 'purgedProject')[1]) then
       found[#found + 1] = { run = name, deleted = true, finishedAt = finished, tasks = { { status, '', true } },
         warnings = fields(job, 'purgedWarnings')[1] or nil }
     end
@@ -49,7 +56,7 @@ local function of_job(id)
 end
 
 local answers = {}
-for i = 7, #ARGV do
+for i = 8, #ARGV do
   answers[#answers + 1] = of_job(ARGV[i])
 end
 return cjson.encode(answers)

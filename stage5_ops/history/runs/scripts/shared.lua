@@ -1,5 +1,5 @@
 -- Included in the scripts of this folder.
--- Defines read_run, schedule_state
+-- Defines read_run, schedule_state, among, is_visible
 
 local function add_task(run, key, seen, member)
   local status, attempt, cause, started, finished, reason, code, warnings, approval = unpack(fields(key,
@@ -76,4 +76,14 @@ local function schedule_state(id)
     end
   end
   return trouble or '', time
+end
+
+-- Returns whether a project (nil for `default`) is among `projects`, which are separated by blanks; '*' stands for all.
+local function among(projects, project)
+  return projects == '*' or string.find(' ' .. projects .. ' ', ' ' .. (project or 'default') .. ' ', 1, true)
+end
+
+-- The same for the project of a run like `task:<id>`.
+local function is_visible(projects, name)
+  return projects == '*' or among(projects, indexed_under(space .. name))
 end

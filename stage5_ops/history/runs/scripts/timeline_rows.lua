@@ -1,9 +1,9 @@
 -- timeline_rows: returns the jobs and schedules that ran since one time or run before another. Writes nothing.
--- ARGV    3 and 4 these times (ms)
+-- ARGV    3 and 4 these times (ms)  5 and 6 optional: the schedules and the jobs to choose from, as JSON
 -- Returns JSON: a list of {job or '', schedule or ''}. A job can occur several times.
 local since, before, found = iso(tonumber(ARGV[3])), iso(tonumber(ARGV[4])), {}
 local planned = {}
-for _, id in ipairs(redis.call('ZRANGE', space .. 'schedules:next', 0, -1)) do
+for _, id in ipairs(ARGV[5] and cjson.decode(ARGV[5]) or redis.call('ZRANGE', space .. 'schedules:next', 0, -1)) do
   local key = space .. 'schedule:' .. id
   local following, owned = unpack(fields(key, 'next', 'ownedByJob'), 1, 2)
   local active = (following or '') ~= '' and following < before
@@ -18,7 +18,7 @@ for _, id in ipairs(redis.call('ZRANGE', space .. 'schedules:next', 0, -1)) do
     found[#found + 1] = { type(spec) == 'table' and type(spec.job) == 'string' and spec.job or '', id }
   end
 end
-for _, id in ipairs(redis.call('SMEMBERS', space .. 'jobs:all')) do
+for _, id in ipairs(ARGV[6] and cjson.decode(ARGV[6]) or redis.call('SMEMBERS', space .. 'jobs:all')) do
   if not planned[id] and redis.call('ZCOUNT', space .. 'job:' .. id .. ':runs', ARGV[3], '+inf') > 0 then
     found[#found + 1] = { id, '' }
   end

@@ -1,5 +1,6 @@
 -- timeline_runs: returns the newest run in each period of a job or a schedule. Writes nothing.
 -- ARGV    3 'job' or 'schedule'  4 its id  5 since when (ms)  6 the length of a period (ms)
+--         7 the projects, as for `among`
 --         then more runs to return, like `task:<id>`
 -- Returns JSON: the runs as in read_runs.lua, each with its `agents`
 local key, since, period = space .. ARGV[3] .. ':' .. ARGV[4], tonumber(ARGV[5]), tonumber(ARGV[6])
@@ -23,10 +24,10 @@ end
 for _, name in pairs(newest) do
   wanted[name] = true
 end
-for i = 7, #ARGV do
+for i = 8, #ARGV do
   wanted[ARGV[i]] = true
 end
 for name in pairs(wanted) do
-  found[#found + 1] = read_run(name, 'agents')
+  found[#found + 1] = is_visible(ARGV[7], name) and read_run(name, 'agents') or nil
 end
 return cjson.encode(found)

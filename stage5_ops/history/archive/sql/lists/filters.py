@@ -8,8 +8,10 @@ import sqlalchemy as sa
 
 from common.domain.query import Query
 from common.domain.stage5.job_patterns import matches
+from common.store.project_indexes import scope_of
 from common.store.search import entry_of
 from stage5_ops.history.archive.sql.columns import LAST_CHARACTER, Position, SafeText
+from stage5_ops.history.archive.sql.lists import projects
 from stage5_ops.history.archive.sql.rows import tag_text
 from stage5_ops.history.archive.sql.schema import jobs, task_tags, tasks
 
@@ -46,7 +48,7 @@ def with_job_ids(connection: sa.Connection, query: Query) -> Query | None:
 
 def conditions(query: Query, table: sa.FromClause = tasks) -> list[Condition]:
     """Return what a row of `tasks`, or of a subquery with its columns, must meet."""
-    row, found = table.c, list[Condition]()
+    row, found = table.c, [sa.or_(*projects.ranges(scope_of(query), table))]
     if query.since is not None or query.until is not None:
         found.append(score(query, table).between(*bounds(query)))
     for column, values in ((row.status, query.statuses), (row.type, query.types), (row.agent, query.agents)):

@@ -15,9 +15,10 @@ from typing import Any, Protocol
 import sqlalchemy as sa
 
 from common.domain.query import Query
+from common.store.project_indexes import scope_of
 from common.store.search import COUNTED
 from stage5_ops.history.archive.sql.columns import safe_text
-from stage5_ops.history.archive.sql.lists import filters
+from stage5_ops.history.archive.sql.lists import filters, projects
 from stage5_ops.history.archive.sql.lists.filters import Condition
 from stage5_ops.history.archive.sql.records import ListEntry, ListPage
 from stage5_ops.history.archive.sql.rows import tag_text
@@ -160,6 +161,9 @@ class _Finder:
 def _ranges(query: Query) -> list[list[Condition]]:
     """Return ranges of one index that together have all matches, each in the order of the list."""
     statuses = [[tasks.c.status == str(status)] for status in dict.fromkeys(query.statuses)] or [[]]
+    if scope := scope_of(query):
+        # In any other index, a window could end at a foreign task, which the cursor would name.
+        return [[own, *status] for own in projects.ranges(scope, tasks) for status in statuses]
     if 0 < len(query.jobs) * len(statuses) <= MAX_RANGES:
         return [[tasks.c.job == job, *status] for job in query.jobs for status in statuses]
     if 0 < len(query.agents) * len(statuses) <= MAX_RANGES:

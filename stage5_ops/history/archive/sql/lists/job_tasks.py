@@ -6,7 +6,8 @@ from dataclasses import replace
 import sqlalchemy as sa
 
 from common.domain.query import Query, has_field_filters
-from stage5_ops.history.archive.sql.lists import filters
+from common.store.project_indexes import scope_of
+from stage5_ops.history.archive.sql.lists import filters, projects
 from stage5_ops.history.archive.sql.lookups import where_in
 from stage5_ops.history.archive.sql.records import ListEntry, ListPage
 from stage5_ops.history.archive.sql.schema import runs, tasks
@@ -24,7 +25,7 @@ def find(connection: sa.Connection, job_ids: Sequence[str], query: Query, limit:
     # The runs choose the jobs and the times.
     rest = replace(query, jobs=(), since=None, until=None)
     size = max(limit, MAX_SCANNED // max(1, len(job_ids)) if rest.statuses or has_field_filters(rest) else 0)
-    end = _window_end(connection, job_ids, (first + 1, last) if rising else (first, last - 1), size, rising=rising)
+    end = _window_end(connection, job_ids, (first + 1, last) if rising else (first, last - 1), size, query)
     if end is not None:
         first, last = (first, end) if rising else (end, last)
     places = _tasks(connection, job_ids, rest, first, last)
@@ -37,11 +38,12 @@ def find(connection: sa.Connection, job_ids: Sequence[str], query: Query, limit:
 
 
 def _window_end(
-    connection: sa.Connection, job_ids: Sequence[str], times: tuple[int, int], size: int, *, rising: bool
+    connection: sa.Connection, job_ids: Sequence[str], times: tuple[int, int], size: int, query: Query
 ) -> int | None:
     """Return the time up to which no job has many more than `size` runs; None if none has that many."""
-    time = runs.c.created_ms
+    time, rising = runs.c.created_ms, query.oldest_first
     select = sa.select(time).where(runs.c.job == sa.bindparam("own"), time.between(*times))
+    select = select.where(sa.or_(*projects.ranges(scope_of(query), runs)))
     select = select.order_by(time if rising else time.desc()).offset(size).limit(1)
     ends = [end for job in job_ids for end in connection.scalars(select, {"own": job})]
     return (min if rising else max)(ends, default=None)
@@ -49,6 +51,7 @@ def _window_end(
 
 def _tasks(connection: sa.Connection, job_ids: Sequence[str], query: Query, first: int, last: int) -> list[ListEntry]:
     chosen = sa.select(runs.c.run, runs.c.created_ms).where(runs.c.created_ms.between(first, last))
+    chosen = chosen.where(sa.or_(*projects.ranges(scope_of(query), runs)))
     found = {(row.run, row.created_ms) for row in where_in(connection, chosen, runs.c.job, job_ids)}
     # The conditions are a column, so that the planner can only use the index of the ids.
     matches = sa.and_(sa.true(), *filters.conditions(query)).label("matches")

@@ -9,6 +9,7 @@ import sqlalchemy as sa
 
 from common.domain.errors import BadSetting
 from stage5_ops.history.archive.sql.connections import Connections
+from stage5_ops.history.archive.sql.migrations import project_columns
 from stage5_ops.history.archive.sql.schema import metadata, properties
 
 log = logging.getLogger("dts.archive")
@@ -38,7 +39,7 @@ def id_of(connection: sa.Connection) -> str:
 def migrate(connections: Connections) -> None:
     """Create or upgrade the schema in one transaction. Raises BadSetting if this version can't use the database."""
     with connections.transaction(write=False) as connection:
-        if _is_current(connection, connections.name):
+        if _is_current(connection, connections.name) and project_columns.exist(connection):
             return
     with connections.transaction(write=True, timeout=TIMEOUT) as connection:
         # Another manager may have done it meanwhile.
@@ -48,6 +49,8 @@ def migrate(connections: Connections) -> None:
             _upgrade(connection)
             if not id_of(connection):
                 connection.execute(properties.insert().values(name="id", value=secrets.token_hex(16)))
+        if not project_columns.exist(connection):
+            project_columns.add(connection)
 
 
 def check_version(connection: sa.Connection, name: str) -> None:

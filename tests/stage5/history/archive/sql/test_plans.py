@@ -9,7 +9,10 @@ import sqlalchemy as sa
 
 from benchmarks.archive_year import reads
 from benchmarks.year_of_runs import Year
+from common.domain.query import Query
+from common.domain.status import Status
 from common.store.codec import decode_task
+from common.store.project_indexes import RunScope, with_scope
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.sql.retention import Retention
 
@@ -32,6 +35,12 @@ def test_every_statement_can_use_an_index(archive: Archive) -> None:
     sa.event.listen(database.connections.engine, "before_cursor_execute", note)
     for call in reads(database).values():
         call()
+    scope = RunScope({"default": "", "billing": "2020-01-01T00:00:00.000Z"})
+    for query in (Query(), Query((Status.FAILED,), since=1), Query(jobs=("etl",))):
+        database.find(with_scope(query, scope), 10)
+        database.count(with_scope(query, scope))
+    database.workflow_keys(10, None, scope)
+    database.newest_foreign_runs(["billing-close"], scope)
     retention = Retention(database, 86_400)
     for _ in range(3):
         retention.delete(retention.expired(now, {"etl": None}).groups, now)
