@@ -188,7 +188,8 @@ class WorkflowOperations(TaskWriter):
             own += ["warnings", dict(zip(own[::2], own[1::2], strict=True)).get("warnings", "") + warnings]
         own += ["lateAfter", str(workflow.late_after)] if workflow.late_after else []
         args += [len(own), *own]
-        noted = [*NOTIFIES, "workflow"] if workflow.notify or self._limits.notified else []
+        reported = workflow.notify or self._limits.notified or project_fields(workflow.project)
+        noted = [*NOTIFIES, "workflow"] if reported else []
         of_members = fields_of_members(workflow, workflow_id, each)
         of_steps = step_fields(workflow, each)
         labels = {agent.agent_id: agent.labels for agent in agents}

@@ -11,6 +11,7 @@ from redis import Redis
 from common.domain.batches import batches
 from common.domain.errors import Unready
 from common.domain.ids import IdGenerator
+from common.domain.stage5.projects import project_fields
 from common.domain.status import Answer
 from common.domain.task import Submission, Task
 from common.domain.tracing import caller
@@ -172,7 +173,8 @@ class TaskWriter(TaskReader):
     def _fields(self, submission: Submission) -> list[str]:
         """Return the fields of a new task outside of workflows."""
         fields = encode_submission(submission)
-        if not self._limits.notified or submission.notify:
+        # A project can get a receiver at any time.
+        if submission.notify or not (self._limits.notified or project_fields(submission.project)):
             return fields
         return [*fields, *NOTIFIES, "default", *(("notifiesSuccess", "1") if self._limits.notified_of_success else ())]
 

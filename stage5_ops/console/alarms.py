@@ -30,6 +30,7 @@ class Alarm:
     """The id of a label -> a time to show after it."""
     kind: str = field(default="", compare=False)
     """The section of docs/troubleshooting.md; '' if it has none."""
+    project: str = field(default="", compare=False)
 
 
 def banner_alarms(seen: FullOverview, stale: Stale | None) -> Sequence[Alarm]:
@@ -62,7 +63,7 @@ def late(found: LateDocument | None) -> list[Alarm]:
 def _alarm(problem: ProblemDocument) -> Alarm:
     texts = {"summary": problem["summary"], "advice": problem["advice"]}
     times = {"problems.began": problem["since"]} if problem["since"] else {}
-    return Alarm("problem", "", texts, problem["page"] or "", times, problem["kind"])
+    return Alarm("problem", "", texts, problem["page"] or "", times, problem["kind"], problem.get("project") or "")
 
 
 def is_stopping(agent: Agent) -> bool:

@@ -14,6 +14,8 @@ from stage5_ops.access.secrets.models import SecretChange
 from stage5_ops.access.secrets.store import MAX_SECRETS, Record, Secret, SecretError, SecretStore
 
 USED = "secret.use"
+OF_PROJECT = "@project"
+"""In place of a job, it stands for a project's `notify`. Only admins set that, so it may use each secret there."""
 
 
 class Vault:
@@ -55,7 +57,12 @@ class Vault:
         """
         names = list(names)
         found = self._secrets.read_for(project, names)
-        if why := why_refused(names, found, job):
+        if job == OF_PROJECT:
+            if missing := [name for name in names if name not in found]:
+                raise SecretError(
+                    f"there is no secret {missing[0]}; an admin can create it: dts secret set {missing[0]}"
+                )
+        elif why := why_refused(names, found, job):
             raise SecretError(why)
         for secret in found.values():
             wanted = secret.record.labels
@@ -73,7 +80,7 @@ class Vault:
     def receivers(self, names: Sequence[str], job: str, *, by: str, project: str = DEFAULT_PROJECT) -> SecretValues:
         """Like `reveal`, for a notification about this job. The use is audited."""
         values = self.reveal(names, job, project=project)
-        self.record([(["notify", *([job] if job else [])], values)], by)
+        self.record([(["notify", *([] if job in ("", OF_PROJECT) else [job])], values)], by)
         return values
 
     def decrypt(self, secret: Secret) -> str:

@@ -8,10 +8,13 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from common.domain.notify import Notify, NotifyValue, check_notify, list_receivers
 from common.domain.schedules.runs import TAG
+from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
+from common.store.projects import read_projects
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore
@@ -33,6 +36,7 @@ class Subject:
     """Its own receivers first, then those of what it is a part of."""
     owners: Sequence[str]
     """For each level, the job whose definition names it, or ''. That job's right to a secret counts."""
+    project: str = DEFAULT_PROJECT
 
     def job_of(self, receiver: Notify) -> str:
         """Return the owner of one of its receivers; for a default receiver, its own job."""
@@ -69,7 +73,10 @@ def find_subject(store: TaskStore, note: Mapping[str, Any]) -> Subject:
     notify: list[tuple[NotifyValue | None, str]] = []
     workflow_id = own_id if kind == "workflow" else ""
     schedule_id = own_id if kind == "schedule" else ""
+    project_of = partial(project_of_name, projects=read_projects(store.redis, store.keys))
+    project = project_of(own_id)
     if kind == "task" and (task := store.get(own_id)):
+        project = task.project
         data |= {"name": task.spec.name, "workflow": task.workflow, "job": task.job and task.job.job_id}
         if task.job and note["event"] in ("approval", "rejected"):
             data |= {"params": dict(task.job.params), "startedBy": task.job.started_by}
@@ -77,7 +84,7 @@ def find_subject(store: TaskStore, note: Mapping[str, Any]) -> Subject:
         workflow_id, schedule_id = task.workflow, _schedule_of(own_id, task.spec.tags)
     run_of = "" if workflow_id else data.get("job")
     if workflow_id and (stored := store.workflows([workflow_id])[0]):
-        written, job = json.loads(stored.spec_json or "{}"), stored.job_id
+        written, job, project = json.loads(stored.spec_json or "{}"), stored.job_id, stored.project
         data["job"], run_of = data.get("job") or job or None, job
         whole = [(one, job) for one in (written.get("notify"), *_of_tasks(written))]
         if (note.get("data") or {}).get("scope") == "workflow" and (run := stored.job):
@@ -88,8 +95,9 @@ def find_subject(store: TaskStore, note: Mapping[str, Any]) -> Subject:
             notify += whole if kind == "workflow" else whole[:1]
         for one in written.get("tasks", {}).values():
             schedule_id = schedule_id or _schedule_of(workflow_id, one.get("tags", {}))
-    jobs = list(dict.fromkeys(job for _, job in notify if job))
-    if schedule_id and (found := store.schedules([schedule_id])[0]):
+    # The earlier runs of an adopted job stay in `default`.
+    jobs = list(dict.fromkeys(job for _, job in notify if job and project_of(job) == project))
+    if schedule_id and project_of(schedule_id) == project and (found := store.schedules([schedule_id])[0]):
         written = json.loads(found.spec_json or "{}")
         data |= {"job": written.get("job")} if kind == "schedule" else {"schedule": schedule_id}
         # Anybody can use the id and the tag of a scheduled run, and name its job in a step. That is no run of the job.
@@ -104,7 +112,7 @@ def find_subject(store: TaskStore, note: Mapping[str, Any]) -> Subject:
         # A child run may have inherited its approval, and then often has no receivers of its own.
         outer = find_subject(store, {**note, "taskId": stored.parent})
         levels, owners = [*levels, *outer.levels], [*owners, *outer.owners]
-    return Subject(kind, own_id, data, levels, owners)
+    return Subject(kind, own_id, data, levels, owners, project)
 
 
 def _schedule_of(run_id: str, tags: Mapping[str, str]) -> str:

@@ -39,7 +39,7 @@ def notify() -> None:
 @tasks_option
 @click.pass_context
 def test(ctx: click.Context, url: str, lines: Sequence[str], as_json: bool, redis_url: str | None) -> None:
-    """Send a test to URL, and show the answer. Without URL it goes to the default receivers, DTS_NOTIFY_URL.
+    """Send a test to URL, and show the answer. Without URL it goes to DTS_NOTIFY_URL, or to your project's receivers.
 
     A task-manager sends it, with the same settings as other notifications.
 

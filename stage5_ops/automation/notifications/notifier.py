@@ -4,6 +4,7 @@ import json
 import logging
 import random
 import threading
+from collections import Counter
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, NamedTuple, Protocol
@@ -21,7 +22,7 @@ from stage5_ops.automation.notifications.streaks import TEST
 log = logging.getLogger("dts.notifications")
 
 AT_ONCE = 8
-"""How many are sent at the same time."""
+"""How many are sent at the same time, for each project."""
 HELD = 60.0
 """After so many seconds, another task-manager sends what one has taken and not finished."""
 FIRST, FACTOR, LONGEST = 5.0, 3.0, 3600.0
@@ -68,32 +69,36 @@ class Notifier(Service):
 
     def __init__(self, store: TaskStore, courier: Sender, by: str, clock: Clock) -> None:
         self._store, self._courier, self._by, self._clock = NotificationStore(store), courier, by, clock
-        self._threads: list[threading.Thread] = []
-        self._backlog = False
-        """Whether the last step left no thread free. Each then takes the next notification itself."""
+        self._threads: dict[threading.Thread, str] = {}
+        """Each with its project; '' is `default` and the server."""
+        self._backlog: dict[str, bool] = {}
+        """Whether the last step left a project no thread free. Each then takes the next notification itself."""
 
     def step(self) -> float:
-        self._threads = [thread for thread in self._threads if thread.is_alive()]
-        free = AT_ONCE - len(self._threads)
-        taken = self._store.deliver(free, HELD, self._by) if free else []
-        self._backlog = len(taken) == free
-        for stored in map(StoredNotification, taken):
-            thread = threading.Thread(target=self._keep_sending, args=[stored], name="notification", daemon=True)
-            self._threads.append(thread)
-            thread.start()
+        self._threads = {thread: project for thread, project in self._threads.items() if thread.is_alive()}
+        busy = Counter(self._threads.values())
+        for project in ("", *self._store.waiting_projects()):
+            free = AT_ONCE - busy[project]
+            taken = self._store.deliver(free, HELD, self._by, project) if free else []
+            self._backlog[project] = len(taken) == free
+            for stored in map(StoredNotification, taken):
+                thread = threading.Thread(target=self._keep_sending, args=[stored], name="notification", daemon=True)
+                self._threads[thread] = project
+                thread.start()
         return REST
 
     def close(self) -> None:
-        self._backlog = False
+        self._backlog = {}
         end = self._clock.monotonic() + CLOSES_WITHIN
         for thread in self._threads:
             thread.join(max(0.0, end - self._clock.monotonic()))
 
     def _keep_sending(self, first: StoredNotification) -> None:
         self._send(first)
+        project = first.project_text
         # The next step meets the same error, and logs it.
         with suppress(DtsError):
-            while self._backlog and (taken := self._store.deliver(1, HELD, self._by)):
+            while self._backlog.get(project) and (taken := self._store.deliver(1, HELD, self._by, project)):
                 self._send(StoredNotification(taken[0]))
 
     def _send(self, stored: StoredNotification) -> None:

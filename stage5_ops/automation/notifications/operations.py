@@ -1,6 +1,7 @@
 """The operations on notifications."""
 
 from collections.abc import Callable, Mapping, Sequence
+from itertools import islice
 from urllib.parse import urlsplit
 
 from common.domain.errors import Rejected
@@ -9,12 +10,17 @@ from common.domain.notify_headers import check_not_hidden
 from common.domain.notify_urls import hide_url
 from common.domain.phrases import phrase
 from common.domain.schedules.timing import format_time
+from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
+from common.domain.stage5.scope import callers_project, in_scope, scope
 from common.domain.versions import features_used
 from common.process.tokens import Role
 from common.service.audit import Audited, AuditRecorder
 from common.service.codecs import TUPLE
 from common.service.operations import Document, From, Operations, changes, reads
+from common.store.projects import Project, read_projects
 from common.store.tasks import TaskStore
+from stage5_ops.access.secrets.vault import OF_PROJECT
+from stage5_ops.automation.notifications.audience import parse_receivers
 from stage5_ops.automation.notifications.store import NotificationStore, Outcome, StoredNotification, notification
 from stage5_ops.automation.notifications.streaks import TEST, webhook_body
 
@@ -27,29 +33,43 @@ _SHOWN = ("event", "about", "state", "error", "answer", "createdAt", "triedAt", 
 class StoreNotifications(Operations):
     """The operations on notifications."""
 
-    @reads(Role.VIEWER, f"GET {PATH}", project=From.SERVER, result=TUPLE)
+    @reads(Role.VIEWER, f"GET {PATH}", project=From.SCOPE, result=TUPLE)
     def notifications(self, limit: int, cursor: str = "") -> tuple[list[Document], str]:
         """List notifications, newest first: those that were sent, and those that were not, with the reason.
 
         Returns up to `limit` of them, and the next cursor ('' at the end).
         """
-        found = NotificationStore(self._store).notifications(limit + 1, cursor)
-        shown = [notification_document(fields) for fields in found[:limit]]
+        store, projects = NotificationStore(self._store), scope()
+        if projects is None:
+            found = list(map(StoredNotification, store.notifications(limit + 1, cursor)))
+        else:
+            known = read_projects(self._store.redis, self._store.keys)
+            candidates = store.of_projects(projects, cursor if self.notification(cursor) else "", max(limit + 1, 100))
+            found = list(islice((stored for stored in candidates if _is_visible(stored, known)), limit + 1))
+        shown = list(map(_shown, found[:limit]))
         return shown, shown[-1]["notificationId"] if len(found) > limit else ""
 
-    @reads(Role.VIEWER, f"GET {PATH}/{{notificationId}}", project=From.SERVER, first="id")
+    @reads(Role.VIEWER, f"GET {PATH}/{{notificationId}}", project=From.SCOPE, first="id")
     def notification(self, notification_id: str) -> Document | None:
         """Get a notification.
 
         Returns None if it does not exist.
         """
-        fields = NotificationStore(self._store).notification(notification_id)
-        return notification_document(fields) if fields else None
+        store = NotificationStore(self._store)
+        stored = StoredNotification(store.notification(notification_id))
+        if not stored.fields or not (
+            scope() is None or _is_visible(stored, read_projects(self._store.redis, self._store.keys))
+        ):
+            return None
+        # A test of several receivers ends with the last of them, and fails if one does.
+        tests = [stored, *(StoredNotification(store.notification(name)) for name in stored.further.split())]
+        worst = min(tests, key=lambda test: (test.state != "waiting", test.state != "failed"))
+        return _shown(worst) | {"notificationId": notification_id}
 
     # It is audited as `test_receiver`.
-    @changes(None, Role.OPERATOR, project=From.SERVER, first="id")
+    @changes(None, Role.OPERATOR, project=From.SCOPE, first="id")
     def test_notification(self, notification_id: str, url: str, by: str) -> Document:
-        """Send a test to `url`, or to the default receiver if it is ''. `notification` returns how that ended.
+        """Send a test to `url`, or with '' to the project's or default receivers. `notification` returns the result.
 
         Raises Rejected if it is no URL for notifications.
         """
@@ -59,7 +79,7 @@ class StoreNotifications(Operations):
         Audited("notification.test", changed=lambda one, _: [one]),
         Role.OPERATOR,
         f"POST {PATH}:test",
-        project=From.SERVER,
+        project=From.SCOPE,
         first="id",
     )
     def test_receiver(self, notification_id: str, url: str, headers: Mapping[str, str], by: str) -> Document:
@@ -70,9 +90,25 @@ class StoreNotifications(Operations):
             raise Rejected(str(error)) from None
         if secret_of(url):
             self._store.require(features_used([receiver]), Rejected)
-        body = webhook_body(TEST, "", format_time(int(self._store.now())), {})
-        fields = notification(url, "", body, receiver.get("headers"))
-        NotificationStore(self._store).notice("", Outcome((), {notification_id: fields}), by)
+        known = read_projects(self._store.redis, self._store.keys)
+        owner = project_of_name(secret_of(url), known)
+        project = owner if secret_of(url) and in_scope(owner) else callers_project()
+        data = {} if project == DEFAULT_PROJECT else {"project": project}
+        body = webhook_body(TEST, "", format_time(int(self._store.now())), data)
+        own = parse_receivers(known[project].notify) if data and project in known else []
+        if url or not data:
+            targets = [(url, receiver.get("headers"))]
+        elif not (targets := [(one.url, one.headers) for one in own]):
+            text = "the project {0} has no receiver; give a URL, or its admin can run: dts project set {0} --notify URL"
+            raise Rejected(phrase("team.no-notify", text, project))
+        rights = {one.url: {StoredNotification.job_id.name: OF_PROJECT} for one in own if secret_of(one.url)}
+        tests = {
+            f"{notification_id}{number or ''}": {**notification(address, "", body, sent), **rights.get(address, {})}
+            for number, (address, sent) in enumerate(targets)
+        }
+        if further := " ".join(list(tests)[1:]):
+            tests[notification_id][StoredNotification.further.name] = further
+        NotificationStore(self._store).notice("", Outcome((), tests), by)
         return self.notification(notification_id) or {}
 
 
@@ -86,7 +122,7 @@ class StoreReceivers(Operations):
         super().__init__(store, recorder)
         self._refusal = refusal
 
-    @reads(Role.OPERATOR, project=From.SERVER)
+    @reads(Role.OPERATOR, project=From.NOWHERE)
     def receiver_warnings(self, urls: Sequence[str]) -> list[str]:
         """Return a warning for each of these receivers that is known to be refused. Internal."""
         english = "notify: {} will get no messages: {}"
@@ -94,6 +130,22 @@ class StoreReceivers(Operations):
 
 
 OPERATIONS = [StoreNotifications, StoreReceivers]
+
+
+def _is_visible(stored: StoredNotification, projects: Mapping[str, Project]) -> bool:
+    """Return whether a caller with a scope may see it. A problem without a project is the server's."""
+    if not in_scope(stored.project) or stored.project not in projects:
+        return False
+    of_server = stored.event.startswith("system.") and "project" not in stored.body["data"]
+    return not of_server and stored.created_at > projects[stored.project].since
+
+
+def _shown(stored: StoredNotification) -> Document:
+    document = notification_document(stored.fields)
+    if stored.error and stored.project_text and not stored.url and scope() is not None:
+        # The error can name the server's host or secret.
+        document["error"] = "the server's receiver has not accepted it; ask an admin of the server"
+    return document
 
 
 def receiver_for_test(url: str, headers: Mapping[str, str] | Sequence[str] | str) -> Document:
@@ -115,6 +167,7 @@ def notification_document(fields: Mapping[str, str]) -> Document:
         "notificationId": stored.notification_id,
         "to": redact_url(stored.url) + (f" ({stored.default + 1})" if stored.default else ""),
         "tries": stored.tries,
+        "project": stored.project,
         **{name: fields.get(name) or None for name in _SHOWN},
     }
 

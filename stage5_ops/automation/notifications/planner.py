@@ -13,6 +13,7 @@ from typing import Any
 from common.domain.errors import CorruptTask, InvalidSchedule
 from common.domain.ids import IdGenerator
 from common.domain.notify import Notify, NotifyValue, secret_of
+from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
 from common.domain.stage5.run_warnings import ALLOWED_FAILURE, LEFT_OUT, Warnings, task_warnings, without_advice
 from common.domain.status import Answer, Status
 from common.domain.timestamps import to_seconds
@@ -25,9 +26,11 @@ from common.store.clock import SMALL_STEP
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from dts_client.status import warning_documents
+from stage5_ops.access.secrets.vault import OF_PROJECT
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.audience import find_subject, parse_receivers
+from stage5_ops.automation.notifications.defaults import DefaultReceivers
 from stage5_ops.automation.notifications.failures import cause_fields, outer_receivers
 from stage5_ops.automation.notifications.store import (
     TRIED_FOR,
@@ -74,6 +77,7 @@ class EndEvent:
     job: str = ""
     outer: Sequence[Notify] = ()
     """For a child run, the receivers of the runs around it."""
+    project: str = DEFAULT_PROJECT
 
     @property
     def ref(self) -> RunRef:
@@ -106,10 +110,11 @@ class NotificationPlanner(Service):
         """`default` is for what has no `notify`. Without `output`, the message of a failure leaves out its cause."""
         self._store, self._by, self._ids, self._output = store, by, ids, output
         self._notifications, self._runs = NotificationStore(store), RunReader(store)
-        self._defaults = [default] if isinstance(default, Notify) else list(default or ())
+        self._defaults = DefaultReceivers(store, [default] if isinstance(default, Notify) else default or ())
 
     def step(self) -> float:
         notes = self._notifications.notable(BATCH_SIZE)
+        self._defaults = DefaultReceivers(self._store, self._defaults.of_server)
         for note in notes:
             if self._notifications.notice(note, self._outcome(note), self._by) is not Answer.OK:
                 # Another task-manager is faster. Its decisions change what follows.
@@ -150,15 +155,15 @@ class NotificationPlanner(Service):
                     data |= cause() if name == "failed" and self._output else {}
                     body = webhook_body(end.kind, name, payload["at"], data)
                     job = self._notifications.job_of(end.ref.key(self._store.keys)) if secret_of(receiver.url) else ""
-                    notifications |= self._notification(receiver, end.run, body, job)
+                    notifications |= self._notification(receiver, end.run, body, job, end.project)
         return Outcome(counts, notifications)
 
     def _warned(self, end: EndEvent) -> tuple[list[FailureCounter], list[Notify]]:
         """Return what to store about the warnings of a run, and who gets them."""
         keys, marks, new = self._store.keys, [], bool(end.warnings)
         counter, schedule = self._count_of(end)
-        workflow_id = end.data.get("workflow")
-        if end.status is not Status.CANCELLED and (schedule or (end.job and not workflow_id)):
+        workflow_id, own_job = end.data.get("workflow"), self._project_of(end.job) == end.project
+        if end.status is not Status.CANCELLED and (schedule or (end.job and not workflow_id and own_job)):
             owner = keys.schedule(schedule) if schedule else JobKeys(keys).job(end.job)
             where = FailureCounter(owner, counter.field.replace(FIELD, WARNED, 1))
             row, new = _update_row(self._notifications.counted(where), end.warnings)
@@ -177,10 +182,10 @@ class NotificationPlanner(Service):
         (stored,) = self._store.schedules([schedule_id])
         if stored is None:
             return Outcome()
-        schedule = stored.schedule
+        schedule, project = stored.schedule, self._project_of(schedule_id)
         own = schedule.notify or (schedule.task or schedule.workflow or schedule).notify or self._of_job(schedule.job)
-        receivers = [one for one in parse_receivers(own) or self._defaults if "missed" in one.on]
-        if receivers and not own and self._follows_jump(payload["at"]):
+        receivers = [one for one in parse_receivers(own) or self._defaults.of(project) if "missed" in one.on]
+        if receivers and not (own or self._defaults.own(project)) and self._follows_jump(payload["at"]):
             # The problem clock-jumped is one message for all schedules.
             receivers = [one for one in receivers if "problem" not in one.on]
         if not receivers:
@@ -191,7 +196,7 @@ class NotificationPlanner(Service):
         data = {"scheduleId": schedule_id, "count": payload["count"]}
         data |= {name: last.get(name) for name in ("time", "until", "reason")}
         body = webhook_body("schedule", "missed", payload["at"], data)
-        each = (self._notification(receiver, schedule_id, body, schedule.job or "") for receiver in receivers)
+        each = (self._notification(receiver, schedule_id, body, schedule.job or "", project) for receiver in receivers)
         return Outcome((), {name: fields for one in each for name, fields in one.items()})
 
     def _follows_jump(self, at: str) -> bool:
@@ -206,9 +211,12 @@ class NotificationPlanner(Service):
         data = {**subject.data, **(payload.get("data") or {})}
         ref = RunRef("workflow", data.get("workflow", "")) if data.get("scope") == "workflow" else RunRef.find(payload)
         body = webhook_body(subject.kind, event, payload["at"], data | {"run": ref and self._runs.name_of(ref)})
-        receivers = subject.receivers(event, self._defaults)
-        each = (self._notification(one, subject.id, body, subject.job_of(one)) for one in receivers)
+        receivers = subject.receivers(event, self._defaults.of(subject.project))
+        each = (self._notification(one, subject.id, body, subject.job_of(one), subject.project) for one in receivers)
         return Outcome((), {name: fields for one in each for name, fields in one.items()})
+
+    def _project_of(self, name: str) -> str:
+        return project_of_name(name, self._defaults.projects)
 
     def _of_job(self, job_id: str | None) -> NotifyValue | None:
         """Return the `notify` of a job's task or workflow; None if the job is missing or damaged."""
@@ -219,14 +227,18 @@ class NotificationPlanner(Service):
         return None
 
     def _notification(
-        self, notify: Notify, about: str, body: Mapping[str, Any], job: str
+        self, notify: Notify, about: str, body: Mapping[str, Any], job: str, project: str
     ) -> dict[str, Mapping[str, str]]:
         if self._store.now() - to_seconds(body["timestamp"]) > TRIED_FOR:
             # No task-manager ran for a long time, or this was an earlier stage until now.
             log.warning("the notification about %s is not sent, because it is more than a day late", about)
             return {}
+        if project != DEFAULT_PROJECT:
+            body = {**body, "data": {**body["data"], "project": project}}
+            if any(notify is default for default in self._defaults.of(project)):
+                job = OF_PROJECT if self._defaults.own(project) else ""
         of_job = {StoredNotification.job_id.name: job} if job and secret_of(notify.url) else {}
-        for number, default in enumerate(self._defaults):
+        for number, default in enumerate(self._defaults.of_server):
             if notify is default:
                 # A default is read again when it is sent: it may be a secret, and is stored nowhere.
                 return {self._ids.new(): {**notification("", about, body, default=number), **of_job}}
@@ -234,15 +246,16 @@ class NotificationPlanner(Service):
 
     def _ends(self, payload: Mapping[str, Any]) -> Iterator[EndEvent]:
         """Yield what has ended with this task: the task itself, and perhaps its workflow."""
-        status = Status(payload["status"])
+        status, project = Status(payload["status"]), payload.get("project", DEFAULT_PROJECT)
         receivers = parse_receivers(json.loads(payload.get("notify") or "null"))
         if not receivers and payload.get("notifies") == "default":
-            receivers = self._defaults
+            receivers = self._defaults.of(project)
         if receivers:
             numbers = {name: int(payload[name]) for name in ("attempt", "exitCode") if payload.get(name)}
             data = {name: payload.get(name) for name in PAYLOAD_FIELDS} | numbers
             warnings = (*self._left_out(payload), *task_warnings(payload)) if status is Status.SUCCESS else ()
-            yield EndEvent("task", payload["taskId"], status, receivers, data, (), warnings, payload.get("job", ""))
+            job = payload.get("job", "")
+            yield EndEvent("task", payload["taskId"], status, receivers, data, (), warnings, job, project=project)
         if payload.get("notifies") == "workflow":
             yield from self._workflow(payload["workflow"])
 
@@ -254,7 +267,7 @@ class NotificationPlanner(Service):
         return ()
 
     def _of_workflow(self, stored: StoredWorkflow) -> list[Notify]:
-        return parse_receivers(json.loads(stored.spec_json or "{}").get("notify")) or self._defaults
+        return parse_receivers(json.loads(stored.spec_json or "{}").get("notify")) or self._defaults.of(stored.project)
 
     def _workflow(self, workflow_id: str) -> Iterator[EndEvent]:
         """Yield the end of a workflow, if all its tasks have ended and nobody has noticed that so far."""
@@ -274,13 +287,14 @@ class NotificationPlanner(Service):
         marks = [FailureCounter(self._store.keys.workflow(workflow_id), NOTICED, ended)]
         warnings, job = stored.warnings(tasks) if status is Status.SUCCESS else (), stored.job_id
         shown = data if failed else data | {"error": None}
-        outer = list(outer_receivers(self._store, stored, self._defaults))
-        yield EndEvent("workflow", workflow_id, status, receivers, shown, marks, warnings, job, outer)
+        outer = list(outer_receivers(self._store, stored, self._defaults.of(stored.project)))
+        yield EndEvent("workflow", workflow_id, status, receivers, shown, marks, warnings, job, outer, stored.project)
 
     def _count_of(self, end: EndEvent) -> tuple[FailureCounter, str]:
         """Return where its failures in a row are counted, and its schedule: the runs of a schedule count together."""
         keys = self._store.keys
-        if (run := RUN.fullmatch(end.run)) and self._store.schedules([run[1]])[0]:
+        run = RUN.fullmatch(end.run)
+        if run and self._project_of(run[1]) == end.project and self._store.schedules([run[1]])[0]:
             return FailureCounter(keys.schedule(run[1]), f"{FIELD}{run[3] or ''}"), run[1]
         return FailureCounter(end.ref.key(keys), FIELD), ""
 

@@ -7,7 +7,7 @@ from math import ceil
 from typing import Any
 
 from stage5_ops.automation.notifications.delivery.webhooks import NotSent
-from stage5_ops.automation.notifications.store import ChatRate, NotificationStore
+from stage5_ops.automation.notifications.store import ChatRate, NotificationStore, project_in
 from stage5_ops.automation.notifications.streaks import TEST
 
 USUAL_RATE = ChatRate(limit=18, period=60.0, burst=5, refill=15.0)
@@ -31,6 +31,9 @@ class ChatRateLimiter:
     def admit(self, notification_id: str, form: str, url: str, body: Mapping[str, Any]) -> Mapping[str, Any]:
         """Return the message to send to this chat now. Raises Postponed, NotSent for a test, and Unavailable."""
         lane = "" if body["type"] == TEST else "problems" if body["type"].startswith("system.") else "runs"
+        if lane and (project := project_in(body)):
+            # Projects that share a chat get no combined message together.
+            lane = f"{lane}:{project}"
         chat = sha256(url.partition("#")[0].encode()).hexdigest()[:32]
         rate = TEAMS_RATE if form == "teams" else USUAL_RATE
         if wait := self._store.take_turn(notification_id, chat, lane, rate, self._by):

@@ -24,7 +24,7 @@ class NotificationListing(BaseModel):
 
 
 class NotificationTest(ApiModel):
-    """Where to send a test; without `url` to the default receiver, DTS_NOTIFY_URL."""
+    """Where to send a test; without `url` to DTS_NOTIFY_URL, or to the receivers of the caller's project."""
 
     url: Annotated[str, AfterValidator(check_url)] | None = Field(None, max_length=LONGEST)
     headers: Annotated[dict[str, str], AfterValidator(check_headers)] | None = None
@@ -43,6 +43,7 @@ class NotificationShown(ApiModel):
     state: Literal["waiting", "sent", "failed"] | None
     """Waiting for a first or another try; accepted by the receiver; given up after a day."""
     tries: int
+    project: str | None = None
     error: str | None
     answer: str | None = None
     """For a test: the status and the beginning of the receiver's answer, without secrets."""

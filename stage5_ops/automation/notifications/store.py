@@ -1,19 +1,24 @@
 """Stores notifications: what is noted about ended tasks, and the messages that follow from it."""
 
+import itertools
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from heapq import merge
 from typing import Any, NamedTuple
 
 from common.domain.notify import SINCE_0_6, needs_0_3
 from common.domain.phrases import decode_phrases, encode_phrases, phrases_in, with_phrases
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Answer
+from common.store.agents import scored_members
 from common.store.codec import StoredRun
 from common.store.fields import number_field, optional_field, required_field, text_field
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.store.writing import milliseconds
 from common.transports.redis.client import redis_errors
+from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.notifications.keys import NotificationKeys
 
 RETENTION = 7 * 86_400.0
@@ -68,6 +73,9 @@ class StoredNotification:
     headers_json = text_field("headers")
     phrases = text_field("phrases")
     created_at = text_field("createdAt")
+    project_text = text_field("project")
+    further = text_field("further")
+    """For a test of a project's receivers, the ids of the tests of the other ones, with blanks between them."""
 
     state = text_field("state")
     tries = number_field("tries")
@@ -77,9 +85,20 @@ class StoredNotification:
     """The ids of the notifications that it reports, too, with blanks between them."""
 
     @property
+    def project(self) -> str:
+        """Whose work or problem it is about. Those about the server are stored like those of `default`."""
+        return self.project_text or DEFAULT_PROJECT
+
+    @property
     def body(self) -> Mapping[str, Any]:
         """The message, with the ids that translate its sentences."""
         return dict(with_phrases(json.loads(self.body_json), decode_phrases(self.phrases)))
+
+
+def project_in(body: Mapping[str, Any]) -> str:
+    """Return the project that a message is about; '' for `default` and for the server. Internal."""
+    project: str = body.get("data", {}).get("project", "")
+    return "" if project == DEFAULT_PROJECT else project
 
 
 def notification(
@@ -87,6 +106,7 @@ def notification(
 ) -> Mapping[str, str]:
     """Return the fields of a new notification. Without a URL it goes to the default receiver with this index."""
     fields = {"url": url, "event": body["type"], "about": about, "body": json.dumps(body, ensure_ascii=False)}
+    fields |= {"project": project} if (project := project_in(body)) else {}
     added = ({"headers": json.dumps(headers)} if headers else {}) | ({"default": str(default)} if default else {})
     event = body["type"].partition(".")[2]
     if event in (*SINCE_0_6, "rejected") or body.get("data", {}).get("warnings"):
@@ -105,7 +125,12 @@ class NotificationStore:
 
     def work_keys(self) -> list[str]:
         """Return the keys that `any_work` checks."""
-        return [self._notes, self._keys.notifications_due, *self._due_by_version]
+        return [self._notes, self._keys.notifications_due, *self._due_by_version, self._keys.projects]
+
+    def waiting_projects(self) -> list[str]:
+        """Return the projects whose own queues may have notifications. Internal."""
+        with redis_errors():
+            return sorted(map(str, self._redis.smembers(self._keys.projects)))
 
     def any_work(self) -> bool:
         """Return whether there are notes, or notifications that are not sent yet."""
@@ -138,10 +163,10 @@ class NotificationStore:
             args += [notification_id, 2 * len(fields), *(part for pair in fields.items() for part in pair)]
         return Answer(self._scripts.call("create_notifications", by, keys, args))
 
-    def deliver(self, limit: int, seconds: float, by: str) -> list[dict[str, str]]:
+    def deliver(self, limit: int, seconds: float, by: str, project: str = "") -> list[dict[str, str]]:
         """Take notifications that are due. They are due again after so many seconds, unless `delivered` is called."""
         keys = [self._keys.notifications_due, self._keys.notification_prefix, *self._due_by_version]
-        taken = self._scripts.call("deliver", by, keys, [limit, milliseconds(seconds)])
+        taken = self._scripts.call("deliver", by, keys, [limit, milliseconds(seconds), project])
         return [dict(zip(flat[::2], flat[1::2], strict=True)) for flat in taken]
 
     def take_turn(self, notification_id: str, chat: str, lane: str, rate: ChatRate, by: str) -> float:
@@ -179,6 +204,29 @@ class NotificationStore:
                 for one in ids:
                     pipe.hgetall(self._keys.notification(str(one)))
                 return [dict(fields) for fields in pipe.execute() if fields]
+
+    def of_projects(self, projects: Collection[str], before: str, page: int) -> Iterator[StoredNotification]:
+        """Like `notifications`, read in pages. `default` has no index, so with it, all are yielded. Internal."""
+        keys = [self._keys.notifications] if DEFAULT_PROJECT in projects else map(self._keys.all_of, projects)
+        with redis_errors():
+            last = float(self._redis.zscore(self._keys.notifications, before) or "inf"), before
+        for _, fields in merge(*(self._older(key, last, page) for key in keys), reverse=True):
+            yield StoredNotification(fields)
+
+    def _older(
+        self, key: str, last: tuple[float, str], page: int
+    ) -> Iterator[tuple[tuple[float, str], Mapping[str, str]]]:
+        newest = last[0]
+        for first in itertools.count(0, page):
+            with redis_errors():
+                rows = list(scored_members(self._redis.zrevrangebyscore(key, newest, 0, first, page, withscores=True)))
+            hashes = read_hashes(self._redis, [self._keys.notification(name) for name, _ in rows])
+            for (name, at), fields in zip(rows, hashes, strict=True):
+                if (at, name) < last and isinstance(fields, dict) and fields:
+                    last = at, name
+                    yield last, fields
+            if len(rows) < page:
+                return
 
     def notification(self, notification_id: str) -> dict[str, str]:
         """Return a notification; empty if it does not exist."""

@@ -7,12 +7,17 @@ from typing import Any
 
 from common.domain.errors import CorruptTask, InvalidSchedule
 from common.domain.notify import Notify, secret_of
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.timestamps import from_seconds, to_seconds_or_zero
 from common.store.tasks import TaskStore
+from stage5_ops.access.secrets.vault import OF_PROJECT
 from stage5_ops.automation.notifications.audience import Subject, find_subject, nearest_receivers
+from stage5_ops.automation.notifications.defaults import DefaultReceivers
 from stage5_ops.automation.notifications.store import NotificationStore, notification
 from stage5_ops.automation.notifications.streaks import webhook_body
 from stage5_ops.base.problems import Problem, ProblemKind
+from stage5_ops.system.problems.finding.notifications import receiver_name
+from stage5_ops.system.problems.project_view import without_details
 from stage5_ops.system.problems.store import Entry, Recipient
 
 log = logging.getLogger("dts.problems")
@@ -67,15 +72,14 @@ class ProblemMessages:
                 continue
             notified[recipient.key] = replace(recipient, notified_at=now)
             if PROBLEM in recipient.events and (known or not self._reported_otherwise(problem, recipient)):
-                body = problem_body(part, PROBLEM, from_seconds(now), reminder=bool(known))
-                messages.append(_message(recipient, body))
+                messages.append(_message(recipient, part, PROBLEM, from_seconds(now), reminder=bool(known)))
         return replace(entry, notified=list(notified.values())), messages
 
     def resolved(self, entry: Entry) -> list[Message]:
         """Return the messages about the end of a problem, for those who were notified of it."""
-        body = problem_body(replace(entry.problem, runs=(), schedules=(), jobs=()), RESOLVED, entry.ended_at)
+        problem = replace(entry.problem, runs=(), schedules=(), jobs=())
         return [
-            _message(recipient, body)
+            _message(recipient, problem, RESOLVED, entry.ended_at)
             for recipient in entry.notified
             if RESOLVED in recipient.events and (recipient.url or recipient.default < len(self._defaults))
         ]
@@ -83,15 +87,30 @@ class ProblemMessages:
     def _audience(self, problem: Problem) -> Iterator[tuple[Recipient, Problem]]:
         """Yield each receiver once, with the part of the problem that concerns it."""
         own: dict[str, tuple[Recipient, list[Subject]]] = {}
+        defaults = DefaultReceivers(self._store, self._defaults)
         for subject in self._subjects(problem):
+            # The text of a problem of the server can name any project, so its work gets a message without details.
+            project = subject.project if not problem.project and len(defaults.projects) > 1 else ""
             for receiver, events in receivers_of(subject.levels):
-                recipient = Recipient(receiver.url, receiver.headers, 0, subject.job_of(receiver), events)
+                recipient = Recipient(
+                    receiver.url, receiver.headers, 0, subject.job_of(receiver), events, project=project
+                )
                 first, subjects = own.get(recipient.key, (recipient, []))
                 merged = replace(first, job=first.job or recipient.job, events=sorted({*first.events, *events}))
                 own[recipient.key] = merged, [*subjects, subject]
-        for receiver, events in receivers_of([self._defaults]):
+        of_project = list(receivers_of([defaults.own(problem.project)]))
+        for receiver, events in of_project:
+            recipient = Recipient(
+                receiver.url, receiver.headers, 0, OF_PROJECT if secret_of(receiver.url) else "", events
+            )
+            same, _ = own.pop(recipient.key, (recipient, []))
+            yield replace(recipient, events=sorted({*same.events, *events})), problem
+        failing = problem.subject if problem.kind is ProblemKind.NOTIFICATIONS_FAILING else ""
+        heard = any(receiver_name(receiver.url) != failing for receiver, _ in of_project)
+        for receiver, events in () if heard else receivers_of([self._defaults]):
             recipient = Recipient(receiver.url, receiver.headers, 0, "", events)
             same, _ = own.pop(recipient.key, (recipient, []))
+            same, _ = own.pop(replace(recipient, project=DEFAULT_PROJECT).key, (same, []))
             job = same.job if secret_of(receiver.url) else ""
             # The URL of a default receiver is stored nowhere.
             yield Recipient("", {}, self._defaults.index(receiver), job, sorted({*same.events, *events})), problem
@@ -141,6 +160,8 @@ def _part(problem: Problem, subjects: Sequence[Subject]) -> Problem:
     )
 
 
-def _message(to: Recipient, body: Mapping[str, Any]) -> Message:
+def _message(to: Recipient, problem: Problem, event: str, at: str, *, reminder: bool = False) -> Message:
+    body = problem_body(without_details(problem) if to.project else problem, event, at, reminder=reminder)
+    body["data"] |= {"project": to.project} if to.project else {}
     fields = notification(to.url, body["data"]["problemId"], body, to.headers, to.default)
     return {**fields, "job": to.job} if to.job else fields

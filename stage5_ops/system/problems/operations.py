@@ -7,18 +7,19 @@ from dataclasses import replace
 from common.clock import SystemClock
 from common.domain.errors import Rejected
 from common.domain.phrases import phrase
-from common.domain.stage5.scope import scope
+from common.domain.stage5.scope import is_admin_of, scope
 from common.domain.status import Answer
 from common.process.tokens import Role
 from common.service.audit import AuditRecorder
 from common.service.codecs import ANSWER
 from common.service.operations import From, Operations, changes, reads
 from common.store.tasks import TaskStore
-from stage5_ops.base.problems import LONGEST_SILENCE, Problem, ProblemKind, ProblemList
-from stage5_ops.system.problems.project_view import problems_of
+from stage5_ops.base.problems import LONGEST_SILENCE, Problem, ProblemKind, ProblemList, split_id
+from stage5_ops.base.project_refusals import only_for_server
+from stage5_ops.system.problems.project_view import FOR_ALL, problems_of
 from stage5_ops.system.problems.rpc_form import PROBLEM_LIST
 from stage5_ops.system.problems.store import ABANDONED, ProblemStore, silencing_ids
-from stage5_ops.system.problems.subjects import can_begin
+from stage5_ops.system.problems.subjects import can_begin, with_project
 
 RECENT = 2.0
 """A stored list is used if it is at most so many seconds old."""
@@ -50,7 +51,7 @@ class StoreProblems(Operations):
         """Return the list of the last scan at once, however old it is."""
         return problems_of(self._store, ProblemStore(self._store).read().listed(), scope())
 
-    @changes("problem.silence", Role.ADMIN, "POST /api/v1/problems:silence", project=From.SERVER, result=ANSWER)
+    @changes("problem.silence", Role.ADMIN, "POST /api/v1/problems:silence", project=From.SCOPE, result=ANSWER)
     def silence_problem(self, problem_id: str, seconds: float, by: str) -> Answer:
         """Send no message or reminder about a problem for so many seconds; 0 ends its silence. It stays in the list.
 
@@ -60,7 +61,16 @@ class StoreProblems(Operations):
         if seconds != 0 and not 1 <= seconds <= LONGEST_SILENCE:
             raise Rejected(phrase("scan.silence-length", "a silence must last from 1 second to 365 days; 0 ends it"))
         store = ProblemStore(self._store)
-        silences = store.read().silences
+        last = store.read()
+        silences, of_server = last.silences, scope() is None or is_admin_of("")
+        if problem_id.partition(":")[0] in FOR_ALL:
+            if not of_server:
+                raise only_for_server(Role.ADMIN)
+        # `default` has ids without a project also for the machines that it has borrowed.
+        elif not (of_server and problem_id in (*silences, *(found.id for found in last.listed().problems))):
+            problem_id = with_project(self._store, problem_id)
+        if not (of_server or is_admin_of(split_id(problem_id)[0])):
+            return Answer.NOT_FOUND
         if not seconds and (ending := [name for name in silencing_ids(problem_id) if name in silences]):
             answers = [store.silence(name, 0, by) for name in ending]
             return Answer.OK if Answer.OK in answers else Answer.SAME

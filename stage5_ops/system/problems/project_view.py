@@ -15,7 +15,7 @@ from stage5_ops.base.overview import FullOverview, full_cluster
 from stage5_ops.base.problems import Problem, ProblemList, split_id
 from stage5_ops.base.problems import ProblemKind as Kind
 
-_FOR_ALL = {
+FOR_ALL = {
     Kind.ON_HOLD: phrase("team.hold", "The server is on hold after a restore, and starts no task or schedule."),
     Kind.NO_LEADER: phrase("found.leader", "No scheduler is leading, so tasks are accepted but not started."),
     Kind.SERVER_DOWN: phrase("team.server", "A part of the server does not answer, so tasks may not start."),
@@ -28,7 +28,7 @@ _FOR_ALL = {
 def without_details(problem: Problem) -> Problem:
     """Return a problem of the server as a project may see it. The caller leaves out the work of other projects."""
     advice = phrase("team.server-do", "Only an admin of the server can repair this. Ask one to run `dts status`.")
-    summary = _FOR_ALL.get(problem.kind, _FOR_ALL[Kind.SERVER_DOWN])
+    summary = FOR_ALL.get(problem.kind, FOR_ALL[Kind.SERVER_DOWN])
     return replace(problem, subject="", summary=summary, advice=advice, page="")
 
 
@@ -42,7 +42,7 @@ def problems_of(store: TaskStore, found: ProblemList, scope: Collection[str] | N
         for problem in found.problems:
             if problem.project in scope:
                 yield problem
-            elif not problem.project and problem.kind in _FOR_ALL:
+            elif not problem.project and problem.kind in FOR_ALL:
                 jobs = [name for name in problem.jobs if project_of_name(name, projects) in scope]
                 schedules = [name for name in problem.schedules if project_of_name(name, projects) in scope]
                 yield replace(without_details(problem), runs=(), jobs=jobs, schedules=schedules, silenced_until="")

@@ -17,7 +17,7 @@ from common.transports.redis.client import redis_errors
 from dts_client.problems import why_stuck
 from stage5_ops.automation.notifications.keys import NotificationKeys
 from stage5_ops.automation.notifications.store import RETENTION
-from stage5_ops.base.problems import Problem, ProblemKind, ProblemList, SilenceDocument
+from stage5_ops.base.problems import Problem, ProblemKind, ProblemList, SilenceDocument, full_id, split_id
 from stage5_ops.system.problems.keys import ProblemKeys
 
 log = logging.getLogger("dts.problems")
@@ -40,10 +40,16 @@ class Recipient:
     """The job whose right to a secret counts."""
     events: Sequence[str]
     notified_at: float = 0.0
+    project: str = ""
+    """Only for a problem of the server: the project whose work names this receiver, if the server has projects."""
+
+    def document(self) -> dict[str, Any]:
+        # Task-managers of 0.11.0 refuse a field that they don't know.
+        return {name: value for name, value in asdict(self).items() if value or name != "project"}
 
     @property
     def key(self) -> str:
-        return json.dumps([self.url, self.headers, self.default], sort_keys=True)
+        return json.dumps([self.url, self.headers, self.default, self.project], sort_keys=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +66,7 @@ class Entry:
 
     def document(self) -> dict[str, Any]:
         plain = {name: getattr(self, name) for name in self.__dataclass_fields__}
-        return plain | {"problem": self.problem.document(), "notified": list(map(asdict, self.notified))}
+        return plain | {"problem": self.problem.document(), "notified": list(map(Recipient.document, self.notified))}
 
     @classmethod
     def of(cls, document: dict[str, Any]) -> Self:
@@ -156,10 +162,12 @@ def silencing_ids(problem_id: str) -> list[str]:
     An agent whose machine reboots is either lost or stopped, so the silence of `agent-lost` counts for both. That of
     `redundancy-lost` counts for each server of a cluster.
     """
-    kind, _, subject = problem_id.partition(":")
+    project, local_id = split_id(problem_id)
+    kind, _, subject = local_id.partition(":")
     if kind == ProblemKind.REDUNDANCY_LOST and subject:
         return [problem_id, kind]
-    return [problem_id, f"{ProblemKind.AGENT_LOST}:{subject}"] if kind == ProblemKind.NO_AGENT_FITS else [problem_id]
+    lost = full_id(project, f"{ProblemKind.AGENT_LOST}:{subject}")
+    return [problem_id, lost] if kind == ProblemKind.NO_AGENT_FITS else [problem_id]
 
 
 def stuck_ids(store: TaskStore, what: Literal["jobs", "schedules"]) -> Collection[str]:

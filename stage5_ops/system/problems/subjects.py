@@ -1,9 +1,12 @@
-"""Which problems can be silenced before they begin. Internal."""
+"""Which problem a silence names, and whether it can be silenced before it begins. Internal."""
 
+from common.domain.stage5.projects import Ownership, project_of_name
+from common.domain.stage5.scope import callers_project, scope
+from common.store.projects import read_ownerships, read_projects
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.jobs.store import JobStore
-from stage5_ops.base.problems import AGENT_KINDS
+from stage5_ops.base.problems import AGENT_KINDS, full_id, split_id
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.servers_store import ExpectedServers
 
@@ -12,10 +15,37 @@ _OF_THE_SYSTEM = frozenset({
     Kind.FILES_LOST, Kind.QUEUE_STALLED, "server-down:ZooKeeper", "server-down:Kafka", "server-down:API",
     "disk-full:server:store", "disk-full:server:archive", "disk-full:server:files", Kind.REDUNDANCY_LOST,
 })  # fmt: skip
+_OF_NAMES = frozenset({
+    Kind.SCHEDULE_BROKEN, Kind.SCHEDULE_STUCK, Kind.FOLLOWER_STUCK, Kind.HOOK_FAILING, Kind.SECRET_UNUSABLE,
+    Kind.RUN_LATE, Kind.CALENDAR_EXPIRES, Kind.RESULTS_WITHHELD, Kind.PARAMETER_EMPTY, Kind.DAY_SKIPPED,
+})  # fmt: skip
+
+
+def with_project(store: TaskStore, problem_id: str) -> str:
+    """Add the project to an id without one: the owner of its subject, or else the caller's. Raises NeedsProject."""
+    project, local_id = split_id(problem_id)
+    if not project:
+        users, projects = _users(store, local_id), scope()
+        project = next((user for user in users if projects is None or user in projects), "") or callers_project()
+    return full_id(project, local_id)
+
+
+def _users(store: TaskStore, local_id: str) -> tuple[str, ...]:
+    """Return the projects that can have a problem with this subject, its owner first."""
+    kind, _, subject = local_id.partition(":")
+    if kind in AGENT_KINDS:
+        machine = read_ownerships(store.redis, store.keys).get(subject, Ownership())
+        return machine.owner, *machine.guests
+    return (project_of_name(subject, read_projects(store.redis, store.keys)),) if kind in _OF_NAMES else ()
 
 
 def can_begin(store: TaskStore, problem_id: str) -> bool:
     """Return whether the id has a known kind and a subject that exists. A mistyped id would silence nothing."""
+    project, local_id = split_id(problem_id)
+    return (not project or project in _users(store, local_id)) and _exists(store, local_id)
+
+
+def _exists(store: TaskStore, problem_id: str) -> bool:
     kind, _, subject = problem_id.partition(":")
     if problem_id in _OF_THE_SYSTEM:
         return True

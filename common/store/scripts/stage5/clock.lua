@@ -18,8 +18,12 @@ local function reset_timers(from, lock)
   shorten(space .. 'apply:lock', SMALL_STEP)
   make_due(space .. 'archive:failed', now)
   make_due(space .. 'late:watched', from - SMALL_STEP, 3 * SMALL_STEP)
-  for _, release in ipairs({ '', ':0.3', ':0.6' }) do
-    local key = space .. 'notifications:due' .. release
+  local queues = { '', ':0.3', ':0.6' }
+  for _, project in ipairs(redis.call('SMEMBERS', space .. 'notifications:projects')) do
+    queues[#queues + 1] = ':of:' .. project
+  end
+  for _, queue in ipairs(queues) do
+    local key = space .. 'notifications:due' .. queue
     for _, id in ipairs(redis.call('ZRANGEBYSCORE', key, now + SMALL_STEP, '+inf')) do
       -- Not at once: a sender may have it now.
       redis.call('ZADD', key, now + 2 * lock, id)

@@ -16,13 +16,23 @@ local function notable(note)
 end
 
 -- Stores a notification with these fields and values for `kept` ms, unless it exists. `due` and `all` are its indexes.
+-- A project has its own queue, so that its receivers delay no other project.
 local function add_notification(prefix, due, all, kept, id, ...)
   if redis.call('EXISTS', prefix .. id) == 0 then
     redis.call('HSET', prefix .. id, 'id', id, 'state', 'waiting', 'tries', 0, 'createdAt', stamp, ...)
     delete_after(prefix .. id, kept)
+    local project = fields(prefix .. id, 'project')[1]
+    local own = project and space .. 'notifications:of:' .. project or nil
+    if project then
+      due = space .. 'notifications:due:of:' .. project
+      redis.call('SADD', space .. 'notifications:projects', project)
+      delete_after(own, kept)
+    end
     redis.call('ZADD', due, now, id)
-    redis.call('ZADD', all, now, id)
-    redis.call('ZREMRANGEBYSCORE', all, '-inf', deletion_waits() and 0 or now - kept)
+    for _, list in ipairs({ all, own }) do
+      redis.call('ZADD', list, now, id)
+      redis.call('ZREMRANGEBYSCORE', list, '-inf', deletion_waits() and 0 or now - kept)
+    end
   end
 end
 
@@ -46,7 +56,7 @@ local function on_end(task, id, after, notify, notifies, approval, followed)
     return
   end
   local names = { 'name', 'workflow', 'attempt', 'agent', 'reason', 'exitCode', 'error', 'notify', 'notifies',
-    'notifiesSuccess', 'warnings', 'job' }
+    'notifiesSuccess', 'warnings', 'job', 'project' }
   local values = fields(task, unpack(names))
   local note = { taskId = id, status = after }
   for i, name in ipairs(names) do
@@ -55,7 +65,8 @@ local function on_end(task, id, after, notify, notifies, approval, followed)
   -- Where nothing can have failed before, a success is no news, unless a receiver asks for it. Runs of a schedule count
   -- together.
   local first = note.attempt == '1' and not string.match(id, '%.%d%d%d%d%d%d%d%dT%d%d%d%d%d%dZ')
-  local asked = note.notifiesSuccess or string.find(note.notify or '', '"succeeded"', 1, true)
+  local receivers = note.notify or note.project and redis.call('HGET', space .. 'projects:all', note.project)
+  local asked = note.notifiesSuccess or string.find(receivers or '', '"succeeded"', 1, true)
   if after ~= 'SUCCESS' or note.notifies == 'workflow' or not first or asked or concerns_warnings(note) then
     notable(note)
   end

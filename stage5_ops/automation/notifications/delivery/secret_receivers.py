@@ -9,18 +9,19 @@ from dataclasses import dataclass, field
 from common.domain.notify import check_notify, list_receivers, secret_of
 from stage5_ops.automation.notifications.delivery.signing import PREFIX, parse_secrets
 
-Reveal = Callable[[Sequence[str], str], Mapping[str, str]]
-"""Returns the values of secrets by their names, if the job with this id may use them. Raises DtsError."""
+Reveal = Callable[..., Mapping[str, str]]
+"""Returns the values of secrets, given their names, a job and perhaps a `project`; see Vault.receivers."""
 FORM = "write its URL in the first line, and headers or a signing key in further lines"
 
 
 @dataclass(frozen=True, slots=True)
 class Receiver:
-    """Where one notification goes. Without `signing_keys`, those of DTS_NOTIFY_SECRET sign it."""
+    """Where one notification goes. Without `signing_keys` or a `project`, those of DTS_NOTIFY_SECRET sign it."""
 
     url: str = field(repr=False)
     headers: Mapping[str, str] = field(default_factory=dict, repr=False)
     signing_keys: Sequence[bytes] = field(default=(), repr=False)
+    project: str = ""
 
 
 def parse_receiver(value: str) -> Receiver:

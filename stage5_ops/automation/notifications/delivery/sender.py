@@ -4,6 +4,7 @@ import os
 import socket
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from typing import Any
 from urllib.parse import parse_qsl, urlencode, urlsplit
 
@@ -22,6 +23,7 @@ from stage5_ops.automation.notifications.delivery.responses import redact, reque
 from stage5_ops.automation.notifications.delivery.secret_receivers import Receiver, Reveal, parse_receiver
 from stage5_ops.automation.notifications.delivery.signing import parse_secrets, robot_signature, signature_headers
 from stage5_ops.automation.notifications.delivery.webhooks import NotSent, Reply, WebhookClient
+from stage5_ops.automation.notifications.store import project_in
 from stage5_ops.automation.notifications.streaks import TEST
 
 WITHIN = 15.0
@@ -88,14 +90,14 @@ class NotificationSender:
         Blocks for at most about `within` seconds.
         """
         if url:
-            return self._send(webhook_id, url, body, headers or {}, job)
+            return self._send(webhook_id, Receiver(url, headers or {}, project=project_in(body)), body, job)
         if not self._defaults:
             raise NotSent("there is no default receiver: DTS_NOTIFY_URL is not set")
         if body["type"] == TEST and len(self._defaults) > 1:
             return self._test_defaults(webhook_id, body)
         if default >= len(self._defaults):
             raise NotSent(f"DTS_NOTIFY_URL has no receiver {default + 1}")
-        return self._send(webhook_id, self._defaults[default].url, body, self._defaults[default].headers, job)
+        return self._send(webhook_id, Receiver(self._defaults[default].url, self._defaults[default].headers), body, job)
 
     def refusal(self, url: str, *, look_up: bool = False) -> str:
         """Return why nothing will be sent to this receiver; '' if no reason is known. Sends nothing. Internal.
@@ -137,7 +139,7 @@ class NotificationSender:
     def _test_defaults(self, webhook_id: str, body: Mapping[str, Any]) -> str:
         with ThreadPoolExecutor(len(self._defaults)) as pool:
             tests = [
-                pool.submit(self._send, f"{webhook_id}-{number}", one.url, body, one.headers)
+                pool.submit(self._send, f"{webhook_id}-{number}", Receiver(one.url, one.headers), body)
                 for number, one in enumerate(self._defaults, 1)
             ]
         answers, errors = [], []
@@ -151,13 +153,11 @@ class NotificationSender:
             raise NotSent("; ".join(errors), answer="; ".join(answers))
         return "; ".join(answers)
 
-    def _send(
-        self, webhook_id: str, url: str, body: Mapping[str, Any], headers: Mapping[str, str], job: str = ""
-    ) -> str:
-        name = secret_of(url)
+    def _send(self, webhook_id: str, named: Receiver, body: Mapping[str, Any], job: str = "") -> str:
+        name = secret_of(named.url)
         if not name:
-            return self._send_to(Receiver(url, headers), webhook_id, body)
-        receiver = self._in_secret(name, job)
+            return self._send_to(named, webhook_id, body)
+        receiver = self._in_secret(name, job, named.project)
         hidden = request_secrets(receiver.url, receiver.headers)
         try:
             return redact(self._send_to(receiver, webhook_id, body), hidden)
@@ -166,12 +166,13 @@ class NotificationSender:
             why, answer = redact(str(error), hidden), redact(error.answer, hidden)
             raise type(error)(why, final=error.final, again_after=error.again_after, answer=answer) from None
 
-    def _in_secret(self, name: str, job: str) -> Receiver:
+    def _in_secret(self, name: str, job: str, project: str = "") -> Receiver:
         """Read a secret for one try. Its errors are not final, because an admin can correct it."""
         if self._reveal is None:
             raise NotSent(f"this process can't read the secret {name}")
         try:
-            return parse_receiver(self._reveal([name], job)[name])
+            values = self._reveal([name], job, project=project) if project else self._reveal([name], job)
+            return replace(parse_receiver(values[name]), project=project)
         except DtsError as error:
             raise NotSent(str(error)) from None
         except ValueError as error:
@@ -197,7 +198,9 @@ class NotificationSender:
         content = render_body(form, body, fields, self._language)
         own = {"Content-Type": "application/json; charset=utf-8", "User-Agent": "dts"}
         if not form:
-            own |= signature_headers(receiver.signing_keys or self._secrets, webhook_id, int(now), content)
+            # With the server's signature, a project could make its messages pass for those of another.
+            keys = receiver.signing_keys or ([] if receiver.project else self._secrets)
+            own |= signature_headers(keys, webhook_id, int(now), content)
         given = {name.lower() for name in headers}
         own = {name: value for name, value in own.items() if name.lower() not in given}
         reply = self._poster.post(address, content, {**own, **headers}, now)

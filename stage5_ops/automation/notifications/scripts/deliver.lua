@@ -1,12 +1,20 @@
 -- deliver: a sender takes notifications that are due. For a while nobody else gets them; if the sender is killed, they are
 -- due again then.
 -- KEYS  8 notifications:due  9 the prefix of notifications  10 notifications:due:0.3  11 notifications:due:0.6
--- ARGV  3 how many at most  4 for how many ms they are taken
+-- ARGV  3 how many at most  4 for how many ms they are taken  5 their project; '' for the rest
 -- Returns per notification its hash as a flat list.
 -- A restored system on hold sends only the message about its hold, whose receiver is in its own settings.
 local held = on_hold()
 local most, due, taken = tonumber(ARGV[3]), {}, {}
-for _, set in ipairs(held and { KEYS[11] } or { KEYS[8], KEYS[10], KEYS[11] }) do
+local sets = held and { KEYS[11] } or { KEYS[8], KEYS[10], KEYS[11] }
+if ARGV[5] ~= '' then
+  local own = KEYS[8] .. ':of:' .. ARGV[5]
+  sets = held and {} or { own }
+  if redis.call('EXISTS', own) == 0 then
+    redis.call('SREM', space .. 'notifications:projects', ARGV[5])
+  end
+end
+for _, set in ipairs(sets) do
   local found = redis.call('ZRANGEBYSCORE', set, '-inf', now, 'WITHSCORES', 'LIMIT', 0, held and -1 or most)
   for i = 1, #found, 2 do
     local about = held and fields(KEYS[9] .. found[i], 'event', 'about', 'url')

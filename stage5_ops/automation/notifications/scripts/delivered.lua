@@ -3,11 +3,11 @@
 -- ARGV  3 id  4 'sent', 'failed', or 'waiting' for another try  5 after how many ms that follows  6 what went wrong, or ''
 --       7 for how many ms it is tried; if the next try would come later, it has failed  8 the receiver's answer, or ''
 -- Returns OK; SAME: another sender has sent it, or it has expired
+local state, created, own_needs, project = unpack(fields(KEYS[9], 'state', 'createdAt', 'needs', 'project'), 1, 4)
 local function due_set(needs)
-  return needs == '0.6' and KEYS[11] or needs and KEYS[10] or KEYS[8]
+  return project and KEYS[8] .. ':of:' .. project or needs == '0.6' and KEYS[11] or needs and KEYS[10] or KEYS[8]
 end
-local state, created, needs = unpack(fields(KEYS[9], 'state', 'createdAt', 'needs'), 1, 3)
-local due = due_set(needs)
+local due = due_set(own_needs)
 if state ~= 'waiting' then
   redis.call('ZREM', due, ARGV[3])
   return 'SAME'

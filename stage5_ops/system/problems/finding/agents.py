@@ -7,7 +7,6 @@ from functools import cache, partial
 
 from common.domain.phrases import phrase
 from common.domain.workflows.expansion import AGENT_LABEL
-from common.store.tasks import TaskStore
 from common.strategies.pool import Requirements, fits
 from stage2_zk.scheduler.placement import rejection_reason
 from stage5_ops.agents.presence.store import STALLED
@@ -23,19 +22,21 @@ AT_FAULT = {State.LOST: Kind.AGENT_LOST, State.UNREADY: Kind.AGENT_UNREADY}
 class AgentCheck:
     """Each waiting task belongs to one problem at most: that of the agent that is nearest to running it."""
 
-    def __init__(self, store: TaskStore) -> None:
-        self._agents, self._tasks = FleetReader(store), WaitingReader(store)
+    def __init__(self, agents: FleetReader, tasks: WaitingReader) -> None:
+        self._agents, self._tasks = agents, tasks
         self.fleet = Fleet({})
-        """As it was last read."""
+        """The project's agents, as they were last read."""
         self.placeable: list[Waiting] = []
         """The waiting tasks that fit an agent which is ready."""
 
     def find(self, survey: Survey) -> Iterator[Problem]:
-        self.fleet, self.placeable = self._agents.read(survey.now, survey.known), []
+        fleet = survey.once("fleet", lambda: self._agents.read(survey.now, survey.known_anywhere))
+        self.fleet, self.placeable = fleet.serving(survey.project, survey.machines), []
         # A restored system knows the agents of the old one, which have had no reason to connect yet.
         if Kind.ON_HOLD in survey.found:
             return
-        tasks, damaged = self._tasks.read()
+        of_all, damaged = survey.once("waiting", self._tasks.read)
+        tasks = survey.own("tasks", lambda: of_all, lambda waiting: waiting.task.project)
         for problem in survey.known.values():
             if problem.kind is Kind.NO_AGENT_FITS and any(run.id in damaged for run in problem.runs):
                 yield problem

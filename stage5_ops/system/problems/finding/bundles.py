@@ -11,8 +11,9 @@ from stage5_ops.system.problems.finding.survey import Survey, listed
 
 def lost_files(survey: Survey) -> Iterator[Problem]:
     """Yield one problem for all of them. Caches of agents can hide the loss for a long time."""
-    lost = BundleIndex(survey.store).lost_bundles()
-    jobs, schedules = definitions_with(survey.store, lost) if lost else ([], [])
+    lost = survey.once("lost-bundles", BundleIndex(survey.store).lost_bundles)
+    of_all = survey.once("without-files", lambda: definitions_with(survey.store, lost) if lost else ([], []))
+    jobs, schedules = ([name for name in names if survey.project_of(name) == survey.project] for names in of_all)
     if jobs or schedules:
         text = "The archive has lost the files of these jobs or schedules: {}."
         summary = phrase("found.files", text, listed([*jobs, *schedules]))

@@ -4,11 +4,13 @@ import os
 import shlex
 from collections.abc import Iterator
 from datetime import date
-from functools import lru_cache
+from functools import lru_cache, partial
 
 from common.domain.phrases import phrase
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.timestamps import from_seconds, to_seconds_or_zero
 from common.process.tokens import Token, read_tokens
+from stage5_ops.access.tokens.documents import TokenRecord
 from stage5_ops.access.tokens.store import TokenStore, token_of
 from stage5_ops.automation.calendars.expiry import utc_day
 from stage5_ops.automation.calendars.working_days import expiring_calendars
@@ -58,20 +60,21 @@ def certificates(survey: Survey) -> Iterator[Problem]:
 
 def tokens(survey: Survey) -> Iterator[Problem]:
     """Check the tokens in the store and in DTS_API_TOKENS."""
-    for record in TokenStore(survey.store).records():
+    for record in survey.own("tokens", lambda: TokenStore(survey.store).records(), _project_of):
         if token := token_of(record):
             yield from _token(survey, token, utc_day(to_seconds_or_zero(record["createdAt"])), "")
         else:
             yield from survey.earlier(ProblemKind.TOKEN_EXPIRES, record["name"])
     # The file may be only on the machines of the task-apis.
-    if (file := survey.settings.api_tokens) and os.access(file, os.R_OK):
+    if survey.project == DEFAULT_PROJECT and (file := survey.settings.api_tokens) and os.access(file, os.R_OK):
         for token in read_tokens(file)[0]:
             yield from _token(survey, token, date.min, f" --file {shlex.quote(str(file.absolute()))}")
 
 
 def calendars(survey: Survey) -> Iterator[Problem]:
     """Check the calendars that schedules use."""
-    for calendar in expiring_calendars(survey.store):
+    read = partial(expiring_calendars, survey.store)
+    for calendar in survey.own("calendars", read, lambda calendar: survey.project_of(calendar["name"])):
         name, until = calendar["name"], calendar["until"]
         if calendar["expired"]:
             text = "The calendar {} expired after {}, so its schedules may run on holidays."
@@ -81,6 +84,12 @@ def calendars(survey: Survey) -> Iterator[Problem]:
         text = "Import it again, or add the later days: `dts calendar set {} --holiday DAY --valid-until DAY`."
         advice = phrase("found.calendar-do", text, name)
         yield Problem(ProblemKind.CALENDAR_EXPIRES, name, summary, advice, page=f"/calendars/{name}")
+
+
+def _project_of(record: TokenRecord) -> str:
+    """A token of several projects is a problem of the server."""
+    projects = record.get("projects") or ()
+    return projects[0] if len(projects) == 1 else DEFAULT_PROJECT
 
 
 def _token(survey: Survey, token: Token, created: date, place: str) -> Iterator[Problem]:
@@ -97,6 +106,7 @@ def _token(survey: Survey, token: Token, created: date, place: str) -> Iterator[
     else:
         return
     options = f"--role {token.role}" + "".join(f" --job {shlex.quote(job)}" for job in token.jobs)
+    options += "".join(f" --project {grant.project}" for grant in token.grants if grant.project)
     text = "If it is still needed, give its users a new one: `dts token new NAME {}`. Then run `dts token revoke {}`."
     advice = phrase("found.token-do", text, options + place, token.name + place)
     yield Problem(ProblemKind.TOKEN_EXPIRES, token.name, summary, advice, page="/tokens" if token.stored else "")

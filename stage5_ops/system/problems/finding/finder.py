@@ -2,11 +2,13 @@
 
 import logging
 from collections.abc import Callable, Collection, Iterable
+from dataclasses import replace
 from typing import NamedTuple
 
 from common.contracts import Registry
 from common.domain.errors import Unavailable
 from common.domain.phrases import phrase
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
 from stage5_ops.base.overview import FullCluster, ServerDisk
@@ -28,13 +30,18 @@ from stage5_ops.system.problems.finding import (
 )
 from stage5_ops.system.problems.finding.agents import AgentCheck
 from stage5_ops.system.problems.finding.definitions.check import DefinitionCheck
+from stage5_ops.system.problems.finding.fleet import FleetReader
 from stage5_ops.system.problems.finding.notifications import NotificationCheck
-from stage5_ops.system.problems.finding.schedules import ScheduleCheck
+from stage5_ops.system.problems.finding.owners import for_project, is_of_server, with_work_of
+from stage5_ops.system.problems.finding.schedules import ScheduleCheck, SuspectReader
 from stage5_ops.system.problems.finding.survey import Survey
+from stage5_ops.system.problems.finding.waiting import WaitingReader
 
 log = logging.getLogger("dts.problems")
 
 _ORDER = {kind: rank for rank, kind in enumerate(Kind)}
+_OF_SERVER = ("hold", "cluster", "clock", "steps", "memory", "archive", "certificates", "redundancy", "two-servers")
+"""These checks run once, together with those of `default`. All others run for each project."""
 
 
 class Check(NamedTuple):
@@ -59,24 +66,32 @@ class ProblemFinder:
         self._store, self._settings, self._state = store, settings, state
         self._last: list[Problem] = []
         self._disks: dict[str, ServerDisk] = {}
-        agents = AgentCheck(store)
+        self._registry, self._sentinels = registry, sentinels
+        self._fleet, self._waiting, self._suspects = FleetReader(store), WaitingReader(store), SuspectReader(store)
+        self._definitions, self._notifications = DefinitionCheck(), NotificationCheck(store)
+        self._checks: dict[str, list[Check]] = {}
+
+    def _checks_of(self, project: str) -> list[Check]:
+        agents, sentinels = AgentCheck(self._fleet, self._waiting), self._sentinels
+        registry = self._registry if project == DEFAULT_PROJECT else None
+        schedules = ScheduleCheck(self._store, agents, self._suspects)
         # Causes come first, so that the later checks can leave out their effects.
-        self._checks = [
+        checks = [
             Check("hold", cluster.hold, [Kind.ON_HOLD]),
             Check("cluster", cluster.servers, [Kind.SERVER_DOWN, Kind.NO_LEADER]),
             Check("clock", clock.jump, [Kind.CLOCK_JUMPED]),
             Check("agents", agents.find, [Kind.AGENT_LOST, Kind.AGENT_UNREADY, Kind.NO_AGENT_FITS]),
             Check("stalls", stalls.StallCheck(agents).find, stalls.KINDS),
             Check("steps", steps.stuck_steps, [Kind.STEPS_STUCK]),
-            Check("schedules", ScheduleCheck(store, agents).find, [Kind.SCHEDULE_BROKEN, Kind.SCHEDULE_STUCK]),
-            Check("definitions", DefinitionCheck().find, DefinitionCheck.KINDS),
+            Check("schedules", schedules.find, [Kind.SCHEDULE_BROKEN, Kind.SCHEDULE_STUCK]),
+            Check("definitions", self._definitions.find, DefinitionCheck.KINDS),
             Check("followers", followers.stuck, [Kind.FOLLOWER_STUCK]),
             Check("late-runs", late.late_runs, [Kind.RUN_LATE]),
             Check("disks", lambda survey: space.disks(survey, agents.fleet, self._disks), [Kind.DISK_FULL]),
             Check("memory", space.memory, [Kind.MEMORY_FULL]),
             Check("archive", cluster.archive, [Kind.ARCHIVE_FAILING, Kind.ARCHIVE_BEHIND]),
             Check("bundles", bundles.lost_files, [Kind.FILES_LOST]),
-            Check("notifications", NotificationCheck(store).find, [Kind.NOTIFICATIONS_FAILING]),
+            Check("notifications", self._notifications.find, [Kind.NOTIFICATIONS_FAILING]),
             Check("hooks", hooks.invalid_deliveries, [Kind.HOOK_FAILING]),
             Check("certificates", expiry.certificates, [Kind.CERTIFICATE_EXPIRES]),
             Check("tokens", expiry.tokens, [Kind.TOKEN_EXPIRES]),
@@ -85,6 +100,7 @@ class ProblemFinder:
             Check("redundancy", lambda survey: redundancy.lost(survey, sentinels), [Kind.REDUNDANCY_LOST]),
             Check("two-servers", redundancy.PairCheck().find, [Kind.REDUNDANCY_LOST]),
         ]
+        return [check for check in checks if project == DEFAULT_PROJECT or check.name not in _OF_SERVER]
 
     def with_disks(self, state: Callable[[], FullCluster]) -> Callable[[], FullCluster]:
         """Return a thread-safe function that adds this machine's `disks` to a state, as they were last measured."""
@@ -96,20 +112,45 @@ class ProblemFinder:
         `known` is the stored list; by default, the last result. A known problem ends only well below its threshold,
         and stays if its check fails. `only` has the names of the checks to run; by default, all run.
         """
-        before = {problem.id: problem for problem in (self._last if known is None else known)}
-        survey = Survey(self._store, self._settings, self._state, self._store.now(), before)
-        for check in (check for check in self._checks if not only or check.name in only):
-            try:
-                for problem in check.find(survey):
-                    survey.found[problem.id] = problem
-            except Unavailable:
-                raise
-            except Exception:
-                if not survey.earlier(Kind.CHECK_FAILING, check.name):
-                    log.exception("the check %s failed", check.name)
-                _keep(survey, check)
-        self._last = sorted(survey.found.values(), key=lambda problem: (_ORDER[problem.kind], problem.subject))
+        before = list(self._last if known is None else known)
+        whole = Survey(self._store, self._settings, self._state, self._store.now(), {})
+        whole.known_anywhere = {problem.local_id for problem in before}
+        self._checks = {project: self._checks.get(project) or self._checks_of(project) for project in whole.projects}
+        of_server: dict[str, Problem] = {}
+        found: list[Problem] = []
+        # `default` comes first, so the other projects know the problems of the server.
+        for project, checks in self._checks.items():
+            causes = {name: replace(cause, runs=(), schedules=(), jobs=()) for name, cause in of_server.items()}
+            survey = replace(whole, project=project, known=_known_to(project, before), found=dict(causes))
+            _run(survey, [check for check in checks if not only or check.name in only])
+            for name, problem in survey.found.items():
+                if name in causes or is_of_server(problem.kind, problem.subject, project):
+                    of_server[name] = with_work_of(of_server.get(name, problem), problem)
+                elif own := for_project(survey, problem):
+                    found.append(own)
+        self._last = sorted([*of_server.values(), *found], key=lambda problem: (_ORDER[problem.kind], problem.subject))
         return list(self._last)
+
+
+def _known_to(project: str, problems: Iterable[Problem]) -> dict[str, Problem]:
+    return {
+        problem.local_id: replace(problem, project="")
+        for problem in problems
+        if (problem.project or DEFAULT_PROJECT) == project or problem.kind is Kind.CHECK_FAILING
+    }
+
+
+def _run(survey: Survey, checks: Iterable[Check]) -> None:
+    for check in checks:
+        try:
+            for problem in check.find(survey):
+                survey.found[problem.id] = problem
+        except Unavailable:
+            raise
+        except Exception:
+            if not survey.earlier(Kind.CHECK_FAILING, check.name):
+                log.exception("the check %s failed", check.name)
+            _keep(survey, check)
 
 
 def _keep(survey: Survey, check: Check) -> None:

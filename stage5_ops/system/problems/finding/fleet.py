@@ -8,8 +8,9 @@ from functools import cached_property
 from common.contracts import Candidate
 from common.domain.formatting import json_object
 from common.domain.phrases import decode_phrases, phrase, with_phrases
+from common.domain.stage5.projects import Ownership
 from common.domain.stage5.trust import kinds_refused
-from common.domain.versions import fields_lacking
+from common.domain.versions import fields_lacking, takes_guests
 from common.domain.workflows.expansion import AGENT_LABEL
 from common.store.tasks import TaskStore
 from common.strategies.pool import Requirements, fits
@@ -70,6 +71,14 @@ class Fleet:
     agents: Mapping[str, Agent]
     cut_off: Sequence[str] = ()
     """The joined agents that have no lease, because the API is down."""
+
+    def serving(self, project: str, machines: Mapping[str, Ownership]) -> "Fleet":
+        """Return the agents that a project owns or has borrowed."""
+        usual = Ownership()
+        agents = {name: agent for name, agent in self.agents.items() if machines.get(name, usual).serves(project)}
+        for name in agents.keys() & machines.keys():
+            agents[name] = replace(agents[name], abilities=replace(agents[name].abilities, ownership=machines[name]))
+        return Fleet(agents, self.cut_off)
 
     def with_labels(self, labels: Iterable[tuple[str, str]]) -> list[Agent]:
         """Return the agents that have all these labels."""
@@ -170,6 +179,7 @@ def _agent(name: str, lease: str, seen: str, expected: str) -> Agent:
         types=stored.types,
         users=frozenset(stored.users.split(",")),
         lacks=kinds_refused(fields) | (fields_lacking(fields) if lease else frozenset()),
+        takes_guests=takes_guests(fields) or not lease,
     )
     return Agent(
         name,

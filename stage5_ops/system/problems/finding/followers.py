@@ -12,9 +12,10 @@ from stage5_ops.system.problems.finding.survey import Survey
 def stuck(survey: Survey) -> Iterator[Problem]:
     """One problem for each job, with the reason of its oldest start."""
     by_job: dict[str, list[tuple[str, str, str]]] = {}
-    for member, why in SurveyStore(survey.store).follower_troubles().items():
+    for member, why in survey.once("followers", lambda: SurveyStore(survey.store).follower_troubles()).items():
         due = DueStart.parse(member)
-        by_job.setdefault(due.follower, []).append((due.created_at, due.run.id, why))
+        if survey.project_of(due.follower) == survey.project:
+            by_job.setdefault(due.follower, []).append((due.created_at, due.run.id, why))
     for job_id, starts in by_job.items():
         _, run_id, why = min(starts)
         why = next(iter(decode_phrases(why)), why)

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from common.domain.phrases import Phrase, in_sequence, phrase
 from common.domain.timestamps import to_seconds_or_zero
+from common.store.projects import read_ownerships
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.placement import SecretLabels
 from stage5_ops.system.problems.finding.fleet import FleetReader
@@ -16,21 +17,26 @@ from stage5_ops.system.problems.finding.waiting import Waiting
 
 @dataclass(frozen=True, slots=True)
 class Holders:
-    """The tasks on the first of some full agents, oldest first, and a sentence about them."""
+    """A project's tasks on the first of some full agents, oldest first, and a sentence about them."""
 
     tasks: Sequence[Waiting]
     text: str
 
 
-def read_holders(store: TaskStore, full: Sequence[AgentLoad], now: float) -> Holders:
+def read_holders(store: TaskStore, full: Sequence[AgentLoad], now: float, project: str) -> Holders:
     """The text is like "web2 is full: 4 runs of heartbeat, the oldest for 9 minutes"."""
     ids = [task_id for load in full[:NAMED] for task_id in SurveyStore(store).held_ids(load.name)]
     tasks = sorted(map(Waiting.of, store.summaries(ids) if ids else ()), key=_began)
-    parts = []
+    foreign = Counter(held.task.agent for held in tasks if held.task.project != project)
+    tasks, parts = [held for held in tasks if held.task.project == project], []
     for load in full[:NAMED]:
         if own := [held for held in tasks if held.task.agent == load.name]:
             text = "{} is full: {}, the oldest for {}"
             parts.append(phrase("found.full", text, load.name, _counted(own), _duration(now - _began(own[0]))))
+            if foreign[load.name]:
+                parts.append(phrase("team.also-full", "other projects use its other slots"))
+        elif foreign[load.name]:
+            parts.append(phrase("team.full", "{} is full with tasks of other projects", load.name))
     if full[NAMED:]:
         parts.append(phrase("found.full-more", "further agents that fit and are full: {}", len(full) - NAMED))
     return Holders(tasks, in_sequence(parts) if parts else "")
@@ -42,8 +48,9 @@ def slot_holders(store: TaskStore, task_id: str) -> str:
         return ""
     task, _ = SecretLabels(store)(ready).get(task_id, (ready[0], ""))
     now = store.now()
-    loads = SurveyStore(store).loads(FleetReader(store).read(now).ready_for(Waiting.of(task).requirements))
-    return read_holders(store, loads, now).text if all(load.full for load in loads) else ""
+    fleet = FleetReader(store).read(now).serving(task.project, read_ownerships(store.redis, store.keys))
+    loads = SurveyStore(store).loads(fleet.ready_for(Waiting.of(task).requirements))
+    return read_holders(store, loads, now, task.project).text if all(load.full for load in loads) else ""
 
 
 def stalled_limit(store: TaskStore, key: str, now: float, seconds: float) -> Holders | None:

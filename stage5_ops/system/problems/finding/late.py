@@ -6,7 +6,8 @@ from common.domain.phrases import phrase
 from stage5_ops.automation.late_runs.model import LateRun
 from stage5_ops.automation.late_runs.store import LateStore
 from stage5_ops.base.problems import Problem, ProblemKind
-from stage5_ops.base.runs import RunRef
+from stage5_ops.base.runs import KINDS, RunRef
+from stage5_ops.history.runs.reader import RunReader
 from stage5_ops.system.problems.finding.store import SurveyStore
 from stage5_ops.system.problems.finding.survey import Survey, listed
 from stage5_ops.system.problems.finding.waiting import MOST_RUNS
@@ -17,7 +18,7 @@ MOST = 300
 
 def late_runs(survey: Survey) -> Iterator[Problem]:
     """Yield one problem for each job, and one for all other runs."""
-    names = SurveyStore(survey.store).late_names(10 * MOST + 1)
+    names = [name for name, _ in survey.own("late", lambda: _projects(survey).items(), lambda pair: pair[1])]
     # Explained runs come last, so that they don't crowd out the others.
     names.sort(key=survey.explained.__contains__)
     entries = LateStore(survey.store).entries(names[:MOST])
@@ -46,3 +47,14 @@ def late_runs(survey: Survey) -> Iterator[Problem]:
             schedules=tuple(sorted({run.id for run in runs if run.kind == "schedule"})),
             jobs=(job,) if job else (),
         )
+
+
+def _projects(survey: Survey) -> dict[str, str]:
+    """Return the project of each late run, by its name."""
+    names = SurveyStore(survey.store).late_names(10 * MOST + 1)
+    found = {name: survey.project_of(name.partition(":")[2]) for name in names}
+    for kind in KINDS if len(survey.projects) > 1 else ():
+        ids = [name.partition(":")[2] for name in names if name.startswith(f"{kind}:")]
+        runs = RunReader(survey.store).origins(kind, ids)
+        found |= {f"{kind}:{run_id}": run.project for run_id, run in zip(ids, runs, strict=True) if run.created_at}
+    return found

@@ -6,6 +6,7 @@ from urllib.parse import urlsplit
 
 from common.domain.notify import secret_of
 from common.domain.phrases import phrase
+from common.domain.timestamps import to_seconds_or_zero
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.delivery.sender import default_receivers
 from stage5_ops.automation.notifications.operations import redact_url
@@ -32,19 +33,26 @@ class Receiver:
     """When the newest message that it has not accepted was created, and the error."""
 
 
+def receiver_name(url: str) -> str:
+    """Return the subject of a receiver's problem. Raises ValueError."""
+    return urlsplit(url).hostname or redact_url(url)
+
+
 class NotificationCheck:
     """A receiver fails until it accepts a message, or nothing was sent to it for a day."""
 
     def __init__(self, store: TaskStore) -> None:
         self._store = SurveyStore(store)
         self._ended: set[str] = set()
-        self._receivers: dict[tuple[str, str], Receiver] = {}
+        self._receivers: dict[tuple[str, str, str], Receiver] = {}
 
     def find(self, survey: Survey) -> Iterator[Problem]:
-        self._read()
+        survey.once("deliveries", self._read)
         self._receivers = {key: known for key, known in self._receivers.items() if survey.now - known.tried_at < DAY}
         defaults = {str(index): receiver.url for index, receiver in enumerate(default_receivers(survey.settings))}
-        for (url, default), receiver in self._receivers.items():
+        for (project, url, default), receiver in self._receivers.items():
+            if project != survey.project or receiver.tried_at < to_seconds_or_zero(survey.projects[project].since):
+                continue
             cause = f"{ProblemKind.SECRET_UNUSABLE}:{secret_of(url or defaults.get(default or '0', ''))}"
             if cause in survey.found and not survey.reported(ProblemKind.NOTIFICATIONS_FAILING, receiver.name):
                 receiver.explained_at = survey.now
@@ -66,10 +74,10 @@ class NotificationCheck:
     def _note(self, delivery: Delivery) -> None:
         url, tried_at = delivery.url, delivery.tried_at
         try:
-            name = urlsplit(url).hostname or redact_url(url)
+            name = receiver_name(url)
         except ValueError:
             return
-        receiver = self._receivers.setdefault((url, delivery.default), Receiver(name))
+        receiver = self._receivers.setdefault((delivery.project, url, delivery.default), Receiver(name))
         receiver.tried_at = max(receiver.tried_at, tried_at)
         if delivery.state == "sent":
             receiver.accepted_at = max(receiver.accepted_at, tried_at)

@@ -27,28 +27,15 @@ REPLACED = 3
 """So many replaced runs in a row are a problem."""
 
 
-class ScheduleCheck:
-    """Runs after `agents`, and leaves out what their problems explain."""
+class SuspectReader:
+    """Reads only the schedules that may have changed since the last round."""
 
-    def __init__(self, store: TaskStore, agents: AgentCheck) -> None:
-        self._store, self._agents, self._records = store, agents, SurveyStore(store)
-        self._first_skips: dict[str, float] = {}
+    def __init__(self, store: TaskStore) -> None:
+        self._records = SurveyStore(store)
         self._next_checks: dict[str, float] = {}
         self._suspects: dict[str, Suspect] = {}
 
-    def find(self, survey: Survey) -> Iterator[Problem]:
-        self._read(survey)
-        suspects = [suspect for suspect in self._suspects.values() if not suspect.is_paused(survey.now)]
-        runs = {suspect.run for suspect in suspects}
-        self._first_skips = {run: at for run, at in self._first_skips.items() if run in runs}
-        stalled = cache(lambda limit: stalled_limit(self._store, limit, survey.now, survey.settings.problem_after))
-        for suspect in suspects:
-            if suspect.run:
-                yield from self._stuck(survey, suspect, stalled)
-        yield from self._broken(survey, [suspect for suspect in suspects if suspect.trouble])
-        yield from _overdue(survey, sorted(suspect.id for suspect in suspects if not (suspect.run or suspect.trouble)))
-
-    def _read(self, survey: Survey) -> None:
+    def read(self, survey: Survey) -> list[Suspect]:
         next_checks = self._records.next_checks()
         # Each skipped time and each trouble moves the leader's next check, so the other schedules need not be read.
         overdue = 1000 * (survey.now - OVERDUE)
@@ -57,6 +44,29 @@ class ScheduleCheck:
         ids = [name for name in next_checks if name not in same or (name in self._suspects and name not in suspects)]
         suspects |= {suspect.id: suspect for suspect in self._records.suspects(ids, OVERDUE)}
         self._next_checks, self._suspects = next_checks, suspects
+        return [suspect for suspect in suspects.values() if not suspect.is_paused(survey.now)]
+
+
+class ScheduleCheck:
+    """Runs after `agents`, and leaves out what their problems explain."""
+
+    def __init__(self, store: TaskStore, agents: AgentCheck, suspects: SuspectReader) -> None:
+        self._suspects = suspects
+        self._store, self._agents, self._records = store, agents, SurveyStore(store)
+        self._first_skips: dict[str, float] = {}
+
+    def find(self, survey: Survey) -> Iterator[Problem]:
+        suspects = survey.own(
+            "suspects", lambda: self._suspects.read(survey), lambda found: survey.project_of(found.id)
+        )
+        runs = {suspect.run for suspect in suspects}
+        self._first_skips = {run: at for run, at in self._first_skips.items() if run in runs}
+        stalled = cache(lambda limit: stalled_limit(self._store, limit, survey.now, survey.settings.problem_after))
+        for suspect in suspects:
+            if suspect.run:
+                yield from self._stuck(survey, suspect, stalled)
+        yield from self._broken(survey, [suspect for suspect in suspects if suspect.trouble])
+        yield from _overdue(survey, sorted(suspect.id for suspect in suspects if not (suspect.run or suspect.trouble)))
 
     def _stuck(self, survey: Survey, suspect: Suspect, stalled: Callable[[str], Holders | None]) -> Iterator[Problem]:
         reported = survey.reported(Kind.SCHEDULE_STUCK, suspect.id)
@@ -151,7 +161,8 @@ class ScheduleCheck:
         step = run.tasks.get(no_agent.values[0]) if isinstance(run, Workflow) else None
         if not step:
             return None
-        agent = nearest_of(self._agents.fleet.with_labels(step.labels.items()))
+        agents = self._agents.fleet.with_labels(step.labels.items())
+        agent = nearest_of([agent for agent in agents if agent.abilities.ownership.owner == survey.project])
         return self._agents.problem_of(survey, agent) if agent else None
 
 

@@ -28,7 +28,7 @@ def failing(survey: Survey, fleet: Fleet, registry: Registry | None) -> Iterator
     reports: dict[str, Info] = {
         f"agent:{name}": {"host": agent.host, **json_object(agent.failing)}
         for name, agent in fleet.agents.items()
-        if agent.failing
+        if agent.failing and survey.machine(name).owner == survey.project
     }
     try:
         reports |= _registered(survey, registry)

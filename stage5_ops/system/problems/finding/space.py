@@ -8,6 +8,7 @@ from urllib.parse import unquote, urlsplit
 
 from common.domain.formatting import format_size
 from common.domain.phrases import phrase
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.process.settings import Settings
 from stage5_ops.base.overview import ServerDisk
 from stage5_ops.base.problems import Problem, ProblemKind
@@ -26,7 +27,7 @@ RECOVERED = 1.5
 def disks(survey: Survey, fleet: Fleet, measured: dict[str, ServerDisk]) -> Iterator[Problem]:
     """Check the disks of this machine, which it also writes into `measured`, and those that agents report."""
     host, sizes = socket.gethostname(), set()
-    for subject, path in server_disks(survey.settings):
+    for subject, path in server_disks(survey.settings) if survey.project == DEFAULT_PROJECT else ():
         size, _, free = shutil.disk_usage(path)
         sizes.add(size)
         measured[subject] = ServerDisk(host=host, path=str(path), free=free, size=size)

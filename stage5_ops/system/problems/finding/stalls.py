@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from functools import cache
 
-from common.domain.phrases import phrase
+from common.domain.phrases import find_phrase, phrase
 from common.domain.timestamps import from_seconds
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
@@ -70,7 +70,11 @@ class StallCheck:
 def _full(
     survey: Survey, subject: str, agents: Sequence[AgentLoad], tasks: Sequence[Waiting], since: float
 ) -> Problem | None:
-    holders = read_holders(survey.store, agents, survey.now)
+    holders = read_holders(survey.store, agents, survey.now, survey.project)
+    summary = phrase("found.full-summary", "Agent {}.", holders.text)
+    if not holders.tasks and find_phrase(holders.text, "team.full"):
+        text = "Ask the projects that have borrowed it, end a loan with `dts agent unshare`, or add slots (DTS_SLOTS)."
+        return Problem(Kind.AGENT_FULL, subject, summary, phrase("team.full-do", text), since=from_seconds(since))
     one_of_each = {waiting.run: waiting.task.task_id for waiting in (*holders.tasks, *tasks)}
     # The long items of one run wait for their turns, and hold up nobody else.
     if not holders.tasks or SurveyStore(survey.store).in_one_run(list(one_of_each.values())):
@@ -84,7 +88,6 @@ def _full(
     if oldest.schedule:
         text = "{} To keep its schedule from filling the slot again, first run `dts schedule pause {}`."
         advice = phrase("found.full-pause", text, advice, oldest.schedule)
-    summary = phrase("found.full-summary", "Agent {}.", holders.text)
     return Problem(Kind.AGENT_FULL, subject, summary, advice, since=from_seconds(since), page=oldest.run.page)
 
 

@@ -6,6 +6,7 @@ from typing import Any, NamedTuple
 from redis.exceptions import ResponseError
 
 from common.domain.formatting import json_object
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.timestamps import to_seconds_or_zero
 from common.store.agents import scored_members
 from common.store.fields import names_of
@@ -90,6 +91,8 @@ class Delivery(NamedTuple):
     error: str
     created_at: float
     tried_at: float
+    project: str
+    """Whose its receiver is."""
 
 
 class Memory(NamedTuple):
@@ -200,7 +203,13 @@ class SurveyStore:
         with redis_errors():
             ids = set(map(str, self._redis.zrange(keys.notifications, -count, -1)))
             if len(ids) == count:
-                for due in (keys.notifications_due, keys.notifications_due_0_3, keys.notifications_due_0_6):
+                of_projects = [keys.due_of(str(project)) for project in self._redis.smembers(keys.projects)]
+                for due in (
+                    keys.notifications_due,
+                    keys.notifications_due_0_3,
+                    keys.notifications_due_0_6,
+                    *of_projects,
+                ):
                     ids.update(map(str, self._redis.zrange(due, -count, -1)))
         return ids
 
@@ -231,4 +240,5 @@ def _delivery(stored: StoredNotification) -> Delivery:
         error=stored.error,
         created_at=to_seconds_or_zero(stored.created_at),
         tried_at=to_seconds_or_zero(stored.tried_at),
+        project=stored.project if stored.url else DEFAULT_PROJECT,
     )

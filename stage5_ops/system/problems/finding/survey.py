@@ -1,17 +1,21 @@
 """Survey: what the checks of one round share. Internal."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from typing import Any, TypeVar, cast
 
 from common.domain.phrases import phrase
+from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, project_of_name
 from common.domain.timestamps import to_seconds_or_none
 from common.process.settings import Settings
+from common.store.projects import Project, read_ownerships, read_projects
 from common.store.tasks import TaskStore
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.problems import Problem, ProblemKind
 
+T = TypeVar("T")
 DAY = 86_400.0
 API_DOWN = "server-down:API"
 """The id of a problem that stops only the joined agents."""
@@ -21,7 +25,10 @@ NAMED = 3
 
 @dataclass
 class Survey:
-    """One round. `known` has the problems of the round before, and `found` those of the earlier checks, by id."""
+    """One round for one project. Its checks read only that project's work, so no problem mixes projects.
+
+    `known` has the problems of the round before, and `found` those of the earlier checks, by their local ids.
+    """
 
     store: TaskStore
     settings: Settings
@@ -31,11 +38,48 @@ class Survey:
     found: dict[str, Problem] = field(default_factory=dict)
     explained: set[str] = field(default_factory=set)
     """The runs and schedules that a found problem holds up, like `task:<id>` and `schedule:<id>`."""
+    project: str = DEFAULT_PROJECT
+    known_anywhere: set[str] = field(default_factory=set)
+    """The local ids of the known problems of all projects."""
+    shared: dict[str, Any] = field(default_factory=dict)
+    """What was read in this round, for all projects."""
+
+    def once(self, name: str, read: Callable[[], T]) -> T:
+        """Call `read` only for the first project of this round, and return its result."""
+        if name not in self.shared:
+            self.shared[name] = read()
+        return cast(T, self.shared[name])
+
+    def own(self, name: str, read: Callable[[], Iterable[T]], project_of: Callable[[T], str]) -> list[T]:
+        """Like `once`, but return only the items of this project."""
+
+        def by_project() -> dict[str, list[T]]:
+            groups: dict[str, list[T]] = {}
+            for item in read():
+                groups.setdefault(project_of(item), []).append(item)
+            return groups
+
+        return self.once(name, by_project).get(self.project, [])
+
+    @cached_property
+    def projects(self) -> Mapping[str, Project]:
+        return self.once("projects", lambda: read_projects(self.store.redis, self.store.keys))
+
+    def project_of(self, name: str) -> str:
+        """Return the project of a job, schedule, secret or calendar."""
+        return project_of_name(name, self.projects)
+
+    @cached_property
+    def machines(self) -> Mapping[str, Ownership]:
+        return self.once("machines", lambda: read_ownerships(self.store.redis, self.store.keys))
+
+    def machine(self, agent: str) -> Ownership:
+        return self.machines.get(agent) or Ownership()
 
     @cached_property
     def cluster(self) -> FullCluster:
         """The state of the cluster. May block for a second."""
-        return self.state()
+        return self.once("cluster", self.state)
 
     @cached_property
     def halt(self) -> Problem | None:

@@ -10,6 +10,7 @@ from dts_tools.lab.until import until
 from stage5_ops.system.problems.finding.store import SurveyStore
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.automation.notifications.receiver import receiving
+from tests.stage5.projects import add_projects
 
 pytestmark = pytest.mark.long
 
@@ -66,3 +67,21 @@ def test_a_secret_that_is_given_to_another_job_is_one_message_whose_advice_works
         client.send_hook("build", "correct-horse-battery", {})
         sent = [(body["type"], body["data"]["jobs"]) for body in messages()]
         assert sent == [("system.problem", ["build", "dump", "ship"]), ("system.resolved", [])]
+
+
+def test_a_projects_admin_repairs_its_receiver_by_the_advice(tmp_path: Path) -> None:
+    settings = {"DTS_NOTIFY_NETWORKS": "127.0.0.1", "DTS_PROBLEM_AFTER": "1"}
+    with receiving() as chat, Site(tmp_path, settings) as site, site.start().client() as client:
+        with site.store() as store:
+            add_projects(store, "billing", notify={"url": "secret:billing-chat"})
+        client.put_secret("ops", chat.url, any_task=True)
+        team = "--project", "billing"
+        until(lambda: "`dts secret set billing-chat`" in site.dts("status", *team).stdout, within=60)
+        client.put_secret("billing-chat", chat.url)
+        assert site.dts("notify", "test", "secret:ops", *team).returncode == 1
+        assert site.dts("notify", "test", *team).returncode == 0
+        assert site.dts("submit", "true", *team).returncode == 0
+        until(
+            lambda: any(body["data"].get("problemId") == "billing/no-agent-fits:type=SHELL" for body in chat.said),
+            within=60,
+        )

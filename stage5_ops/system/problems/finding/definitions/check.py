@@ -1,12 +1,15 @@
 """DefinitionCheck: checks the stored jobs and schedules when one of them, a calendar or a secret changes. Internal."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from functools import partial
 
+from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.store.projects import Project
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.problems.finding.definitions import mistakes
 from stage5_ops.system.problems.finding.definitions.outlines import Outline, read_outlines
-from stage5_ops.system.problems.finding.definitions.secrets import lost_keys, unusable_secrets
+from stage5_ops.system.problems.finding.definitions.secrets import lost_keys, unusable_receivers, unusable_secrets
 from stage5_ops.system.problems.finding.store import SurveyStore
 from stage5_ops.system.problems.finding.survey import DAY, Survey
 
@@ -22,23 +25,32 @@ class DefinitionCheck:
         self._keys: dict[str, frozenset[str]] = {}
         self._outlines: dict[str, Outline] = {}
         """By their versions."""
-        self._found: Sequence[Problem] = ()
+        self._projects: Mapping[str, Project] = {}
+        self._found: dict[str, Sequence[Problem]] = {}
+        """By project."""
 
     def find(self, survey: Survey) -> Sequence[Problem]:
-        # The day counts, because calendars are checked for a year from today.
-        versions, day = SurveyStore(survey.store).versions(), survey.now // DAY
-        keys = SecretStore(survey.store).managers()
-        if (versions, day, keys) != (self._versions, self._day, self._keys):
-            outlines = self._read(survey, versions)
-            self._found = [
-                *lost_keys(survey, keys),
+        survey.once("definitions", lambda: self._forget_if_changed(survey))
+        if survey.project not in self._found:
+            read = partial(self._read, survey, self._versions)
+            outlines = survey.own("outlines", read, lambda outline: survey.project_of(outline.id))
+            self._found[survey.project] = [
+                *(lost_keys(survey, self._keys) if survey.project == DEFAULT_PROJECT else ()),
                 *unusable_secrets(survey, outlines),
+                *unusable_receivers(survey),
                 *mistakes.withheld_results(survey, outlines),
                 *mistakes.empty_parameters(survey, outlines),
                 *mistakes.skipped_days(survey, outlines),
             ]
-            self._versions, self._day, self._keys = versions, day, keys
-        return self._found
+        return self._found[survey.project]
+
+    def _forget_if_changed(self, survey: Survey) -> None:
+        # The day counts, because calendars are checked for a year from today.
+        versions, day = SurveyStore(survey.store).versions(), survey.now // DAY
+        keys = SecretStore(survey.store).managers()
+        if (versions, day, keys, survey.projects) != (self._versions, self._day, self._keys, self._projects):
+            self._versions, self._day, self._keys, self._projects = versions, day, keys, survey.projects
+            self._found = {}
 
     def _read(self, survey: Survey, versions: set[str]) -> list[Outline]:
         changed: dict[str, dict[str, str]] = {"job": {}, "schedule": {}}

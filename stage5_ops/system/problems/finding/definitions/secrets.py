@@ -3,9 +3,10 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from common.domain.notify import secret_of
+from common.domain.notify import secret_of, secrets_of_receivers
 from common.domain.phrases import phrase
 from common.domain.stage5.job_patterns import MAX_PATTERNS, matches
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from stage5_ops.access.secrets.checks import job_options
 from stage5_ops.access.secrets.store import Record, SecretStore
 from stage5_ops.automation.notifications.delivery.sender import default_receivers
@@ -65,8 +66,27 @@ def unusable_secrets(survey: Survey, outlines: Sequence[Outline]) -> Iterator[Pr
             yield _problem(name, record, refused)
 
 
+def unusable_receivers(survey: Survey) -> Iterator[Problem]:
+    """Yield a problem for each secret in the project's `notify` that is missing, or is only for some agents."""
+    names = list(secrets_of_receivers(survey.projects[survey.project].notify))
+    stored = SecretStore(survey.store).read(names) if names else {}
+    for name in names:
+        if name not in stored:
+            text = "The secret {} does not exist, so that receiver of the project {} gets no messages."
+            summary, command = phrase("team.no-secret", text, name, survey.project), f"dts secret set {name}"
+        elif stored[name].record.labels:
+            text = "The secret {} is only for some agents, so that receiver of the project {} gets no messages."
+            summary, command = phrase("team.secret", text, name, survey.project), f"dts secret allow {name} --any-agent"
+        else:
+            continue
+        text = "As an admin, run `{}`, then `dts notify test`. The secret's value is the URL of the receiver."
+        yield Problem(
+            ProblemKind.SECRET_UNUSABLE, name, summary, phrase("team.secret-do", text, command), page="/secrets"
+        )
+
+
 def _users(survey: Survey, outlines: Sequence[Outline]) -> Iterator[_User]:
-    for receiver in default_receivers(survey.settings):
+    for receiver in default_receivers(survey.settings) if survey.project == DEFAULT_PROJECT else ():
         if name := secret_of(receiver.url):
             yield _User("DTS_NOTIFY_URL", "", SecretUse(name))
     started = _started_jobs(outlines)

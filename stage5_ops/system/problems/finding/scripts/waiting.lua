@@ -28,6 +28,12 @@ add(redis.call('ZRANGEBYSCORE', KEYS[9], '-inf', now + ARGV[4], 'LIMIT', 0, most
 add(redis.call('ZRANGE', KEYS[8], 0, most - 1), 'PENDING', 'status')
 if has_project_indexes() then
   add(ready_by_lanes(KEYS[8], most), 'PENDING', 'status')
+  -- The many tasks of one project that fit no agent must not hide those of another.
+  for _, project in ipairs(redis.call('ZCARD', KEYS[10]) > most and redis.call('HKEYS', space .. 'projects:all') or {}) do
+    for _, id in ipairs(redis.call('ZRANGE', project_index(project, index.PENDING), 0, math.floor(most / 20))) do
+      add({ redis.call('ZSCORE', KEYS[10], id) and id or nil }, 'PENDING', 'waiting')
+    end
+  end
 end
 -- Tasks for other agents may wait behind a long backlog.
 add(redis.call('ZRANGE', KEYS[8], -math.ceil(most / 10), -1), 'PENDING', 'status')

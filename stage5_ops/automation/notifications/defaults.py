@@ -1,0 +1,36 @@
+"""DefaultReceivers: who gets the messages of a project that name no receiver. Internal."""
+
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+
+from common.domain.notify import Notify, secret_of
+from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.store.projects import Project, read_projects
+from common.store.tasks import TaskStore
+from stage5_ops.access.secrets.store import SecretStore
+from stage5_ops.automation.notifications.audience import parse_receivers
+
+
+class DefaultReceivers:
+    """Reads each project once, so create one for each round. Raises Unavailable."""
+
+    def __init__(self, store: TaskStore, of_server: Sequence[Notify]) -> None:
+        self._store, self.of_server = store, list(of_server)
+        self._own: dict[str, list[Notify]] = {"": [], DEFAULT_PROJECT: []}
+
+    @cached_property
+    def projects(self) -> Mapping[str, Project]:
+        return read_projects(self._store.redis, self._store.keys)
+
+    def own(self, project: str) -> list[Notify]:
+        """Return the receivers in a project's `notify`, without secrets that are missing or only for some agents."""
+        if project not in self._own:
+            receivers = parse_receivers(self.projects.get(project, Project(project)).notify)
+            stored = SecretStore(self._store).read([name for one in receivers if (name := secret_of(one.url))])
+            usable = {"", *(name for name, secret in stored.items() if not secret.record.labels)}
+            self._own[project] = [receiver for receiver in receivers if secret_of(receiver.url) in usable]
+        return self._own[project]
+
+    def of(self, project: str) -> list[Notify]:
+        """Return the project's own receivers; without any, those of DTS_NOTIFY_URL."""
+        return self.own(project) or self.of_server

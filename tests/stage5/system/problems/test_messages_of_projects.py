@@ -1,0 +1,59 @@
+"""Which receiver gets the problems and late runs of a project."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from common.domain.timestamps import from_seconds
+from stage5_ops.automation.notifications.operations import StoreNotifications
+from stage5_ops.base.problems import Problem, ProblemKind
+from stage5_ops.base.runs import RunRef
+from tests.stage5.projects import add_projects, member
+from tests.stage5.system.problems import test_messages
+from tests.stage5.system.problems.test_messages import DISK, LOST, System
+
+system = test_messages.system
+
+
+@pytest.fixture
+def chat(system: System) -> str:
+    url = f"{system.receiver.url}&team=billing"
+    add_projects(system.store, "billing", notify={"url": url})
+    add_projects(system.store, "shop", notify={"url": "secret:shop-missing"})
+    return url
+
+
+def test_a_problem_goes_to_its_project_or_else_to_the_server(system: System, chat: str) -> None:
+    system.has(DISK, *(replace(LOST, project=project) for project in ("billing", "shop", "default")))
+    system.has()
+    expected = [(DISK.id, ""), (f"billing/{LOST.id}", chat), (f"shop/{LOST.id}", ""), (LOST.id, "")]
+    assert [(sent["about"], sent["url"]) for sent in system.sent()] == 2 * expected
+    listed, _ = StoreNotifications.on(member(system.service, default="viewer")).notifications(10)
+    assert {shown["about"] for shown in listed} == {LOST.id}
+
+
+def test_the_server_learns_that_a_projects_only_receiver_fails(system: System, chat: str) -> None:
+    system.has(Problem(ProblemKind.NOTIFICATIONS_FAILING, "127.0.0.1", "", "", project="billing"))
+    assert system.told() == [("problem", chat), ("problem", "")]
+
+
+def test_a_runs_receiver_gets_a_problem_of_the_server_without_other_projects(system: System, chat: str) -> None:
+    system.life.submit("own", project="billing", notify=chat)
+    system.life.submit("hidden", project="shop")
+    runs = [RunRef("task", "own"), RunRef("task", "hidden")]
+    system.has(Problem(ProblemKind.STEPS_STUCK, "", "Steps wait: own, hidden.", "", runs=runs))
+    system.has()
+    assert [(sent["url"], "hidden" in sent["body"]) for sent in system.sent()] == 2 * [("", True), (chat, False)]
+
+
+@pytest.mark.parametrize("event", ["late", "approval", "rejected"])
+def test_other_events_of_a_run_go_to_its_project(system: System, chat: str, event: str) -> None:
+    system.life.submit("a", project="billing")
+    system.redis.rpush(
+        system.store.keys.notable, json.dumps({"event": event, "taskId": "a", "at": from_seconds(system.now)})
+    )
+    system.notices.step()
+    assert [(sent["event"], sent["url"], sent["project"]) for sent in system.sent()] == [
+        (f"task.{event}", chat, "billing")
+    ]
