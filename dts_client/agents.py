@@ -13,7 +13,7 @@ TOKENS = "/api/v1/join-tokens"
 class Agents:
     """The machines that join a server; results are dicts as in the API's JSON. Thread-safe.
 
-    All but `joined_agents` need the role admin. Raises NotAllowed, Refused, Unavailable and Unanswered.
+    All but `joined_agents` and `loans` need the role admin. Raises NotAllowed, Refused, Unavailable and Unanswered.
     """
 
     _http: Http
@@ -67,8 +67,34 @@ class Agents:
         """
         return lost_agent(self._http, agent, declare=not dry_run)
 
+    def loans(self) -> list[Document]:
+        """Return the machines that are offered or lent by your projects, or to them."""
+        return list(self._http.ask("GET", "/api/v1/loans")["loans"])
+
+    def give_agent(self, agent: str, project: str) -> Document:
+        """Give a joined machine without tasks to another project. Only admins of the server can."""
+        return change_owners(self._http, "give", agent, project)
+
+    def share_agent(self, agent: str, project: str) -> Document:
+        """Offer a machine to another project, whose admin must accept it."""
+        return change_owners(self._http, "share", agent, project)
+
+    def accept_agent(self, agent: str) -> Document:
+        """Accept a loan. The machine's owner can then read and change all that runs there, also secrets."""
+        return change_owners(self._http, "accept", agent, "")
+
+    def unshare_agent(self, agent: str, project: str = "") -> Document:
+        """End a loan, as its owner or its guest. `project` names the guest if there are several."""
+        return change_owners(self._http, "unshare", agent, project)
+
     def _revoke(self, method: str, path: str) -> bool:
         return if_found(lambda: self._http.ask(method, path), self.joined_agents) is not None
+
+
+def change_owners(http: Http, verb: str, agent: str, project: str) -> Document:
+    """Give a machine away, or change a loan. Internal."""
+    path = f"{item_path('/api/v1/agents', agent)}/{verb}"
+    return http.ask("POST", path, {"project": project}, again=verb != "unshare")
 
 
 def lost_agent(http: Http, agent: str, *, declare: bool) -> Document | None:

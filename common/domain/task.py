@@ -175,6 +175,11 @@ class Task:
     """What the server has decided about it. Internal."""
 
     @property
+    def guest(self) -> str:
+        """Internal. Its project, if this attempt runs on a machine of another project; otherwise ''."""
+        return self.project if self.trust.guest else ""
+
+    @property
     def trusted(self) -> bool:
         """Whether an admin submitted it, or wrote what it runs."""
         return self.trust.trusted

@@ -20,7 +20,7 @@ from common.domain.phrases import phrase, values_of, with_phrases
 from common.domain.result import Reason, Result
 from common.domain.stage5.approval import approval_decision, expired_text
 from common.domain.stage5.job_run import JobRun, MayBeRun
-from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.stage5.projects import DEFAULT_PROJECT, no_machine
 from common.domain.stage5.trust import REFUSE, RUN, TRUSTED, UNTRUSTED, callers_trust
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
@@ -232,14 +232,21 @@ class PlacementCheck:
         self._agents: Agents = ()
         self._asked_at = float("-inf")
 
-    def warning(self, task: TaskSpec) -> str:
-        """Like `placement_warning`. Reads the agents only if necessary, and raises the errors of `agents`."""
-        if task.type in BUILT_IN and not task.labels and not fields_used(task) and _is_trusted(task):
+    def warning(self, task: TaskSpec, project: str = "") -> str:
+        """Like `placement_warning`. Reads the agents only if necessary, and raises the errors of `agents`.
+
+        With a `project` of stage 5, only the agents that it may use count.
+        """
+        of_team = project not in ("", DEFAULT_PROJECT)
+        if not of_team and task.type in BUILT_IN and not task.labels and not fields_used(task) and _is_trusted(task):
             return ""
         with self._lock:
             if self._clock.monotonic() - self._asked_at >= FRESH:
                 self._agents, self._asked_at = self._read_agents(), self._clock.monotonic()
-            return placement_warning(task, self._agents)
+            agents = [
+                one for one in self._agents if project in ("", one.get("project", project), *one.get("guests", ()))
+            ]
+        return no_machine(project) if of_team and not agents else placement_warning(task, agents)
 
 
 def placement_warning(task: TaskSpec, agents: Agents) -> str:

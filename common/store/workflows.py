@@ -14,7 +14,7 @@ from common.domain.query import Query
 from common.domain.stage5.approval import WAITING, decode_approval, decode_decisions, expired_text
 from common.domain.stage5.budget import check_budget, within_budget
 from common.domain.stage5.job_run import JobRun
-from common.domain.stage5.projects import project_fields
+from common.domain.stage5.projects import DEFAULT_PROJECT, project_fields
 from common.domain.stage5.run_warnings import Warnings, task_warnings, workflow_warnings
 from common.domain.stage5.steps import CONDITION_FAILED
 from common.domain.stage5.trust import Trust, callers_trust, trust_of
@@ -168,12 +168,8 @@ class WorkflowOperations(TaskWriter):
         """Return the arguments that create a workflow (scripts/create_workflow.lua). Raises InvalidWorkflow."""
         trust = workflow.trust or callers_trust()
         workflow = workflow.with_trust(trust)
-        agents = self._known_agents() if any(task.on_each for task in workflow.tasks.values()) else []
-        each = select_agents(
-            workflow,
-            agents,
-            joined_agents(self._redis, self.keys) if any(task.require_all for task in workflow.tasks.values()) else (),
-        )
+        agents, joined = self._machines_for(workflow)
+        each = select_agents(workflow, agents, joined)
         members = list(expand_tasks(workflow, workflow_id, each))
         check_budget(len(members), self.run_budget)
         names = [name for group in expanded_names(workflow, each).values() for name in group]
@@ -210,8 +206,17 @@ class WorkflowOperations(TaskWriter):
             args += [member.task_id, member.digest(), len(fields), *fields]
         return args
 
-    def _known_agents(self) -> list[Agent]:
-        names = self.agents()
+    def _machines_for(self, workflow: Workflow) -> tuple[list[Agent], list[Agent]]:
+        """Return the agents that `onEach` can reach, and those that `requireAll` expects. Its project owns them."""
+        steps = workflow.tasks.values()
+        if not any(step.on_each for step in steps):
+            return [], []
+        machines, project = self.ownerships(), workflow.project or DEFAULT_PROJECT
+        joined = joined_agents(self._redis, self.keys) if any(step.require_all for step in steps) else []
+        known = self._known_agents([name for name in self.agents() if machines[name].owner == project])
+        return known, [agent for agent in joined if machines[agent.agent_id].owner == project]
+
+    def _known_agents(self, names: Sequence[str]) -> list[Agent]:
         leases, shut = self.leases(names), self.shut()
         returning = returning_agents(
             self._redis, self.keys, [name for name in names if not (leases[name] or name in shut)]

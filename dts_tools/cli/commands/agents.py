@@ -80,6 +80,8 @@ def list_agents(ctx: click.Context, as_json: bool, redis_url: str | None) -> Non
     elif found or not on_terminal():
         # Scripts read the last column as the version.
         names = (*COLUMNS, "untrusted") if on_terminal() else COLUMNS
+        if on_terminal() and len({one.get("project") for one in found}) > 1:
+            names = (*names, "project")
         print_table(names, (["" if one.get(name) is None else str(one[name]) for name in names] for one in found))
         for one in found:
             if one.get("unready"):

@@ -24,6 +24,7 @@ class BundleCache:
     """Keeps at most `size` bytes in `folder`, beside running downloads. Thread-safe.
 
     Tasks of the agent's own user can write there, so a bundle is verified each time it is unpacked.
+    Each project that is a `guest` on this machine has entries of its own.
     """
 
     def __init__(self, folder: Path, size: int) -> None:
@@ -34,9 +35,9 @@ class BundleCache:
             for left_by_earlier_boot in folder.glob(f"{_PARTIAL}*"):
                 remove(left_by_earlier_boot)
 
-    def copy(self, bundle_id: str, work_dir: Path) -> str | None:
+    def copy(self, bundle_id: str, work_dir: Path, guest: str = "") -> str | None:
         """Unpack a bundle into a new directory. Returns None if it is not cached, or damaged. Raises OSError."""
-        path = self._path(bundle_id)
+        path = self._path(bundle_id, guest)
         try:
             # Opening a named pipe would block.
             packed = open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK))  # noqa: SIM115
@@ -58,7 +59,7 @@ class BundleCache:
         with self._lock:
             return self._download_locks.setdefault(bundle_id, threading.Lock())
 
-    def add(self, bundle_id: str, pieces: Iterable[bytes], work_dir: Path) -> str:
+    def add(self, bundle_id: str, pieces: Iterable[bytes], work_dir: Path, guest: str = "") -> str:
         """Keep a bundle, and return its first copy. Raises InvalidBundle and OSError."""
         self.folder.mkdir(0o700, parents=True, exist_ok=True)
         descriptor, partial = tempfile.mkstemp(prefix=_PARTIAL, dir=self.folder)
@@ -70,8 +71,8 @@ class BundleCache:
                 copy = unpack(bundle_id, packed, work_dir)
             # The copy is complete, also if somebody has just deleted the cache.
             with suppress(OSError):
-                remove(self._path(bundle_id))
-                Path(partial).rename(self._path(bundle_id))
+                remove(self._path(bundle_id, guest))
+                Path(partial).rename(self._path(bundle_id, guest))
         finally:
             remove(partial)
         self.shrink(self._size)
@@ -90,8 +91,8 @@ class BundleCache:
             else:
                 size -= bundle_size
 
-    def _path(self, bundle_id: str) -> Path:
-        return self.folder / f"{bundle_id.removeprefix('sha256:')}.gz"
+    def _path(self, bundle_id: str, guest: str) -> Path:
+        return self.folder / ".".join(filter(None, (bundle_id.removeprefix("sha256:"), guest, "gz")))
 
 
 def _mark_used(descriptor: int) -> None:

@@ -35,7 +35,7 @@ class FilesExecutor:
             return self.executor.run(task, cancelled, output)
         download = Download(self.server, task, cancelled, output, self.clock)
         try:
-            copy = self.cache.copy(bundle_id, self.work_dir) or self._fetch(bundle_id, download)
+            copy = self.cache.copy(bundle_id, self.work_dir, task.guest) or self._fetch(bundle_id, download, task.guest)
         except DownloadCancelled:
             stopped = stopped_result(Reason(cancelled.reason), None, task.spec.timeout)
             return replace(stopped, error=f"{stopped.error}, while it waited for its files from the archive")
@@ -59,14 +59,14 @@ class FilesExecutor:
             remove(copy)
         return download.with_warning(result)
 
-    def _fetch(self, bundle_id: str, download: Download) -> str:
-        with download.holding(self.cache.download_lock(bundle_id)):
-            if copy := self.cache.copy(bundle_id, self.work_dir):
+    def _fetch(self, bundle_id: str, download: Download, guest: str) -> str:
+        with download.holding(self.cache.download_lock(bundle_id + guest)):
+            if copy := self.cache.copy(bundle_id, self.work_dir, guest):
                 return copy
             # Between two pieces, an upload may replace the bundle by one that is compressed differently.
             with suppress(InvalidBundle):
-                return self.cache.add(bundle_id, download.pieces(), self.work_dir)
-            return self.cache.add(bundle_id, download.pieces(), self.work_dir)
+                return self.cache.add(bundle_id, download.pieces(), self.work_dir, guest)
+            return self.cache.add(bundle_id, download.pieces(), self.work_dir, guest)
 
 
 def _with_copy(task: Task, copy: str) -> Task:

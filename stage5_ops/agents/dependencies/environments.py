@@ -7,7 +7,7 @@
 <uid>/cache/        uv's cache; builds lock `cache.use`, whose time is that of the cache's creation
 <uid>/home/         HOME for uv, if the user has none
 
-Tasks in sandboxes have folders of their own, <uid>-sandbox and <uid>-untrusted.
+Tasks in sandboxes have folders of their own: <uid>-sandbox, <uid>-untrusted and <uid>-guest-<project>.
 
 The agent owns all but `venv`, `tmp`, `cache` and `home`, which only the user can enter. So an agent that is root
 writes nowhere that a task can change. The finished `venv` of a project is read-only, and the agent owns it too.

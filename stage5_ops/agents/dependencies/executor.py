@@ -81,6 +81,7 @@ class DependenciesExecutor:
     def _builder(self, task: Task, context: ExecutorContext) -> Builder:
         # A build runs the code of packages, which can change the cache for all later builds.
         suffix = ("-sandbox" if task.trust.trusted else "-untrusted") if context.sandbox else ""
+        suffix = f"-guest-{task.guest}" if task.guest else suffix
         key = (context.user.uid if context.user else None, suffix)
         with self._lock:
             if key not in self._builders:

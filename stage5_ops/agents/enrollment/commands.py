@@ -59,6 +59,7 @@ def token(
     """Create a join token, and print the command to run on the new machine. The token can't be shown again.
 
     It needs the role admin at the API, or access to the data directory of `dts server` (--data), or to Redis.
+    The machine will belong to your project, or to that of --project.
 
     \b
     Examples:
@@ -207,7 +208,8 @@ def revoke(agent: str, as_json: bool, **where: Any) -> None:
 @place_options
 def label(agent: str, labels: Sequence[tuple[str, str]], remove: Sequence[str], as_json: bool, **where: Any) -> None:
     """Set and remove labels of a joined agent, and print all that it has then. The agent needs no restart, and keeps
-    the tasks that it has already. Labels also decide which secrets it gets.
+    the tasks that it has already. Labels also decide which secrets it gets. If it is lent, its guests must accept it
+    again after it has got a new label.
 
     \b
     Example:

@@ -28,9 +28,8 @@ from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.agents.enrollment.join_token_store import MAX_TOKENS, JoinTokens
 from stage5_ops.agents.enrollment.models import MAX_LABELS, LabelChange, NewJoinToken
 from stage5_ops.agents.enrollment.token_format import ID_LENGTH, JoinToken
-from stage5_ops.agents.ownership.store import unknown_project
 from stage5_ops.agents.presence.store import Presence
-from stage5_ops.base.project_refusals import only_for_server
+from stage5_ops.base.project_refusals import only_for_server, unknown_project
 from stage5_ops.base.store.leases import StoredLease, read_lease
 
 _CREATED = Audited(
@@ -147,7 +146,7 @@ class Enrollment(Operations):
             return DEFAULT_PROJECT
         project = callers_project()
         if project not in read_projects(self._store.redis, self._store.keys):
-            raise NeedsProject(unknown_project(project))
+            raise unknown_project(project)
         if token.reuse and self._store.ownerships()[token.reuse].owner != project:
             english = "a token reuses only names of its own project, and {} has no machine {}; see `dts agent list`"
             raise NeedsProject(phrase("machine.reuse", english, project, token.reuse))

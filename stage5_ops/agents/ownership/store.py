@@ -9,6 +9,7 @@ from common.domain.status import Answer
 from common.store.left_out import joined_agents
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
+from stage5_ops.base.project_refusals import unknown_project
 
 MAX_LOANS = 100
 """To how many projects one machine can be offered."""
@@ -35,12 +36,12 @@ class Machines:
     def give(self, agent: str, project: str, by: str) -> None:
         """Give a machine to a project, and end its loans. Raises Rejected."""
         if self.change(agent, "give", project, by) is Answer.NOT_FOUND:
-            raise Rejected(_unknown_machine(agent))
+            raise Rejected(unknown_machine(agent))
 
     def why_not_given(self, agent: str) -> str:
         """Return why a machine can't be given to another project now; '' if it can."""
         try:
-            return "" if self.change(agent, "check", DEFAULT_PROJECT, "").done else _unknown_machine(agent)
+            return "" if self.change(agent, "check", DEFAULT_PROJECT, "").done else unknown_machine(agent)
         except Rejected as error:
             return str(error)
 
@@ -59,18 +60,14 @@ class Machines:
                 self.change(agent, "give", DEFAULT_PROJECT, "")
 
 
-def unknown_project(project: str) -> str:
-    """Return the refusal of a project that does not exist."""
-    return phrase("machine.no-project", "there is no project {}; `dts project list` shows them", repr(project))
-
-
-def _unknown_machine(agent: str) -> str:
+def unknown_machine(agent: str) -> str:
+    """Return the refusal of a machine that does not exist, or is foreign."""
     return phrase("machine.unknown", "there is no joined agent {}; `dts agent list` shows them", repr(agent))
 
 
 def _refusals(agent: str, project: str) -> dict[str, str]:
     return {
-        "NO_PROJECT": unknown_project(project),
+        "NO_PROJECT": unknown_project(project).args[0],
         "DIRECT": phrase(
             "machine.direct",
             "{0} is a direct agent, whose tasks can reach the data of all projects. "

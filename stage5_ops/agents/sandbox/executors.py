@@ -26,7 +26,7 @@ class SandboxExecutors:
     def __init__(self, users: AgentUsers, settings: Settings) -> None:
         self._users, self._settings = users, settings
         self._programs = {context.user: find_bubblewrap(context.user) for context in users.contexts()}
-        self._made: dict[str, tuple[ExecutorContext, Mapping[str, Executor]]] = {}
+        self._made: dict[tuple[str, bool], tuple[ExecutorContext, Mapping[str, Executor]]] = {}
         self._lock = threading.Lock()
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
@@ -35,7 +35,7 @@ class SandboxExecutors:
             problem = f"the executor of the type {type_} runs in the agent, so it can't run a task in a sandbox"
             return failure(Reason.SPAWN_ERROR, f"{problem}. An admin can submit this task without `sandbox`")
         try:
-            _, executors = self._of(task.spec.user)
+            _, executors = self._of(task)
         except OSError as error:
             return machine_failure(error)
         result = executors[type_].run(task, cancelled, output)
@@ -46,14 +46,18 @@ class SandboxExecutors:
         return with_note(result, "ran in a sandbox") if reason is Reason.EXIT_CODE else result
 
     def context_of(self, task: Task) -> ExecutorContext:
-        return self._of(task.spec.user)[0]
+        return self._of(task)[0]
 
-    def _of(self, user: str) -> tuple[ExecutorContext, Mapping[str, Executor]]:
+    def _of(self, task: Task) -> tuple[ExecutorContext, Mapping[str, Executor]]:
+        user, guest = key = task.spec.user, task.trust.guest
         with self._lock:
-            if user not in self._made:
+            if key not in self._made:
                 context = self._inside(self._users.context_for(user))
-                self._made[user] = context, self._users.executors_for(user, context)
-            return self._made[user]
+                if guest:
+                    # The variables that the owner passes to its tasks are often its credentials.
+                    context = replace(context, passthrough=tuple({"USER", "LOGNAME"}.intersection(context.passthrough)))
+                self._made[key] = context, self._users.executors_for(user, context)
+            return self._made[key]
 
     def _inside(self, outside: ExecutorContext) -> ExecutorContext:
         python, uid = find_installation(outside), outside.user.uid if outside.user else os.geteuid()

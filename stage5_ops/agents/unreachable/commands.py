@@ -43,19 +43,20 @@ def lost(ctx: click.Context, /, agent: str, as_json: bool, redis_url: str | None
       4 refused: the agent is connected, or you are not an admin · 5 no server
     """
     from dts_tools.cli.connection import open_tasks
+    from stage5_ops.agents.unreachable.documents import task_count
 
     with open_tasks(ctx, redis_url) as place:
         found = _ask(place, agent, declare=False)
         if not as_json:
             _print_tasks(found)
-        if found["tasks"]:
+        if task_count(found):
             print_note(EFFECT.format(agent=agent))
-        if found["tasks"] and not given["dry_run"]:
+        if task_count(found) and not given["dry_run"]:
             if not given["yes"]:
                 advice = f"If the machine of {agent} is certainly off, add --yes."
                 confirm(f"Is the machine of {agent} certainly off?", "nothing was released.", advice)
             found = _ask(place, agent, declare=True)
-            print_note(f"{agent} is declared lost. Released tasks: {len(found['tasks'])}.")
+            print_note(f"{agent} is declared lost. Released tasks: {task_count(found)}.")
     if as_json:
         print_json(found)
 
@@ -81,7 +82,9 @@ def _ask(place: "TaskConnection", agent: str, *, declare: bool) -> Mapping[str, 
 
 
 def _print_tasks(found: Mapping[str, Any]) -> None:
-    if not found["tasks"]:
+    if guests := found.get("guestTasks"):
+        print_note(f"Tasks of guests that wait for it, and are not listed: {guests}.")
+    elif not found["tasks"]:
         print_note(f"No task waits for {found['agent']}; nothing was changed.")
         return
     rows = ([one[name] or "" for name in ("taskId", "name", "unreachableSince", "waitUntil")] for one in found["tasks"])

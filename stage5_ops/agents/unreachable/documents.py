@@ -1,5 +1,8 @@
 """The JSON objects that the operations on lost agents return, and the REST API sends. Internal."""
 
+from collections.abc import Mapping
+from typing import Any, NotRequired
+
 from typing_extensions import TypedDict
 
 
@@ -21,3 +24,10 @@ class LostAgent(TypedDict):
     connected: bool
     declared: bool
     tasks: list[WaitingTask]
+    guestTasks: NotRequired[int]
+    """How many tasks of other projects wait for it too."""
+
+
+def task_count(lost: Mapping[str, Any]) -> int:
+    """Return how many tasks wait for the agent of a LostAgent, with those of its guests."""
+    return len(lost["tasks"]) + int(lost.get("guestTasks", 0))

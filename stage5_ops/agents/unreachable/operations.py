@@ -1,5 +1,6 @@
 """The operations on agents for which tasks with `onAgentLost: wait` are waiting. Internal."""
 
+from common.domain.stage5.scope import in_scope
 from common.domain.status import Answer
 from common.domain.task import Task
 from common.process.tokens import Role
@@ -56,8 +57,12 @@ def _document(agent: str, tasks: list[Task], *, connected: bool, declared: bool)
             "cancelRequested": task.cancel_requested,
         }
         for task in tasks
+        if in_scope(task.project)
     ]
-    return {"agent": agent, "connected": connected, "declared": declared, "tasks": listed}
+    document = LostAgent(agent=agent, connected=connected, declared=declared, tasks=listed)
+    if hidden := len(tasks) - len(listed):
+        document["guestTasks"] = hidden
+    return document
 
 
 OPERATIONS = [LostAgents]

@@ -6,7 +6,7 @@ from common.domain.phrases import phrase
 from common.service.operations import retry_once, role_of
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path
-from stage5_ops.agents.unreachable.documents import LostAgent
+from stage5_ops.agents.unreachable.documents import LostAgent, task_count
 from stage5_ops.agents.unreachable.operations import LostAgents
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 
@@ -24,7 +24,7 @@ def declare_lost(visit: PageRequest) -> Response:
     found = _known(agent, retry_once(lambda: service.declare_agent_lost(agent, visit.by)))
     if found["connected"]:
         return visit.then(f"/agents/{agent}/lost", FlashMessage("lost.refused", "note", {"agent": agent}))
-    values = {"agent": agent, "n": str(len(found["tasks"]))}
+    values = {"agent": agent, "n": str(task_count(found))}
     return visit.then(f"/agents/{agent}", FlashMessage("lost.done", values=values))
 
 

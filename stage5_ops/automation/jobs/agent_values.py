@@ -6,10 +6,12 @@ from dataclasses import replace
 
 from common.domain.phrases import phrase
 from common.domain.stage5.job_run import JobRun, MayBeRun
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.timestamps import to_seconds_or_zero
 from common.domain.work import Way, Work
 from common.domain.workflows.expansion import Agent
 from common.store.left_out import EXPECTED_FOR, agent_of
+from common.store.projects import read_project_of
 from common.store.tasks import TaskStore
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.automation.jobs.documents import AllowedAgent
@@ -19,17 +21,17 @@ from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.jobs.values import Parameters, agent_labels, message_of
 
 
-def allowed_agents(store: TaskStore, parameters: Parameters) -> dict[str, list[AllowedAgent]]:
+def allowed_agents(store: TaskStore, job_id: str, parameters: Parameters) -> dict[str, list[AllowedAgent]]:
     """Return the agents that people can choose, for each parameter that takes agents."""
     wanted = agent_labels(parameters)
-    agents = sorted(_known_agents(store).items()) if wanted else []
+    agents = sorted(_known_agents(store, read_project_of(store.redis, store.keys, job_id)).items()) if wanted else []
     return {
         name: [{"agent": agent_id, "available": not agent.shut} for agent_id, agent in agents if _has(agent, labels)]
         for name, labels in wanted.items()
     }
 
 
-def agent_problems(store: TaskStore, run: JobRun | None, *, retry: bool = False) -> dict[str, str]:
+def agent_problems(store: TaskStore, run: JobRun | None, project: str, *, retry: bool = False) -> dict[str, str]:
     """Return why parameters don't take the agents that a run names.
 
     The message is the same for an unknown agent and one with other labels, because runners get it too.
@@ -37,7 +39,7 @@ def agent_problems(store: TaskStore, run: JobRun | None, *, retry: bool = False)
     """
     if not (run and run.agent_labels):
         return {}
-    agents, problems = _known_agents(store), dict[str, str]()
+    agents, problems = _known_agents(store, project or DEFAULT_PROJECT), dict[str, str]()
     for name, labels in run.agent_labels.items():
         value = run.params.get(name)
         for chosen in value if isinstance(value, list) else [value] if isinstance(value, str) else []:
@@ -52,7 +54,7 @@ def check_agents(store: TaskStore, work: Work) -> None:
     runs = [part.job_run for part in (*work.around, *work.tasks) if isinstance(part, MayBeRun) and part.job_run]
     checked = None
     for run in _with_stored_labels(store, runs) if retry else runs:
-        if run != checked and (problems := agent_problems(store, run, retry=retry)):
+        if run != checked and (problems := agent_problems(store, run, work.project, retry=retry)):
             raise work.refusal(phrase("trouble.job", "job {}: {}", repr(run.job_id), message_of(problems)))
         checked = run
 
@@ -71,8 +73,8 @@ def _has(agent: Agent, labels: Mapping[str, str]) -> bool:
     return labels.items() <= agent.labels.items()
 
 
-def _known_agents(store: TaskStore) -> dict[str, Agent]:
-    """Return the agents that are connected or expected back. A joined one has the labels that an admin gave it."""
+def _known_agents(store: TaskStore, project: str) -> dict[str, Agent]:
+    """Return a project's own agents that are connected or expected back. A joined one has its admin's labels."""
     since, shut = store.now() - EXPECTED_FOR, store.shut()
     recent = {name: last for name, last in store.seen_agents().items() if to_seconds_or_zero(last.get("at")) > since}
     agents = {name: agent_of(name, last, "gone") for name, last in recent.items()}
@@ -82,4 +84,5 @@ def _known_agents(store: TaskStore) -> dict[str, Agent]:
         agent = agents.pop(identity.agent, Agent(identity.agent, shut="gone"))
         if not identity.revoked:
             agents[identity.agent] = replace(agent, labels=identity.labels)
-    return agents
+    machines = store.ownerships()
+    return {name: agent for name, agent in agents.items() if machines[name].owner == project}

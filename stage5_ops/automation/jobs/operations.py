@@ -101,7 +101,7 @@ class StoreJobs(Operations):
         runs = [run.document() for run in RunReader(self._store, scope()).newest([job_id], whole=True)[0]]
         found = {"jobId": job_id, **_definition(stored.job), **_origin(stored), **timetable, "runs": runs}
         found.update(Names(self._store).field(job_id))
-        if agents := allowed_agents(self._store, stored.job.params):
+        if agents := allowed_agents(self._store, job_id, stored.job.params):
             found["allowedAgents"] = agents
         if stored.last_skip_json and stored.job.after:
             found["lastSkip"] = json.loads(stored.last_skip_json)
@@ -133,7 +133,7 @@ class StoreJobs(Operations):
     def check_job_draft(self, job_id: str, job: Job, admin: bool) -> dict[str, list[documents.AllowedAgent]]:
         """Check a job like `put_job`, but store nothing. Returns the agents that its parameters allow. Internal."""
         with only_checking():
-            return allowed_agents(self._store, self._checked(job_id, job, None, admin).params)
+            return allowed_agents(self._store, job_id, self._checked(job_id, job, None, admin).params)
 
     def _checked(self, job_id: str, job: Job, source: str | None, admin: bool) -> Job:
         stored = self._jobs.get(job_id)

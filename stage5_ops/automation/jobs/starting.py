@@ -12,6 +12,7 @@ from common.domain.errors import DtsError, InvalidJob, QueueFull, Rejected, Unav
 from common.domain.ids import IdGenerator
 from common.domain.phrases import phrase
 from common.domain.schedules.runs import PendingRun
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.work import Way
@@ -160,7 +161,7 @@ class JobStarter:
             return {"answer": INVALID, "problems": error.problems}
         run = run.in_project(read_project_of(self._store.redis, self._store.keys, revision.job_id))
         # The admission would refuse it too, but a form shows each problem at its field.
-        if problems := agent_problems(self._store, run.job_run):
+        if problems := agent_problems(self._store, run.job_run, run.project):
             return {"answer": INVALID, "problems": problems}
         if cause and run.job_run:
             fields = (*cause.fields, StoredRun.untrusted_params.name, " ".join(cause.untrusted))
@@ -191,7 +192,7 @@ class JobStarter:
         # The run is stored, so the call succeeds without them.
         with suppress(DtsError):
             if isinstance(run, Submission):
-                if warning := self._placing.warning(run):
+                if warning := self._placing.warning(run, run.project or DEFAULT_PROJECT):
                     started["warning"] = warning
             elif any(task.on_each for task in run.tasks.values()) and (stored := self._store.workflows([run_id])[0]):
                 started["each"] = stored.each

@@ -9,6 +9,7 @@ from common.domain.errors import DtsError, Unavailable
 from common.domain.overview import Agent
 from common.domain.phrases import phrase
 from common.domain.query import Query
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import IN_PROGRESS, Answer, Status
 from common.service.documents import task_document
 from common.service.operations import role_of
@@ -102,9 +103,19 @@ def _agents(visit: PageRequest) -> list[AgentRow]:
         joined = {}
     for name, identity in joined.items():
         one = seen.get(name) or _never_ran(name)
-        seen[name] = one | {"labels": one["labels"] or identity["labels"]}
+        seen[name] = one | {
+            "labels": one["labels"] or identity["labels"],
+            "project": identity.get("project", DEFAULT_PROJECT),
+        }
     return [
-        {**one, "identity": joined.get(name), "stopping": is_stopping(one), "problems": problems[name]}
+        {
+            "project": DEFAULT_PROJECT,
+            "guests": [],
+            **one,
+            "identity": joined.get(name),
+            "stopping": is_stopping(one),
+            "problems": problems[name],
+        }
         for name, one in seen.items()
     ]
 

@@ -16,6 +16,7 @@ MADE = (
     "bundle.action.",
     "files.all.",
     "files.why.",
+    *("loans.accept", "loans.unshare", "loans.done.", "loans.sure."),
     "files.uploading",
     "files.lost",
     "status.",

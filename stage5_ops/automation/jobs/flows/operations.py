@@ -66,7 +66,8 @@ class LeftOutMachines(Operations):
 
     def _add(self, run: StoredWorkflow, machine: str, by: str) -> bool:
         """Return False if the run has changed since it was read."""
-        lease = self._store.leases([machine])[machine] if machine in self._store.agents() else {}
+        is_own = machine in self._store.agents() and self._store.ownerships()[machine].owner == run.project
+        lease = self._store.leases([machine])[machine] if is_own else {}
         agent = agent_of(machine, lease, self._store.shut().get(machine, "") if lease else "gone")
         new = MachineTasks(self._store, run, agent, self._missed(run, agent))
         try:

@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from common.domain.formatting import json_object
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.workflows.expansion import AGENT_LABEL
 from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
@@ -67,6 +68,7 @@ def _other_agents(store: TaskStore, own: str) -> Sequence[Labels]:
     labels |= {agent.agent: dict(agent.labels) for agent in joined}
     gone = {own, *(agent.agent for agent in joined if agent.revoked)}
     gone |= {name for name, why in store.shut().items() if why == "drained"}
+    gone |= {name for name, machine in store.ownerships().items() if not machine.serves(DEFAULT_PROJECT)}
     return [labels[name] | {AGENT_LABEL: name} for name in labels.keys() - gone]
 
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.versions import STORED_BY_AGENT, fields_lacking
+from common.domain.versions import GUESTS, STORED_BY_AGENT, fields_lacking
 from stage5_ops.agents.gateway.api.limits import LANES
 from stage5_ops.base.agent_api.calls import CALLS
 from stage5_ops.base.agent_api.protocol import ERRORS, JOIN, Call
@@ -37,6 +37,6 @@ def test_the_tables_have_every_error_limit_and_feature() -> None:
     limits = re.findall(r"` \| (\d) \| ([\d,]+) \|$", PAGE, re.MULTILINE)
     assert limits == [(str(lane.at_once), f"{lane.rate:,}") for lane in LANES]
     cells = re.findall(r"^\| (`.*?`) \|", PAGE.partition("## Versions")[2], re.MULTILINE)
-    assert (
-        set(re.findall(r"`(.+?)`", " ".join(cells))) == fields_lacking({"fields": "", "joined": "1"}) - STORED_BY_AGENT
-    )
+    assert set(re.findall(r"`(.+?)`", " ".join(cells))) == fields_lacking(
+        {"fields": "", "joined": "1"}
+    ) - STORED_BY_AGENT | {GUESTS}

@@ -1,12 +1,25 @@
 """A machine has one owner, and runs only its tasks."""
 
+import json
+import re
+
 import pytest
 
+from common.clock import SystemClock
 from common.domain.errors import NeedsAdmin, NeedsProject, Rejected
 from common.domain.stage5.projects import Ownership
+from common.domain.task import TaskSpec
+from common.domain.term import Term
+from common.domain.versions import STAGE_5_FEATURES
+from common.domain.workflows.workflow import Workflow
+from common.service.documents import PlacementCheck
+from common.store.attempts import Deferral
 from common.store.leases import Leases
+from stage2_zk.scheduler.scans.pinned import PinnedTaskScan
 from stage5_ops.agents.enrollment import join_token_store
 from stage5_ops.agents.enrollment.operations import Enrollment, TooManyTokens
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.agents.gateway.rig import Agent
 from tests.stage5.agents.ownership.conftest import Teams, start
 from tests.stage5.projects import add_projects
@@ -98,3 +111,38 @@ def test_a_removed_project_leaves_no_loan_and_no_name(teams: Teams) -> None:
     teams.identities.revoke("shop1", "test")
     teams.machines.forget_project("shop")
     assert teams.store.ownerships() == {"db1": Ownership("billing")}
+
+
+def test_on_each_and_parameters_see_only_the_projects_own_machines(teams: Teams) -> None:
+    teams.machine("own", "billing")
+    teams.machine("lent", "shop", "billing")
+    teams.machine("foreign", "default").ask("release")
+    billing = teams.admin("billing")
+    flow = Workflow.parse(json.dumps({"tasks": {"a": {"content": "true", "onEach": True, "requireAll": True}}}))
+    teams.store.put_workflow("billing-all", flow.in_project("billing"), "test")
+    (run,) = teams.store.workflows(["billing-all"])
+    assert run
+    assert (run.each, run.warnings_json) == ({"a": {"agents": ["own"], "leftOut": {}}}, "")
+    teams.redis.sadd(teams.store.keys.used_features, *STAGE_5_FEATURES)
+    jobs, task = StoreJobs.on(billing), {"content": "true", "labels": {"dts.agent": {"from": "host"}}}
+    jobs.put_job("billing-fix", Job.parse(json.dumps({"params": {"host": {"type": "agent"}}, "task": task})), "test")
+    assert not re.search("lent|foreign", json.dumps(jobs.job("billing-fix")))
+    started = [jobs.run_job("billing-fix", {"host": name}, "test")["answer"] for name in ("own", "lent", "foreign")]
+    assert started == ["OK", "INVALID", "INVALID"]
+
+
+def test_the_warning_of_a_run_counts_only_the_machines_of_its_project(teams: Teams) -> None:
+    teams.machine("own", "billing")
+    teams.machine("foreign", "shop", types=["SQL"])
+    check, task = PlacementCheck(teams.service.agents, SystemClock()), TaskSpec(content="x", type="SQL")
+    assert check.warning(task, "billing").endswith("there are SHELL")
+    assert (check.warning(task, "shop"), "dts agent token" in check.warning(task, "web")) == ("", True)
+
+
+def test_a_task_pinned_to_a_foreign_machine_fails_as_for_a_missing_one(teams: Teams) -> None:
+    teams.machine("foreign", "shop")
+    for name in ("foreign", "missing"):
+        teams.submit(name, "billing", labels={"dts.agent": name})
+    teams.store.defer([Deferral(task_id, why, 60) for task_id, why in teams.placed().items()], "test", 1)
+    PinnedTaskScan(teams.store, Term("test", 1), agents=teams.live, clock=SystemClock(), patience=0).step()
+    assert teams.task("foreign").status == teams.task("missing").status == "FAILED"

@@ -39,8 +39,8 @@ class SandboxAgent(Agent):
         remove_directory(self.root)
         super().__exit__()
 
-    def start(self, content: Content, *, trusted: bool = False, **spec: Any) -> Attempt:
-        task = replace(task_of(content, **spec), trust=Trust(trusted))
+    def start(self, content: Content, *, trusted: bool = False, guest: str = "", **spec: Any) -> Attempt:
+        task = replace(task_of(content, **spec), trust=Trust(trusted, guest=bool(guest)), project=guest or "default")
         return Attempt(TrustCheck(self.scripts if task.spec.dependencies else self.users, self.policy), task)
 
 

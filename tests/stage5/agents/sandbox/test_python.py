@@ -37,15 +37,16 @@ def test_a_function_gets_a_new_python_and_only_the_modules_of_the_agents_directo
 
 
 @pytest.mark.long
-def test_untrusted_scripts_share_no_environment_with_trusted_ones(tmp_path: Path, public: Path) -> None:
+def test_untrusted_scripts_share_no_environment_with_trusted_ones_or_guests(tmp_path: Path, public: Path) -> None:
     add_wheel(public, "greeting")
     text = script("greeting", code="import greeting, os, sys; print(sys.prefix, os.access(sys.prefix, os.W_OK))")
     seen = []
     with SandboxAgent(tmp_path, environ=settings_for(public)) as agent:
-        for kind in ({}, {"trusted": True, "sandbox": True}, {"trusted": True}):
+        for kind in ({}, {"trusted": True, "sandbox": True}, {"trusted": True}, {"guest": "shop"}):
             venv, writable = agent.output(text, type="PYTHON", dependencies="inline", **kind).split()[-2:]
             seen.append((Path(venv).parents[1].name, writable))
-        assert len(list(agent.root.glob("*/cache"))) == 3
+        assert len(list(agent.root.glob("*/cache"))) == 4
+    assert seen.pop() == ("65534-guest-shop", "False")
     assert seen == [("65534-untrusted", "False"), ("65534-sandbox", "False"), ("65534", "True")]
 
 

@@ -1,0 +1,143 @@
+"""The operations that give a machine away, and that make and end loans. Internal."""
+
+from typing import NamedTuple
+
+from typing_extensions import TypedDict
+
+from common.domain.errors import NeedsProject, Rejected
+from common.domain.phrases import phrase
+from common.domain.stage5.projects import PROJECT_ID
+from common.domain.stage5.scope import callers_project, in_scope, scope
+from common.domain.status import Answer
+from common.domain.versions import takes_guests
+from common.process.tokens import Role
+from common.service.audit import Audited
+from common.service.codecs import Codec
+from common.service.operations import From, Operations, changes, reads
+from common.service.tasks import TaskService
+from common.store.left_out import joined_agents
+from common.store.projects import read_projects
+from stage5_ops.agents.ownership.store import Change, Machines, unknown_machine
+from stage5_ops.base.project_refusals import unknown_project
+
+_AGENT = "POST /api/v1/agents/{agent}"
+
+
+class Loan(TypedDict):
+    """A machine that is offered or lent to a project. `takesGuests` is null while it is not connected."""
+
+    agent: str
+    owner: str
+    guest: str
+    accepted: bool
+    labels: dict[str, str]
+    takesGuests: bool | None
+
+
+class Changed(NamedTuple):
+    """OK or SAME with the new owner or the guest; NOT_FOUND; or CONFLICT with a `refusal`."""
+
+    answer: Answer
+    project: str = ""
+    refusal: str = ""
+
+
+_CHANGED = Codec(list, lambda payload: Changed(Answer(payload[0]), *payload[1:]))
+
+
+def _audited(verb: str) -> Audited:
+    return Audited(verb, changed=lambda agent, result: [agent, result.project] if result.answer is Answer.OK else [])
+
+
+class MachineOwners(Operations):
+    """The operations on the owners and guests of machines."""
+
+    @reads(Role.VIEWER, "GET /api/v1/loans", project=From.SCOPE)
+    def list_loans(self) -> list[Loan]:
+        """List the machines that your projects have offered or lent, and those that are offered or lent to them."""
+        machines = self._store.ownerships()
+        loans = [
+            (agent, machine, guest)
+            for agent in joined_agents(self._store.redis, self._store.keys)
+            if (machine := machines.get(agent.agent_id))
+            for guest in sorted(machine.guests + machine.offered)
+            if in_scope(machine.owner) or in_scope(guest)
+        ]
+        leases = self._store.leases(agent.agent_id for agent, _, _ in loans)
+        return [
+            {
+                "agent": agent.agent_id,
+                "owner": machine.owner,
+                "guest": guest,
+                "accepted": guest in machine.guests,
+                "labels": dict(agent.labels),
+                "takesGuests": takes_guests(leases[agent.agent_id]) if leases[agent.agent_id] else None,
+            }
+            for agent, machine, guest in loans
+        ]
+
+    @changes(_audited("agent.give"), Role.ADMIN, f"{_AGENT}/give", project=From.SERVER, result=_CHANGED)
+    def give_agent(self, agent: str, project: str, by: str) -> Changed:
+        """Give a joined machine without tasks to another project. Its loans end. Only for admins of the server."""
+        return self._change(agent, "give", project, by)
+
+    @changes(_audited("agent.share"), Role.ADMIN, f"{_AGENT}/share", project=From.AGENT, result=_CHANGED)
+    def share_agent(self, agent: str, project: str, by: str) -> Changed:
+        """Offer a machine to another project, whose admin must accept the loan."""
+        # A team must not learn which other projects exist, so it can make an offer to any valid id.
+        if scope() is None and project not in read_projects(self._store.redis, self._store.keys):
+            return Changed(Answer.CONFLICT, refusal=unknown_project(project).args[0])
+        return self._change(agent, "offer", project, by)
+
+    @changes(_audited("agent.accept"), Role.ADMIN, f"{_AGENT}/accept", project=From.SCOPE, result=_CHANGED)
+    def accept_agent(self, agent: str, project: str, by: str) -> Changed:
+        """Accept a loan. The machine's owner can then read and change all that runs there, also secrets."""
+        guest = project or callers_project()
+        return self._change(agent, "accept", guest, by) if in_scope(guest) else Changed(Answer.NOT_FOUND)
+
+    @changes(
+        _audited("agent.unshare"),
+        Role.ADMIN,
+        f"{_AGENT}/unshare",
+        project=From.SCOPE,
+        result=_CHANGED,
+        repeatable=False,
+    )
+    def unshare_agent(self, agent: str, project: str, by: str) -> Changed:
+        """End a loan or an offer, as its owner or its guest. Tasks that run there already continue."""
+        machine = self._store.ownerships()[agent]
+        guests = [guest for guest in machine.guests + machine.offered if in_scope(machine.owner) or in_scope(guest)]
+        if not project and guests[1:]:
+            english = "the machine has loans to {}; choose one with --with, or with the field `project`"
+            raise NeedsProject(phrase("machine.which", english, ", ".join(sorted(guests))))
+        guest = project or next(iter(guests), "")
+        return self._change(agent, "end", guest, by) if guest in guests else Changed(Answer.NOT_FOUND)
+
+    def _change(self, agent: str, change: Change, project: str, by: str) -> Changed:
+        if not PROJECT_ID.fullmatch(project):
+            return Changed(Answer.CONFLICT, refusal=unknown_project(repr(project[:64])).args[0])
+        try:
+            return Changed(Machines(self._store).change(agent, change, project, by), project)
+        except Rejected as error:
+            return Changed(Answer.CONFLICT, refusal=error.args[0])
+
+
+OPERATIONS = [MachineOwners]
+VERBS = {
+    "give": MachineOwners.give_agent,
+    "share": MachineOwners.share_agent,
+    "accept": MachineOwners.accept_agent,
+    "unshare": MachineOwners.unshare_agent,
+}
+"""The operation for each route, page and command."""
+
+
+def change_machine(service: TaskService, verb: str, agent: str, project: str, by: str) -> Changed:
+    """Call one of the VERBS. Here, NOT_FOUND has a `refusal` too."""
+    changed: Changed = getattr(service, VERBS[verb].__name__)(agent, project, by)
+    if changed.answer is not Answer.NOT_FOUND:
+        return changed
+    english = "there is no such loan of {}; `dts agent loans` lists them, and --project chooses your project"
+    return changed._replace(
+        refusal=unknown_machine(agent) if verb in ("give", "share") else phrase("machine.no-loan", english, repr(agent))
+    )

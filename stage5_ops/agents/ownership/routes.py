@@ -1,0 +1,73 @@
+"""Gifts and loans of machines in the REST API."""
+
+from pydantic import Field
+
+from common.domain.status import Answer
+from common.service.operations import operation_of
+from stage4_api.api.operation_routes import plain_route, route_for
+from stage4_api.api.problems import INVALID_BODY, MACHINE_REFUSED, NOT_FOUND, Problem
+from stage4_api.api.requests import json_body
+from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec, Route
+from stage5_ops.agents.enrollment.models import AGENT_ID
+from stage5_ops.agents.ownership.operations import VERBS, Changed, Loan, MachineOwners, change_machine
+
+
+class LoanList(ApiModel):
+    """The loans and offers, sorted by machine and guest."""
+
+    loans: list[Loan]
+
+
+class MachineTarget(ApiModel):
+    """The project that gets a machine."""
+
+    project: str = Field(min_length=1)
+
+
+class LoanChoice(ApiModel):
+    """The guest of a loan. You can leave it out if only one is possible."""
+
+    project: str = ""
+
+
+class ChangedMachine(ApiModel):
+    """A machine, and its new owner or the guest of the loan."""
+
+    agent: str
+    project: str
+
+
+def project_or_problem(changed: Changed) -> str:
+    """Return the new owner or the guest. Raises Problem for a refusal."""
+    if changed.refusal:
+        raise Problem(NOT_FOUND if changed.answer is Answer.NOT_FOUND else MACHINE_REFUSED, changed.refusal)
+    return changed.project
+
+
+def _route(verb: str, body: type[ApiModel]) -> Route:
+    def handle(context: Context, request: Request) -> Reply:
+        agent = request.path["agent"]
+        changed = change_machine(context.service, verb, agent, request.body.project, request.by)
+        return Reply({"agent": agent, "project": project_or_problem(changed)})
+
+    return route_for(
+        VERBS[verb],
+        handle,
+        {200: ResponseSpec("It is changed.", ChangedMachine)},
+        body=json_body(body, 4096, optional=body is LoanChoice),
+        problems=(INVALID_BODY, MACHINE_REFUSED, NOT_FOUND),
+        ids={"agent": (AGENT_ID, "joined agent")},
+        named=f"{verb}Agent",
+        about=operation_of(VERBS[verb]).about,
+    )
+
+
+ROUTES = [
+    plain_route(
+        MachineOwners.list_loans, ResponseSpec("The loans.", LoanList), lambda loans, _: {"loans": loans}, tag="agents"
+    ),
+    _route("give", MachineTarget),
+    _route("share", MachineTarget),
+    _route("accept", LoanChoice),
+    _route("unshare", LoanChoice),
+]

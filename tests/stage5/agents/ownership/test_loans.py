@@ -1,0 +1,96 @@
+"""An owner lends a machine, and a guest accepts it."""
+
+from typing import Any
+
+import pytest
+
+from common.domain.errors import NeedsAdmin, NeedsProject
+from common.domain.stage5.projects import Ownership
+from common.domain.versions import WAIT
+from stage5_ops.agents.enrollment.operations import Enrollment
+from stage5_ops.agents.ownership.operations import MachineOwners, change_machine
+from stage5_ops.agents.unreachable.operations import LostAgents
+from tests.stage5.agents.ownership.conftest import Teams, start
+
+
+def ask(teams: Teams, who: str, verb: str, project: str = "", agent: str = "build1") -> str:
+    changed = change_machine(teams.admin(who), verb, agent, project, "test")
+    return changed.refusal.replace(agent, "ID") or changed.answer
+
+
+def test_a_guest_runs_in_the_sandbox_once_both_sides_have_agreed(teams: Teams) -> None:
+    build1 = teams.machine("build1", "billing")
+    teams.submit("a", "shop")
+    assert "no such loan" in ask(teams, "shop", "accept")
+    assert [ask(teams, "billing", "share", "shop") for _ in range(2)] == ["OK", "SAME"]
+    assert "no such loan" in ask(teams, "billing", "accept", "shop")
+    assert ("no connected machine" in teams.placed()["a"], teams.assign("a", build1)) == (True, "SHUT")
+    assert ask(teams, "shop", "accept") == "OK"
+    assert (teams.placed(), teams.assign("a", build1)) == ({"a": "build1"}, "OK")
+    task = start(build1, "a")["task"]
+    assert (task["guest"], task["trusted"], task["sandbox"]) == ("shop", False, True)
+    # Later steps get its results, wherever it has run.
+    assert teams.task("a").trusted
+    teams.submit("root", "shop", user="root")
+    assert "a guest can't choose its user" in teams.placed()["root"]
+
+
+@pytest.mark.parametrize("info", [{"fields": ["sandbox"]}, {"untrusted": "refuse"}])
+def test_an_old_or_unwilling_agent_takes_no_guests(teams: Teams, info: dict[str, Any]) -> None:
+    teams.machine("build1", "billing", "shop", **info)
+    teams.submit("own", "billing")
+    teams.submit("guest", "shop")
+    placed = teams.placed()
+    assert (placed["own"], "takes no guests" in placed["guest"]) == ("build1", True)
+    assert [loan["takesGuests"] for loan in MachineOwners.on(teams.service).list_loans()] == [False]
+
+
+@pytest.mark.parametrize("who", ["billing", "shop"])
+def test_after_a_loan_running_tasks_finish_and_assigned_ones_return(teams: Teams, who: str) -> None:
+    build1, own = teams.machine("build1", "billing", "shop"), teams.machine("own", "shop")
+    running = build1.running("running", project="shop")
+    build1.assigned("assigned", project="shop", limits={"db": 1})
+    assert ask(teams, who, "unshare") == "OK"
+    grant = start(build1, "assigned")
+    assert (grant["answer"], grant.get("task"), teams.placed()) == ("STALE_STATE", None, {"assigned": "own"})
+    assert teams.assign("assigned", own) == "OK"
+    assert start(build1, "running")["task"]["sandbox"]
+    assert (build1.end(running), teams.store.held(["build1"])) == ("OK", [0])
+
+
+def test_a_guest_sees_no_other_guest_and_cannot_manage_the_machine(teams: Teams) -> None:
+    teams.machine("build1", "billing", "shop", "web")
+    teams.machine("db1", "billing")
+    shop = teams.admin("shop")
+    assert [(one["agent"], one["project"], one["guests"]) for one in shop.agents()] == [("build1", "billing", ["shop"])]
+    assert [agent["agent"] for agent in Enrollment.on(shop).list_joined_agents()] == ["build1"]
+    assert [loan["guest"] for loan in MachineOwners.on(shop).list_loans()] == ["shop"]
+    assert ask(teams, "shop", "unshare", "web") == ask(teams, "shop", "unshare", "nobody") != "OK"
+    for verb in ("share", "accept", "unshare"):
+        assert ask(teams, "shop", verb, "shop", "db1") == ask(teams, "shop", verb, "shop", "missing")
+    for who, verb in (("shop", "share"), ("billing", "give")):
+        with pytest.raises(NeedsAdmin):
+            ask(teams, who, verb, "web")
+    with pytest.raises(NeedsProject, match="shop, web; choose one"):
+        ask(teams, "billing", "unshare")
+    assert ask(teams, "billing", "share", "nobody") == "OK"
+    assert "no project nobody" in ask(teams, "default", "share", "nobody")
+
+
+def test_guests_must_accept_new_labels(teams: Teams) -> None:
+    teams.machine("build1", "billing", "shop")
+    label = Enrollment.on(teams.admin("billing")).label_agent
+    label("build1", {"remove": ["role"]}, "test")
+    assert teams.store.ownerships()["build1"] == Ownership("billing", guests=("shop",))
+    label("build1", {"labels": {"role": "payments"}}, "test")
+    assert teams.store.ownerships()["build1"] == Ownership("billing", offered=("shop",))
+
+
+def test_the_owner_releases_the_tasks_of_guests_without_seeing_them(teams: Teams) -> None:
+    teams.redis.sadd(teams.store.keys.used_features, WAIT)
+    teams.machine("build1", "billing", "shop").running("hidden", project="shop", on_agent_lost="wait")
+    teams.redis.delete(teams.store.keys.agent("build1"))
+    with pytest.raises(NeedsAdmin):
+        LostAgents.on(teams.admin("shop")).declare_agent_lost("build1", "test")
+    lost = LostAgents.on(teams.admin("billing")).declare_agent_lost("build1", "test")
+    assert lost == {"agent": "build1", "connected": False, "declared": True, "tasks": [], "guestTasks": 1}
