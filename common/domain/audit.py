@@ -30,3 +30,5 @@ class AuditEntry:
     """What was refused: method and path."""
     count: int = 1
     """How many equal refusals this entry stands for."""
+    projects: tuple[str, ...] = ()
+    """Stage 5: the projects whose admins may read it. Where it can, the store takes them from what was changed."""

@@ -78,4 +78,5 @@ class AuditRecorder:
 def audit_entry(verb: str, ids: Sequence[str], by: str) -> AuditEntry:
     """Return the entry for a change by the current caller."""
     who = caller.get()
-    return AuditEntry(verb, ids, f"{by}/{who.user}" if who.user else by, who.address, request.get())
+    projects = tuple(who.scope) if who.scope and len(who.scope) == 1 else ()
+    return AuditEntry(verb, ids, f"{by}/{who.user}" if who.user else by, who.address, request.get(), projects=projects)

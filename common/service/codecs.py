@@ -102,4 +102,8 @@ SCHEDULE = Codec(_schedule, Schedule.of)
 SCHEDULES = many(Codec(lambda pair: [pair[0], _schedule(pair[1])], lambda pair: (pair[0], Schedule.of(pair[1]))))
 WORKFLOW = Codec(lambda one: one.document() | ({"project": one.project} if one.project else {}), Workflow.of)
 AUDIT_QUERY = Codec(asdict, lambda payload: AuditQuery(**payload))
-AUDIT_ENTRY = Codec(asdict, lambda payload: AuditEntry(**payload))
+# Older task-managers would refuse `projects`, and newer ones look them up.
+AUDIT_ENTRY = Codec(
+    lambda entry: {name: value for name, value in asdict(entry).items() if name != "projects"},
+    lambda payload: AuditEntry(**payload),
+)

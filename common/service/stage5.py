@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, cast
 
 from redis import Redis
 
+from common.domain.audit import AuditQuery
 from common.domain.errors import DtsError
 from common.domain.overview import ExpiringCalendar, Overview, UnreachableAgent
 from common.domain.schedules.runs import PendingRun
@@ -99,6 +100,8 @@ SLOT_HOLDERS = Hook[Callable[[TaskStore, str], str]]("slot_holders")
 """Returns which runs fill the agents that a task waits for, or ''."""
 BUNDLES = Hook[Any]("bundles")
 """The operations on bundles, for commands that work without an API."""
+AUDIT_PAGE = Hook[Callable[[TaskStore, Collection[str], AuditQuery, int, str], tuple[list[Any], str]]]("audit_page")
+"""Returns a page of the audit log for some projects."""
 _Warn = Callable[[str], object]
 COMMAND_STORE = Hook[Callable[[TaskStore, Settings, _Warn], AbstractContextManager[TaskStore]]]("command_store")
 

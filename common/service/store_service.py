@@ -125,7 +125,7 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
     @reads(
         Role.ADMIN,
         "GET /api/v1/audit",
-        project=From.SERVER,
+        project=From.SCOPE,
         rpc="audit",
         forms={"query": codecs.AUDIT_QUERY},
         result=codecs.TUPLE,
@@ -135,6 +135,8 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
 
         A page can be shorter and still be followed by others. Raises InvalidTask for an invalid time or cursor.
         """
+        if (projects := scope()) is not None:
+            return stage5.AUDIT_PAGE.target(self._store, projects, query, limit, cursor)
         return self._store.audit_page(query, limit, cursor)
 
     @changes(None, None, forms={"entries": many(codecs.AUDIT_ENTRY)})

@@ -1,20 +1,27 @@
 """The audit log: one stream of changes and refusals, trimmed by time and size."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
+
+from redis import Redis
 
 from common.domain.audit import AuditEntry, AuditQuery
 from common.domain.errors import InvalidTask
 from common.domain.phrases import phrase
 from common.domain.timestamps import from_ms, to_ms
+from common.process.plugins import Hook
 from common.store.clock import ClockOperations
+from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 
 Document = dict[str, Any]
 BATCH_SIZE = 1000
 """How many entries one request to Redis reads."""
+PROJECT_BATCH = 100
+"""The same for a project, whose entries are read by their ids."""
 MAX_SCANNED = 20_000
 """How many entries one call of `audit_page` reads at most."""
+_WITH_PROJECTS = Hook[Callable[[Redis, Keys, Sequence[AuditEntry]], list[AuditEntry]]]("audit_projects")
 
 
 class AuditLog(ClockOperations):
@@ -22,33 +29,58 @@ class AuditLog(ClockOperations):
 
     def audit(self, entries: Sequence[AuditEntry]) -> None:
         """Add entries to the log."""
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for entry in entries:
-                pipe.xadd(self.keys.audit, _fields(entry))
-            pipe.execute()
+        if entries and not self._add_entries(entries, looked_up=False):
+            self._add_entries(_WITH_PROJECTS.target(self._redis, self.keys, entries), looked_up=True)
 
-    def audit_page(self, query: AuditQuery, limit: int = 50, cursor: str = "") -> tuple[list[Document], str]:
+    def _add_entries(self, entries: Sequence[AuditEntry], *, looked_up: bool) -> bool:
+        arguments: list[str | int] = ["1" if looked_up else ""]
+        for entry in entries:
+            projects = " ".join(entry.projects) if looked_up else ""
+            fields = [part for pair in _fields(entry, projects).items() for part in pair]
+            arguments += [projects, len(fields), *fields]
+        return bool(self._scripts.call("audit", "", [self.keys.audit, self.keys.projects], arguments))
+
+    def audit_page(
+        self, query: AuditQuery, limit: int = 50, cursor: str = "", project: str = ""
+    ) -> tuple[list[Document], str]:
         """Return up to `limit` entries, newest first, and the next cursor ('' after the last).
 
         A page can have fewer entries than `limit`, or none, and still be followed by others, because each call reads a
-        limited number of entries. Raises InvalidTask for an invalid time or cursor.
+        limited number of entries. Raises InvalidTask for an invalid time or cursor. `project` is for stage 5.
         """
         first = str(bound_ms(query.since)) if query.since else "-"
         last = f"({bound_ms(query.until)}" if query.until else "+"
         last = f"({checked_cursor(cursor)}" if cursor else last
         found: list[Document] = []
+        size = PROJECT_BATCH if project else BATCH_SIZE
         for _ in range(MAX_SCANNED // BATCH_SIZE):
             with redis_errors():
-                rows: Any = self._redis.xrevrange(self.keys.audit, last, first, count=BATCH_SIZE)
+                rows = self._audit_rows(project, last, first, size)
             for entry_id, fields in rows:
                 last = f"({entry_id}"
                 if _matches(query, fields):
                     found.append(entry_document(entry_id, fields))
                 if len(found) == limit:
                     return found, str(entry_id)
-            if len(rows) < BATCH_SIZE:
+            if len(rows) < size:
                 return found, ""
         return found, last[1:]
+
+    def _audit_rows(self, project: str, last: str, first: str, count: int) -> Any:
+        log = self.keys.audit
+        if not project:
+            return self._redis.xrevrange(log, last, first, count=count)
+        indexed: Any = self._redis.xrevrange(self.keys.of_project(project, log), last, first, count=count)
+        with self._redis.pipeline(transaction=False) as pipe:
+            for entry_id, _ in indexed:
+                pipe.xrange(log, entry_id, entry_id)
+            # The oldest ones may have been trimmed.
+            return [row for rows in pipe.execute() for row in rows]
+
+    def drop_audit_index(self, project: str) -> None:
+        """Stage 5: delete the index of a removed project. Its entries stay in the log."""
+        with redis_errors():
+            self._redis.delete(self.keys.of_project(project, self.keys.audit))
 
     def trim_audit(self) -> int:
         """Delete entries that exceed the log's retention or size. Returns how many were deleted.
@@ -64,7 +96,7 @@ class AuditLog(ClockOperations):
             return int(gone) + int(self._redis.xtrim(self.keys.audit, self._limits.audit_entries, approximate=True))
 
 
-def _fields(entry: AuditEntry) -> dict[Any, Any]:
+def _fields(entry: AuditEntry, projects: str) -> dict[Any, Any]:
     """Return the fields of an entry in the stream.
 
     All entries for changes have the same fields, so that Redis stores their names only once.
@@ -76,7 +108,7 @@ def _fields(entry: AuditEntry) -> dict[Any, Any]:
         "address": entry.address,
         "request": entry.request_id,
     }
-    rest = {"at": entry.at, "problem": entry.problem, "tried": entry.tried}
+    rest = {"at": entry.at, "problem": entry.problem, "tried": entry.tried, "projects": projects}
     count = {"count": entry.count} if entry.count > 1 else {}
     return {**usual, **{name: value for name, value in rest.items() if value}, **count}
 
@@ -96,6 +128,7 @@ def entry_document(entry_id: str, fields: Mapping[str, str]) -> Document:
         "problem": fields.get("problem") or None,
         "tried": fields.get("tried") or None,
         "count": int(fields.get("count", "1")),
+        "project": fields.get("projects", "").partition(" ")[0] or None,
     }
 
 

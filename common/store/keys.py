@@ -39,11 +39,9 @@
     projects:all               hash     project -> JSON with its receiver and quotas
     project:<id>:tasks:<index> zset     a project's part of tasks:<STATUS> or tasks:all; the project default has none
     project:<id>:workflows:all zset     the same for workflows:all
-<<<<<<< HEAD
     projects:lanes             hash     project -> the number of its range of scores in queue:pending
-=======
     project:<id>:figures       hash     a project's part of figures, without the minutes in which it had no tasks
->>>>>>> 062fdc63 (Keep lists, counts and searches to their projects)
+    project:<id>:audit         stream   the ids of a project's entries in the audit log
     agents:projects            hash     agent -> JSON with its owner and guests, unless only the project default uses it
     agents:joined              hash     joined agent -> the hash of its credential; no direct agent can have its name
     agents:drained             set      ids of drained agents

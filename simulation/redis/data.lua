@@ -731,7 +731,7 @@ return function()
   end
   function commands.XRANGE(key, after)
     local stream, entries = db[key] or { count = 0 }, {}
-    for number = tonumber(after:match('%d+$')) + 1, stream.count do
+    for number = tonumber(after:match('%d+$') or 0) + 1, stream.count do
       entries[#entries + 1] = { '0-' .. number, stream[number] }
     end
     return entries

@@ -117,10 +117,11 @@ class AccessControl:
         """Return the roles of the valid tokens in the file, and of the groups that can log in."""
         return self._tokens.roles() | (self.logins.roles() if self.logins else set())
 
-    def configured_grants(self) -> list[tuple[str, str, Grant]]:
-        """Internal. Return "token" or "group", the name and the grant of each of those tokens and groups."""
-        tokens = [("token", token.name, Grant(token.role)) for token in self._tokens.valid()]
-        return tokens + [("group", *group) for group in (self.logins.groups() if self.logins else {}).items()]
+    def configured_grants(self) -> dict[tuple[str, str], Grant]:
+        """Internal. Return the grants of those tokens and groups, by "token" or "group" and their name."""
+        tokens = {("token", token.name): Grant(token.role) for token in self._tokens.valid()}
+        groups = self.logins.groups() if self.logins else {}
+        return tokens | {("group", name): grant for name, grant in groups.items()}
 
     def check_caller(self, headers: Headers) -> None:
         """Refuse requests that a foreign web page sends through a browser on this machine. Call it if the API is

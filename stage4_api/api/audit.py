@@ -53,6 +53,8 @@ class AuditEntry(ApiModel):
     """The method and path of a refused request."""
     count: int
     """How many equal refusals the entry stands for."""
+    project: str | None = None
+    """The project of what was changed; null for the project default and for the server."""
 
 
 class AuditPage(ApiModel):

@@ -1,11 +1,13 @@
 """Tells admins where the tasks of operators can reach more than their role allows (DTS_UNTRUSTED=run). Internal."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol, TypedDict, cast
 
 from common.domain.errors import DtsError
 from common.domain.overview import Agent
 from common.domain.phrases import in_sequence, phrase
+from common.domain.rights import EVERYWHERE, Grant
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.trust import RUN
 from common.domain.workflows.expansion import AGENT_LABEL
 from common.process.tokens import Role
@@ -19,6 +21,7 @@ class _Lists(Protocol):
     """The operations that it reads. Their plug-ins import this module."""
 
     def agents(self) -> Sequence[Agent]: ...
+    def projects(self) -> Sequence[Mapping[str, Any]]: ...
     def list_tokens(self) -> Sequence[Mapping[str, Any]]: ...
     def list_secrets(self) -> Mapping[str, Any]: ...
     def list_joined_agents(self) -> Sequence[Mapping[str, Any]]: ...
@@ -41,24 +44,29 @@ class ExposureWarning(TypedDict, total=False):
     warning: str
 
 
-def find_exposure(service: TaskService, roles: Iterable[Role]) -> Exposure | None:
+def find_exposure(service: TaskService, grants: Iterable[Grant], projects: Collection[str] = ()) -> Exposure | None:
     """Return what only admins should see; None if there are no operators, or they can reach nothing.
 
-    `roles` are those that exist besides the tokens in the store. Also None if the store can't be read: a warning must
-    not make a request fail.
+    `grants` are those that exist besides the tokens in the store. Also None if the store can't be read: a warning must
+    not make a request fail. With `projects`, only their machines count.
     """
     lists = cast(_Lists, service)
     try:
         agents = [agent for agent in lists.agents() if agent.get("untrusted") == RUN]
-        if not (agents and (Role.OPERATOR in roles or _has_operator(lists.list_tokens()))):
+        if not projects and any(agent.get("guests") for agent in agents):
+            # A borrowed machine is listed too, but the tasks of guests always run in its sandbox.
+            projects = [project["projectId"] for project in lists.projects()]
+        agents = [agent for agent in agents if not projects or _owner(agent) in projects]
+        places = _with_operators(grants, lists.list_tokens()) if agents else set()
+        if not (agents := [agent for agent in agents if places & {EVERYWHERE, _owner(agent)}]):
             return None
         secrets, joined = lists.list_secrets()["secrets"], lists.list_joined_agents()
     except DtsError:
         return None
     local = {identity["agent"]: identity.get("sharesUser") for identity in joined if identity["local"]}
     # Operators can read a secret for any task anyway.
-    limits = [secret["labels"] for secret in secrets if secret["jobs"] and not secret["anyTask"]]
-    with_secrets = [agent for agent in agents if any(_has_labels(agent, labels) for labels in limits)]
+    guarded = [secret for secret in secrets if secret["jobs"] and not secret["anyTask"]]
+    with_secrets = [agent for agent in agents if any(_can_get(agent, secret) for secret in guarded)]
     servers = [one for one in agents if one["agent"] in local and (local[one["agent"]] or "root" in one["users"])]
     problems = []
     if servers:
@@ -78,17 +86,24 @@ def find_exposure(service: TaskService, roles: Iterable[Role]) -> Exposure | Non
     return Exposure(in_sequence(problems), advice) if problems else None
 
 
-def exposure_warning(service: TaskService, roles: Iterable[Role]) -> ExposureWarning:
+def exposure_warning(service: TaskService, grants: Iterable[Grant], projects: Collection[str] = ()) -> ExposureWarning:
     """Return the field `warning` for an answer to an admin, or no field."""
-    return {"warning": found.warning} if (found := find_exposure(service, roles)) else {}
+    return {"warning": found.warning} if (found := find_exposure(service, grants, projects)) else {}
 
 
-def _has_operator(tokens: Iterable[Mapping[str, Any]]) -> bool:
-    return any(token["role"] == Role.OPERATOR and not token["expired"] for token in tokens)
+def _with_operators(grants: Iterable[Grant], tokens: Iterable[Mapping[str, Any]]) -> set[str]:
+    operators = [token for token in tokens if token["role"] == Role.OPERATOR and not token["expired"]]
+    places = {project for token in operators for project in token.get("projects") or [EVERYWHERE]}
+    return places | {grant.project for grant in grants if grant.role is Role.OPERATOR}
 
 
-def _has_labels(agent: Agent, labels: Mapping[str, str]) -> bool:
-    return labels.items() <= {**(agent["labels"] or {}), AGENT_LABEL: agent["agent"]}.items()
+def _owner(document: Mapping[str, Any]) -> str:
+    return document.get("project") or DEFAULT_PROJECT
+
+
+def _can_get(agent: Agent, secret: Mapping[str, Any]) -> bool:
+    labels = {**(agent["labels"] or {}), AGENT_LABEL: agent["agent"]}
+    return _owner(secret) == _owner(agent) and secret["labels"].items() <= labels.items()
 
 
 def _names(agents: Sequence[Agent]) -> str:

@@ -7,7 +7,6 @@ from common.domain.rights import EVERYWHERE
 from common.service.audit import AuditRecorder, audit_entry
 from common.service.tasks import TaskService
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.access.tokens.operations import REVOKED, StoreTokens
 from stage5_ops.access.tokens.store import IN_PROJECTS, TokenStore
 
@@ -33,9 +32,9 @@ def members(service: TaskService, project: str, access: "AccessControl") -> list
         for token in StoreTokens.on(service).list_tokens()
         if token["role"] and not token["expired"] and project in (token.get("projects") or [EVERYWHERE])
     ]
-    configured = access.configured_grants()
+    configured = access.configured_grants().items()
     return stored + [
-        Member(kind, name, str(grant.role)) for kind, name, grant in configured if grant.project == project
+        Member(kind, name, str(grant.role)) for (kind, name), grant in configured if grant.project == project
     ]
 
 
@@ -49,6 +48,5 @@ def forget_project(store: TaskStore, project: str, by: str) -> list[str]:
     for record in left:
         tokens.revoke(record["name"], record["digest"], by)
     AuditRecorder(store, SystemClock()).record([audit_entry(REVOKED, [record["name"]], by) for record in left])
-    with redis_errors():
-        store.redis.delete(store.keys.of_project(project, store.keys.audit))
+    store.drop_audit_index(project)
     return [record["name"] for record in left]

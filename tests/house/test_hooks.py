@@ -5,6 +5,7 @@ from typing import TypeVar
 from common.process.plugins import Hook, installed_entry_points
 from common.service import stage5
 from common.service.operations import operations_of
+from common.store import audit
 from dts_tools.course import sandboxed
 from dts_tools.doctor.history import archived
 from stage4_api.api import access
@@ -23,6 +24,7 @@ from stage5_ops.history.archive.command_store import command_store
 from stage5_ops.history.archive.history_records import open_records
 from stage5_ops.history.bundles.operations import Bundles
 from stage5_ops.system.confinement.access import Rules
+from stage5_ops.system.confinement.audit import page_of_projects, with_projects
 from stage5_ops.system.problems.finding.holders import slot_holders
 from stage5_ops.system.problems.store import stuck_ids
 
@@ -46,6 +48,8 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(stage5.BUNDLES, Bundles),
         _loaded(stage5.COMMAND_STORE, command_store),
         _loaded(access._STORED_TOKENS, TokenCache),
+        _loaded(audit._WITH_PROJECTS, with_projects),
+        _loaded(stage5.AUDIT_PAGE, page_of_projects),
         _loaded(access._LOGINS, create_logins),
         _loaded(access._RUNNER_RULES, Rules),
         _loaded(archived._OPEN_RECORDS, open_records),

@@ -18,7 +18,9 @@ from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 from common.transports.redis.replication import ReplicatedClient, run_script
 
-READING = frozenset({"leader", "summaries", "outline", "inspect", "in_projects", "members", "watch", "at_quota"})
+READING = frozenset(
+    {"leader", "summaries", "outline", "inspect", "in_projects", "members", "watch", "at_quota", "audit"}
+)
 """Scripts that write nothing that a replica must have."""
 
 SHARED = {

@@ -59,7 +59,7 @@ def put_secret(context: Context, request: Request) -> Reply:
     if stored is None:
         raise Problem(NOT_FOUND, f"there is no secret {name!r}; a new one needs a value")
     access = current_api().access
-    warning = {} if access.open else exposure_warning(context.service, access.configured_roles())
+    warning = {} if access.open else exposure_warning(context.service, access.configured_grants().values())
     return Reply({**stored, **warning}, 201 if stored["created"] else 200)
 
 

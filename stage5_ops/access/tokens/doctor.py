@@ -17,12 +17,12 @@ SECTION = "operators"
 
 def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
     """Yield a warning if their tasks can read secrets or become admin; otherwise nothing."""
-    service, roles = StoreService(store, IdGenerator(SystemClock())), set()
+    service, grants = StoreService(store, IdGenerator(SystemClock())), {}
     if settings.api_tokens or settings.oidc_config:
         from stage4_api.api.access import create_access_control
 
         # The check of the login reports a wrong login file.
         with suppress(BadSetting):
-            roles = create_access_control(service, settings, SystemClock(), lambda *_: None).configured_roles()
-    if found := find_exposure(service, roles):
+            grants = create_access_control(service, settings, SystemClock(), lambda *_: None).configured_grants()
+    if found := find_exposure(service, grants.values()):
         yield warn("untrusted tasks", found.problem, found.advice)

@@ -2,14 +2,16 @@
 
 import secrets
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import UTC, date, datetime, timedelta
 
 from common.domain.errors import Rejected, Unanswered, Unavailable, UnknownMethod
+from common.domain.rights import Grant
 from common.domain.stage5.scope import scope
 from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.process.tokens import NAME, Role, hash_secret, jobs_of_role
-from common.service.audit import Audited
+from common.service.audit import Audited, audit_entry
 from common.service.codecs import ANSWER
 from common.service.operations import From, Operations, changes, reads, retry_once
 from common.service.tasks import TaskService
@@ -119,13 +121,19 @@ class StoreTokens(Operations):
     def _named(self, name: str) -> TokenRecord | None:
         return next((record for record in self.token_hashes() if record["name"] == name), None)
 
-    @changes(REVOKED, Role.ADMIN, f"DELETE {PATH}/{{name}}", project=From.SCOPE, result=ANSWER)
+    @changes(Audited(REVOKED, lambda *_: []), Role.ADMIN, f"DELETE {PATH}/{{name}}", project=From.SCOPE, result=ANSWER)
     def revoke_token(self, name: str, digest: str, by: str) -> Answer:
         """Revoke the token with this name and hash. Returns OK, SAME or NOT_FOUND."""
         tokens = TokenStore(self._store)
-        if any(record["name"] == name and not manages(record) for record in tokens.records()):
+        record = next((record for record in tokens.records() if record["name"] == name), None)
+        if record and not manages(record):
             return Answer.NOT_FOUND
-        return tokens.revoke(name, digest, by)
+        answer = tokens.revoke(name, digest, by)
+        if answer is Answer.OK and self._recorder:
+            # Recorded here, because the log can no longer look up whose token it was.
+            projects = tuple(record["projects"]) if record and len(record["projects"]) == 1 else ()
+            self._recorder.record([replace(audit_entry(REVOKED, [name], by), projects=projects)])
+        return answer
 
     @changes(_LINKED, Role.ADMIN, f"POST {PATH}/{{name}}/link", project=From.SCOPE)
     def create_login_link(self, name: str, link: str, by: str) -> LinkCreation:
@@ -196,7 +204,9 @@ def issue(
     """
     secret, tokens = new_secret(), StoreTokens.on(service)
     # First, so that nothing delays the only answer that has the secret.
-    warning = exposure_warning(service, [Role.OPERATOR]) if role == Role.OPERATOR else ExposureWarning()
+    warning = (
+        exposure_warning(service, [Grant(Role.OPERATOR)], projects) if role == Role.OPERATOR else ExposureWarning()
+    )
 
     def create() -> TokenCreation:
         if projects:

@@ -54,7 +54,7 @@ def exposure(visit: PageRequest) -> str:
     access = visit.console.access
     if access.open or not visit.may(Role.ADMIN):
         return ""
-    return exposure_warning(visit.context.service, access.configured_roles()).get("warning", "")
+    return exposure_warning(visit.context.service, access.configured_grants().values()).get("warning", "")
 
 
 def _why_invalid(form: Mapping[str, str]) -> str:

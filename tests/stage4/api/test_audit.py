@@ -28,6 +28,7 @@ def test_each_change_is_listed_with_its_user_address_and_request(make_api: MakeA
         "problem": None,
         "tried": None,
         "count": 1,
+        "project": None,
     }
     assert b"PASSWORD" not in listed.body
 

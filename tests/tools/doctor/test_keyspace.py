@@ -13,6 +13,7 @@ from dts_tools.doctor.keyspace import KeyKind, KeySpace
 PLUGINS = {name: kind for module in plugin_modules("keys") for name, (kind, _) in module.KEYS.items()}
 KINDS = {
     "project:<id>:tasks:<index>": KeyKind.PLUGIN,
+    "project:<id>:audit": KeyKind.PLUGIN,
     "project:<id>:workflows:all": KeyKind.PLUGIN,
     "project:<id>:figures": KeyKind.PLUGIN,
     "task:<taskId>": KeyKind.TASK,

@@ -153,3 +153,13 @@ local function drop_project_indexes(project)
     redis.call('HDEL', space .. 'archive:state', 'counted')
   end
 end
+
+-- Adds the id of a new entry of the audit log to the index of each of its projects, and drops the ids of trimmed ones.
+local function index_audit_entry(log, id, projects)
+  for project in string.gmatch(projects, '%S+') do
+    local key = project_index(project, log)
+    -- A damaged index must not stop the log.
+    redis.pcall('XADD', key, id, 'entry', '')
+    redis.pcall('XTRIM', key, 'MINID', redis.call('XRANGE', log, '-', '+', 'COUNT', 1)[1][1])
+  end
+end

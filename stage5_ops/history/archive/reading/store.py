@@ -123,15 +123,19 @@ class ReadingStore(TaskStore):
     def run_states(self, run_ids: Iterable[str]) -> dict[str, RunState]:
         return self._workflow_reads.run_states(run_ids)
 
-    def audit_page(self, query: AuditQuery, limit: int = 50, cursor: str = "") -> tuple[list[Document], str]:
+    def audit_page(
+        self, query: AuditQuery, limit: int = 50, cursor: str = "", project: str = ""
+    ) -> tuple[list[Document], str]:
         """While the archive is away, a page ends with the last entry in Redis, and the next one is an error."""
-        found, following = super().audit_page(query, limit, cursor)
+        found, following = super().audit_page(query, limit, cursor, project)
         if following or not self._live.audit_may_have_left(to_ms_or_zero(query.since)):
             return found, following
         # Not from the end of the stream, because that may have been trimmed while it was read.
         cursor = found[-1]["entryId"] if found else cursor
         try:
-            older, following = self.source.ask(lambda database: database.audit_page(query, limit - len(found), cursor))
+            older, following = self.source.ask(
+                lambda database: database.audit_page(query, limit - len(found), cursor, project)
+            )
         except ArchiveUnavailable:
             if not found:
                 raise

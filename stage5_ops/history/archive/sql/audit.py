@@ -1,6 +1,7 @@
 """Internal. Stores and reads entries of the audit log, with the rules of common/store/audit.py."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 import sqlalchemy as sa
 
@@ -14,6 +15,8 @@ from stage5_ops.history.archive.sql.statements import upsert
 
 MAX_SCANNED = 20_000
 """How many entries one page reads at most."""
+_PROJECT = "project "
+"""The prefix of the subject by which the entries of a project are found. No id has a space."""
 
 
 def store(connection: sa.Connection, records: Sequence[AuditRecord]) -> None:
@@ -24,6 +27,7 @@ def store(connection: sa.Connection, records: Sequence[AuditRecord]) -> None:
         verb, user = fields.get("verb", "")[:MAX_INDEXED], fields.get("by", "").partition("/")[2][:MAX_INDEXED]
         entries.append(key | {"verb": verb, "noun": _noun(verb), "user_name": user, "body": pack(dict(fields))})
         subjects += [key | {"subject": one[:MAX_INDEXED]} for one in fields.get("ids", "").split()]
+        subjects += [key | {"subject": _PROJECT + project} for project in fields.get("projects", "").split()]
     upsert(connection, audit, entries)
     upsert(connection, audit_subjects, subjects)
 
@@ -35,9 +39,12 @@ def last_id(connection: sa.Connection) -> str:
     return f"{row.at_ms}-{row.number}" if row else ""
 
 
-def page(connection: sa.Connection, query: AuditQuery, limit: int, cursor: str) -> tuple[list[AuditRecord], str]:
+def page(
+    connection: sa.Connection, query: AuditQuery, limit: int, cursor: str, project: str
+) -> tuple[list[AuditRecord], str]:
     """See ArchiveDatabase.audit_page."""
-    table, chosen = _index_for(query)
+    table, chosen = _index_for(replace(query, about=_PROJECT + project) if project else query)
+    conditions = _conditions(query) + ([_is_about(query.about)] if project and query.about else [])
     place = table.c.at_ms, table.c.number
     # As in Redis, `until` includes the entries of its millisecond.
     end = _place(cursor) if cursor else (bound_ms(query.until) + 1 if query.until else MAX_MS, 0)
@@ -47,7 +54,7 @@ def page(connection: sa.Connection, query: AuditQuery, limit: int, cursor: str) 
     for size in dict.fromkeys((min(limit, MAX_SCANNED), MAX_SCANNED)):
         keys = window.limit(size).subquery()
         select = sa.select(audit).join(keys, (audit.c.at_ms == keys.c.at_ms) & (audit.c.number == keys.c.number))
-        select = select.where(*_conditions(query)).order_by(keys.c.at_ms.desc(), keys.c.number.desc()).limit(limit)
+        select = select.where(*conditions).order_by(keys.c.at_ms.desc(), keys.c.number.desc()).limit(limit)
         rows = connection.execute(select).all()
         if len(rows) == limit:
             break
@@ -72,6 +79,11 @@ def _conditions(query: AuditQuery) -> list[Condition]:
     user, verb = audit.c.user_name + "", audit.c.verb + ""
     found = [user == query.user] if query.user else []
     return [*found, (verb == query.verb) | begins_with(verb, f"{query.verb}.")] if query.verb else found
+
+
+def _is_about(subject: str) -> Condition:
+    row = audit_subjects.alias().c
+    return sa.exists().where(row.subject == subject, row.at_ms == audit.c.at_ms, row.number == audit.c.number)
 
 
 def _noun(verb: str) -> str:

@@ -229,7 +229,9 @@ class ArchiveDatabase:
         with self.reading() as connection:
             return audit.last_id(connection)
 
-    def audit_page(self, query: AuditQuery, limit: int = 50, cursor: str = "") -> tuple[list[AuditRecord], str]:
+    def audit_page(
+        self, query: AuditQuery, limit: int = 50, cursor: str = "", project: str = ""
+    ) -> tuple[list[AuditRecord], str]:
         """Like AuditLog.audit_page, but it returns the fields of the stream."""
         with self.reading() as connection:
-            return audit.page(connection, query, limit, cursor)
+            return audit.page(connection, query, limit, cursor, project)

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from common.domain.rights import Grant
 from common.process.settings import Settings
 from common.process.tokens import Role
 from stage5_ops.access.exposure import exposure_warning
@@ -18,6 +19,7 @@ from tests.stage5.access.secrets.conftest import VALUE, add_keyring, key_file
 from tests.stage5.access.tokens.conftest import Managers, ask
 from tests.stage5.access.tokens.test_console import logged_in
 from tests.stage5.console.conftest import BOOT, ConsoleApp, ConsoleBackend, MakeApi, Tokens
+from tests.stage5.projects import add_projects, member
 
 SECRETS = "a task of an operator on db1 can read the secrets of other tasks"
 SECRET = "/api/v1/secrets/db"
@@ -40,7 +42,7 @@ def store_secret(backend: ConsoleBackend, **access: Any) -> None:
 
 
 def warning(backend: ConsoleBackend) -> str:
-    return exposure_warning(backend.service, [Role.OPERATOR]).get("warning", "")
+    return exposure_warning(backend.service, [Grant(Role.OPERATOR)]).get("warning", "")
 
 
 def test_the_warning_comes_with_the_operator_or_the_secret_that_makes_it_matter(api: ConsoleApp, admin: str) -> None:
@@ -110,4 +112,18 @@ def test_the_doctor_finds_operators_in_the_store_the_token_file_and_the_login_fi
 
 def test_a_store_that_is_away_causes_no_error(managers: Managers) -> None:
     managers.away = "no task-manager answers"
-    assert exposure_warning(managers, [Role.OPERATOR]) == {}  # type: ignore[arg-type]
+    assert exposure_warning(managers, [Grant(Role.OPERATOR)]) == {}  # type: ignore[arg-type]
+
+
+def test_the_warning_keeps_to_the_machines_and_secrets_of_the_operators_project(backend: ConsoleBackend) -> None:
+    add_projects(backend.store, "billing", "shop")
+    for agent, owner, guest in (("ledger1", "billing", "shop"), ("till1", "shop", "billing")):
+        add_agent(backend, agent)
+        backend.redis.hset(backend.keys.agent_projects, agent, json.dumps({"owner": owner, "guests": [guest]}))
+    store_secret(backend, jobs=["report"])
+    assert "warning" not in issue(backend.service, "early", "operator", None, "cli", projects=["billing"])
+    for project in ("billing", "shop"):
+        change = SecretChange.of({"value": VALUE, "jobs": [f"{project}-*"]})
+        StoreSecrets.on(backend.service).put_secret(f"{project}-db", change, "admin")
+    assert "on ledger1 can" in exposure_warning(backend.service, [])["warning"]
+    assert "on till1 can" in issue(member(backend.service, shop="admin"), "ci", "operator", None, "api")["warning"]

@@ -15,6 +15,7 @@ from common.store.writing import Limits
 from stage5_ops.history.archive.moving import mover as mover_module
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.store.backlog import read_backlog
+from tests.stage5.access.test_project_audit import all_pages
 from tests.stage5.history.archive.moving.world import (
     ALL_LEAVES,
     HASH_LEAVES,
@@ -24,6 +25,7 @@ from tests.stage5.history.archive.moving.world import (
     STUB_LEAVES,
     World,
 )
+from tests.stage5.projects import add_projects
 
 
 def test_a_task_leaves_redis_step_by_step_and_comes_back(redis: Redis, keys: Keys, archive: Archive) -> None:
@@ -232,3 +234,12 @@ def test_an_interrupted_deletion_leads_to_a_new_count(world: World, monkeypatch:
     world.redis.hdel(world.own.state, "counted")
     world.settle()
     assert world.counts() == {"FAILED": 1}
+
+
+def test_the_audit_log_of_a_project_goes_on_in_the_archive(world: World) -> None:
+    add_projects(world.plain, "a", "b")
+    world.plain.audit([AuditEntry("job.put", [f"{project}-{number}"]) for number in range(9) for project in "ab"])
+    world.settle(replace(KEEP_ALL, audit_entries=4))
+    assert all_pages(world.plain, "a") == ["a-7", "a-8"]
+    assert all_pages(world.store, "a") == [f"a-{number}" for number in range(9)]
+    assert [all_pages(world.store, "a", about=name) for name in ("a-1", "b-1", "project b")] == [["a-1"], [], []]

@@ -1,0 +1,116 @@
+"""Internal. The audit log by project: an entry belongs to the project of what was changed, whoever changed it."""
+
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+from functools import cached_property
+
+from redis import Redis
+
+from common.domain.audit import REFUSED, AuditEntry, AuditQuery
+from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
+from common.service.operations import Document, From
+from common.store.audit import bound_ms
+from common.store.keys import Keys
+from common.store.projects import read_projects
+from common.store.tasks import TaskStore
+from stage5_ops.access.login.identity import person_id
+from stage5_ops.access.login.roles import grants_of
+from stage5_ops.access.login.session_store import SessionStore
+from stage5_ops.access.secrets.vault import USED
+from stage5_ops.access.tokens.operations import REVOKED
+from stage5_ops.access.tokens.store import TokenStore
+from stage5_ops.agents.enrollment.join_token_store import JoinTokens
+from stage5_ops.base.problems import split_id
+from stage5_ops.system.confinement.operations import StoreOwners
+
+_NAMED = ("job", "schedule", "calendar", "secret")
+
+
+def with_projects(redis: Redis, keys: Keys, entries: Sequence[AuditEntry]) -> list[AuditEntry]:
+    """Return the entries with their projects. One with ids of several projects is split. Raises Unavailable."""
+    # Without the archive: a run that has just changed is in Redis.
+    owners = _EntryOwners(TaskStore(redis, keys))
+    return [part for entry in entries for part in owners.split(entry)]
+
+
+def page_of_projects(
+    store: TaskStore, projects: Collection[str], query: AuditQuery, limit: int, cursor: str
+) -> tuple[list[Document], str]:
+    """Like TaskStore.audit_page, for the entries of some projects. Those of the server count as default's."""
+    entries, cursors = dict[str, Document](), list[str]()
+    for project in read_projects(store.redis, store.keys).values():
+        if project.id not in projects:
+            continue
+        since = max(filter(None, (query.since, project.since)), key=bound_ms, default="")
+        index = "" if project.id == DEFAULT_PROJECT else project.id
+        found, following = store.audit_page(replace(query, since=since), limit, cursor, index)
+        entries |= {entry["entryId"]: entry for entry in found if index or not entry["project"]}
+        cursors.append(following)
+    # One of the projects may have unread entries before the latest cursor.
+    following = max(cursors, key=_order, default="")
+    ids = sorted((entry_id for entry_id in entries if _order(entry_id) >= _order(following)), key=_order, reverse=True)
+    return [entries[entry_id] for entry_id in ids[:limit]], ids[limit - 1] if len(ids) > limit else following
+
+
+def _order(entry_id: str) -> list[int]:
+    return [int(part) for part in entry_id.split("-") if part]
+
+
+class _EntryOwners:
+    """Looks up the projects for one batch of entries."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store, self._projects = store, read_projects(store.redis, store.keys).keys() - {DEFAULT_PROJECT}
+
+    def split(self, entry: AuditEntry) -> Iterator[AuditEntry]:
+        noun = entry.verb.partition(".")[0]
+        if not entry.ids or noun not in ("task", "workflow", "schedule"):
+            yield replace(entry, projects=self._existing(self._of_entry(noun, entry)))
+            return
+        groups: dict[str, list[str]] = {}
+        for thing, project in zip(entry.ids, self._owners(noun, entry.ids), strict=True):
+            groups.setdefault(project, []).append(thing)
+        for project, ids in groups.items():
+            yield replace(entry, ids=ids, projects=self._existing([project]))
+
+    def _of_entry(self, noun: str, entry: AuditEntry) -> Sequence[str]:
+        first, others = entry.ids[:1], entry.ids[1:]
+        if noun == REFUSED:
+            # Refused approvals name their task, and refused hooks their job.
+            kind = "job" if "/hooks/" in entry.tried else "task"
+            return self._owners(kind, first) if first else self._of_caller(entry.by.partition("/")[2])
+        if noun == "problem" and first and (project := split_id(first[0])[0]):
+            return [project]
+        if noun == "agent":
+            # The entries of loans also name the guest.
+            return [*self._owners(noun, first), *others]
+        if noun in (*_NAMED, "project", "join-token", "token") and entry.verb != REVOKED:
+            return self._owners(noun, entry.ids[-1:] if entry.verb == USED else first)
+        return entry.projects
+
+    def _owners(self, noun: str, ids: Sequence[str]) -> Sequence[str]:
+        store = self._store
+        if noun in _NAMED:
+            return [project_of_name(name, self._projects) for name in ids]
+        if noun == "token":
+            return [project for name in ids for project in self._of_caller(name)]
+        if noun == "join-token":
+            tokens = JoinTokens(store.redis, store.keys).all(0)
+            return [token["project"] for token in tokens if token["tokenId"] in ids]
+        return ids if noun == "project" else [owner.project for owner in StoreOwners(store).owners(From(noun), ids)]
+
+    def _of_caller(self, name: str) -> list[str]:
+        """Return the project of a token or a person, unless they also have a role elsewhere."""
+        if person := person_id(name):
+            sessions = SessionStore(self._store).newest(person)[:1]
+            projects = list({grant.project for session in sessions for grant in grants_of(session)})
+        else:
+            projects = self._tokens.get(name, [])
+        return projects if len(projects) == 1 else []
+
+    @cached_property
+    def _tokens(self) -> dict[str, list[str]]:
+        return {record["name"]: record["projects"] for record in TokenStore(self._store).records()}
+
+    def _existing(self, projects: Sequence[str]) -> tuple[str, ...]:
+        return tuple(project for project in dict.fromkeys(projects) if project in self._projects)
