@@ -13,7 +13,7 @@ from click.core import ParameterSource
 from common.domain.errors import NotAllowed, Unanswered
 from dts_tools.cli.context_keys import API_URL
 from dts_tools.cli.errors import NotFound, Refused, Unreachable
-from dts_tools.cli.options import json_option, tasks_option
+from dts_tools.cli.options import api_url_option, json_option, server_option, tasks_option
 from dts_tools.output.console import print_json, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.base.data_option import data_option, own_directory
@@ -67,9 +67,20 @@ def token() -> None:
     help="viewer: read only · operator: also tasks · admin: also agents and tokens · runner: only runs of some jobs.",
 )
 @click.option("--job", "jobs", multiple=True, metavar="PATTERN", help="A job of the runner; * is any text. Repeatable.")
-@click.option("--project", "projects", multiple=True, metavar="ID", help="Give the role only there. Repeatable.")
+@click.option(
+    "--project",
+    "projects",
+    multiple=True,
+    metavar="ID",
+    envvar="DTS_PROJECT",
+    show_envvar=True,
+    help="Give the role only there. Repeatable.",
+)
 @click.option("--days", type=click.IntRange(1, 36_500), help="Days until it expires.  [default: never]")
-@_place_options
+@file_option
+@server_option
+@api_url_option
+@data_option
 @json_option
 def new(
     name: str,
@@ -238,6 +249,7 @@ COMMANDS = [token]
 @contextmanager
 def _open(file: Path | None, redis_url: str | None, data: Path | None) -> Iterator["Place"]:
     """Yield the place of the tokens. An option on the command line takes precedence over the environment."""
+    from dts_tools.cli.connection import refuse_project
     from stage5_ops.access.tokens.places import FileTokens
 
     ctx = click.get_current_context()
@@ -249,6 +261,7 @@ def _open(file: Path | None, redis_url: str | None, data: Path | None) -> Iterat
         options = " and ".join(f"--{name.replace('_', '-')}" for name in typed)
         raise click.UsageError(f"{options} name different places for tokens; keep one.", ctx)
     if file and typed in ([], ["file"]):
+        refuse_project(ctx)
         yield FileTokens(file)
         return
     try:
@@ -266,7 +279,7 @@ def _open(file: Path | None, redis_url: str | None, data: Path | None) -> Iterat
 @contextmanager
 def _open_store(ctx: click.Context, redis_url: str | None, data: Path | None) -> Iterator["Place"]:
     from common.domain.tracing import called_by
-    from dts_tools.cli.connection import current_caller, open_tasks
+    from dts_tools.cli.connection import current_caller, open_tasks, refuse_project
     from stage5_ops.access.tokens.places import ApiTokens
 
     if not (data or has_server(ctx, redis_url)):
@@ -274,6 +287,7 @@ def _open_store(ctx: click.Context, redis_url: str | None, data: Path | None) ->
     if data:
         from stage5_ops.access.tokens.direct import RedisTokens, service_of_directory
 
+        refuse_project(ctx)
         with service_of_directory(data) as service, called_by(current_caller()):
             yield RedisTokens(service, guarded=True)
         return

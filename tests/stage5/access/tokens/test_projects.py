@@ -171,3 +171,12 @@ def test_metrics_and_routes_of_other_packages_need_the_whole_server(
         return api.test_client().get(path, headers={"Authorization": f"Bearer {secret}"}).status_code
 
     assert ([status(lead, route.path) for route in more], status(admin, "/lamps")) == ([403] * 3, 200)
+
+
+@pytest.mark.usefixtures("lead")
+def test_the_command_never_ignores_a_project(api: ConsoleApp, admin: str, tmp_path: Path) -> None:
+    env = {"DTS_API_URL": api.serve(), "DTS_API_TOKEN": admin, "DTS_PROJECT": "shop"}
+    assert "a viewer in shop." in dts("new a --role viewer", **env).stderr
+    assert "in billing, default." in dts("new b --role viewer --project billing --project default", **env).stderr
+    for place in ("--file", "--data"):
+        assert "leave out the project" in dts(f"revoke a {place} {tmp_path}/tokens", **env).stderr
