@@ -40,6 +40,7 @@ class Workflows:
         notify: Receivers | None = None,
         late_after: Duration | str | None = None,
         files: Selection | None = None,
+        project: str | None = None,
     ) -> str:
         """Submit tasks by their names, all or none, and return the workflow's id. Fields are those of `submit`.
 
@@ -47,11 +48,11 @@ class Workflows:
 
         `notify` says who is notified when the workflow fails: `{"url": "https://example.com/hook"}`. With `late_after`
         (stage 5), the workflow is reported as late if it has not ended within that time. `files` (stage 5) are for
-        the tasks that have none of their own.
+        the tasks that have none of their own. `project` (stage 5) is only for callers who have several.
         """
         workflow_id = workflow_id or uuid.uuid4().hex
         fields = {"workflowId": workflow_id, "tasks": tasks, "notify": notify or None, "lateAfter": late_after}
-        body = with_bundle_ids(workflow_document(fields | {"files": files}), uploader(self._http))
+        body = with_bundle_ids(workflow_document(fields | {"files": files, "project": project}), uploader(self._http))
         try:
             return str(self._submit_workflow(body)["workflowId"])
         except Unanswered as lost:

@@ -15,6 +15,7 @@ _PAIRS = [a + b for a in _ALPHABET for b in _ALPHABET]
 _RANDOM_BITS = 80
 _LAST = 1023
 """The bits of the last two letters."""
+_GAP = (1 << 48) - 1
 
 
 class IdGenerator:
@@ -46,10 +47,16 @@ class IdGenerator:
         stamp = int(self._clock.time() * 1000) << _RANDOM_BITS
         fresh = stamp | int.from_bytes(self._entropy(_RANDOM_BITS // 8), "big")
         with self._lock:
-            # Within one millisecond, and when the clock steps back, count on from the last one.
-            first = fresh if fresh >> _RANDOM_BITS > self._last >> _RANDOM_BITS else self._last + 1
+            # Within one millisecond, and when the clock steps back, count on from the last one. The random gap
+            # keeps one caller from guessing, and taking, the id of the next.
+            first = fresh if fresh >> _RANDOM_BITS > self._last >> _RANDOM_BITS else self._last + 1 + (fresh & _GAP)
             self._last = first + count - 1
             return first
+
+
+def first_id_at(seconds: float) -> str:
+    """Return the smallest id that can be generated at this time. Internal."""
+    return _text(int(seconds * 1000) << _RANDOM_BITS)
 
 
 def _text(value: int) -> str:

@@ -59,7 +59,7 @@ class Submission(TaskSpec, MayBeRun):
 
     task_id: TaskId | None = None
     request_id: RequestId | None = None
-    project: ProjectId = Field("", description=PROJECT_FIELD)
+    project: ProjectId = Field(default="", description=PROJECT_FIELD)
 
     @field_validator("needs")
     @classmethod

@@ -8,11 +8,12 @@ from dataclasses import replace
 from typing import TypeVar
 
 from common.domain.errors import InvalidSchedule, InvalidTask, InvalidWorkflow
+from common.domain.phrases import phrase
 from common.domain.schedules.runs import PendingRun, build_run
 from common.domain.schedules.schedule import Schedule
 from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.scope import callers_project, scope
-from common.domain.status import Status
+from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
 from common.domain.versions import JOBS, STAGE_5_FEATURES, features_used
 from common.domain.work import Way, Work
@@ -33,7 +34,7 @@ def admit(store: TaskStore, given: Admitted, way: Way = Way.SUBMIT) -> Admitted:
     # Features stay in use for ever, so the runs of a stored definition need not check them again.
     if work.way.is_new:
         store.require(features, work.refusal)
-    if STAGE_5_FEATURES.isdisjoint(features):
+    if STAGE_5_FEATURES.isdisjoint(features) and work.project == DEFAULT_PROJECT:
         return given
     stage5.admission(store).check(work)
     return stage5.admission(store).decide_inputs(given) if isinstance(given, Workflow) else given  # type: ignore[return-value]
@@ -73,14 +74,17 @@ def admit_retry(store: TaskStore, task_ids: Sequence[str], way: Way = Way.RETRY)
 
 
 def scheduled_run(
-    store: TaskStore, schedule: Schedule, due: DueSchedule, turn: PendingRun, way: Way = Way.TIME
+    store: TaskStore, schedule: Schedule, due: DueSchedule, turn: PendingRun, way: Way = Way.TIME, *, project: str = ""
 ) -> Submission | Workflow:
-    """Return the admitted task or workflow for one time of a schedule. Raises Rejected if it can't be started."""
+    """Return the admitted task or workflow for one time of a schedule. Raises Rejected if it can't be started.
+
+    A caller that knows the schedule's `project` saves a round trip.
+    """
     if schedule.jobs:
         run = stage5.jobs(store).scheduled_run(schedule, due.schedule_id, turn, due.trust)
     else:
         run = build_run(schedule, due.schedule_id, turn).with_trust(due.trust)
-    run = run.in_project(read_project_of(store.redis, store.keys, due.schedule_id))
+    run = run.in_project(project or read_project_of(store.redis, store.keys, due.schedule_id))
     try:
         return admit(store, run, way)
     except (InvalidTask, InvalidWorkflow) as error:
@@ -90,7 +94,18 @@ def scheduled_run(
 def store_workflow(store: TaskStore, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
     """Like TaskStore.put_workflow, also for a workflow that names jobs. Raises InvalidWorkflow."""
     workflow = with_project(store, workflow)
-    return (stage5.jobs(store) if workflow.jobs else store).put_workflow(workflow_id, workflow, by)
+    submitted = (stage5.jobs(store) if workflow.jobs else store).put_workflow(workflow_id, workflow, by)
+    if submitted.answer is Answer.CONFLICT and (why := why_id_is_foreign(store, workflow_id, workflow.project)):
+        raise InvalidWorkflow(why)
+    return submitted
+
+
+def why_id_is_foreign(store: TaskStore, run_id: str, project: str) -> str:
+    """Return why work of this project can't have an id, or ''. The scripts answer only CONFLICT for such an id."""
+    if read_project_of(store.redis, store.keys, run_id) in (DEFAULT_PROJECT, project):
+        return ""
+    english = "the id {} begins with the prefix of another project; choose another id, or that project with --project"
+    return phrase("project.foreign-id", english, repr(run_id))
 
 
 def _work_of(given: Sequence[Submission] | Submission | Workflow | Schedule, way: Way) -> Work:

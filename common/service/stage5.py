@@ -44,6 +44,9 @@ class Admission(Protocol):
     def check(self, work: Work) -> None:
         """Raise Rejected unless the caller may have it run."""
 
+    def check_copy(self, stored: StoredWorkflow) -> None:
+        """Raise InvalidWorkflow if the workflow's project was removed, or if one of its jobs has left that project."""
+
     def decide_inputs(self, workflow: Workflow) -> Workflow:
         """Return the workflow with the trust of each of its tasks."""
 

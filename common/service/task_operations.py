@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from common.domain.attempt import Attempt
+from common.domain.errors import InvalidTask
 from common.domain.ids import IdGenerator
 from common.domain.query import Query
 from common.domain.responses import LARGEST_RESULT, LogPage, Page
@@ -16,7 +17,7 @@ from common.domain.work import Way
 from common.process.logs import log_by_outcome
 from common.process.tokens import Role
 from common.service import codecs, stage5
-from common.service.admission import admit, admit_retry, in_callers_project
+from common.service.admission import admit, admit_retry, in_callers_project, why_id_is_foreign
 from common.service.audit import Audited, is_new
 from common.service.codecs import many
 from common.service.documents import latest_decision, task_document
@@ -81,7 +82,11 @@ class StoreTaskOperations(Operations):
 
         A submission can only be repeated safely if it has a task_id or a request_id.
         """
-        submitted = self._store.submit(in_callers_project(submissions), by, self._ids)
+        submissions = in_callers_project(submissions)
+        submitted = self._store.submit(submissions, by, self._ids)
+        refused = len(submitted) == 1 and submitted[0].answer is Answer.CONFLICT
+        if refused and (why := why_id_is_foreign(self._store, submissions[0].task_id or "", submissions[0].project)):
+            raise InvalidTask(why)
         log_by_outcome(log, f"submitted by {by}", [(one.answer, one.task_id, 0) for one in submitted])
         return submitted
 

@@ -9,6 +9,7 @@ from common.domain.notify import NotifyValue, is_hidden, list_receivers
 from common.domain.notify_headers import HIDDEN_URL
 from common.domain.phrases import Phrase, id_of
 from common.domain.stage5.approval import WAITING
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.scope import scope
 from common.domain.status import Answer, Status
 from common.domain.work import Way
@@ -19,7 +20,7 @@ from common.domain.workflows.steps import label, listed_tasks, with_steps
 from common.domain.workflows.workflow import Workflow, check_id
 from common.process.tokens import Role
 from common.service import stage5
-from common.service.admission import admit, admit_retry, store_workflow, with_project
+from common.service.admission import admit, admit_retry, store_workflow, why_id_is_foreign, with_project
 from common.service.audit import Audited
 from common.service.codecs import ANSWER, SUBMITTED, TUPLE, WORKFLOW
 from common.service.operations import Document, From, Operations, changes, reads
@@ -40,8 +41,8 @@ def notify_fields(workflow: Workflow) -> list[NotifyValue | None]:
     return [workflow.notify, *(task.notify for task in workflow.tasks.values())]
 
 
-def _admit(store: TaskStore, _workflow_id: str, workflow: Workflow, _by: str) -> None:
-    admit(store, with_project(store, workflow))
+def _admit(store: TaskStore, workflow_id: str, workflow: Workflow, _by: str) -> None:
+    admit(store, with_project(store, workflow).model_copy(update={"workflow_id": workflow_id}))
     if any(is_hidden(one["url"]) for notify in notify_fields(workflow) for one in list_receivers(notify)):
         raise InvalidWorkflow(f"notify: {HIDDEN_URL}")
 
@@ -167,10 +168,10 @@ class StoreWorkflows(Operations):
         (stored,) = self._store.workflows([workflow_id])
         if stored is None:
             return ""
-        first, _, number = workflow_id.rpartition("-")
-        if not (number.isdecimal() and first and self._store.workflows([first])[0]):
-            first, number = workflow_id, "1"
-        for following in range(int(number) + 1, int(number) + 1 + TRIES):
+        if stored.project != DEFAULT_PROJECT or stored.job_id or stored.workflow.jobs:
+            stage5.admission(self._store).check_copy(stored)
+        first, number = self._series(stored)
+        for following in range(number + 1, number + 1 + TRIES):
             # A workflow in the archive keeps its id, too.
             if self._store.workflows([f"{first}-{following}"])[0]:
                 continue
@@ -180,6 +181,16 @@ class StoreWorkflows(Operations):
             if submitted.answer is Answer.FULL:
                 raise QueueFull(submitted.reason or "too many tasks wait already; try again when some have run")
         raise InvalidWorkflow(f"{TRIES} runs of {first!r} exist already; submit it with another workflowId")
+
+    def _series(self, stored: StoredWorkflow) -> tuple[str, int]:
+        """Return how the ids of its copies begin, and its own number among them."""
+        first, _, number = stored.workflow_id.rpartition("-")
+        original = self._store.workflows([first])[0] if number.isdecimal() and first else None
+        if not (original and original.project == stored.project):
+            first, number = stored.workflow_id, "1"
+        if why_id_is_foreign(self._store, f"{first}-", stored.project):
+            first = f"copy_{first}"
+        return first, int(number)
 
     def _put_copy(self, workflow_id: str, stored: StoredWorkflow, by: str) -> Submitted:
         workflow = stored.workflow

@@ -17,7 +17,7 @@ from common.domain.phrases import decode_phrases, with_phrases
 from common.domain.result import Reason, Result
 from common.domain.stage5.approval import decode_approval, waiting_text
 from common.domain.stage5.job_run import GRANTED_VARIABLES, JobRun
-from common.domain.stage5.projects import DEFAULT_PROJECT, project_fields
+from common.domain.stage5.projects import DEFAULT_PROJECT, project_fields, stored_key, written_limit
 from common.domain.stage5.run_warnings import task_warnings
 from common.domain.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
 from common.domain.stage5.steps import OPEN, UNRESOLVED, VALUES, step_text
@@ -101,6 +101,9 @@ def encode_submission(submission: Submission) -> list[str]:
         # Put the job's fields first, so that scripts find them without a search.
         flat[:0] = encode_job(run)
     values = _optional(submission.__dict__)
+    if project and submission.limits:
+        limits = {stored_key(submission.project, key): most for key, most in submission.limits.items()}
+        values = _optional(submission.__dict__ | {"limits": limits})
     return flat if values == _USUAL else flat + _unusual(values)
 
 
@@ -158,7 +161,7 @@ def decode_task(fields: dict[str, str]) -> Task:
             int(get("failures") or 0),
             int(get("lost") or 0),
             get("cancelRequested") == "1",
-            get("requestId", ""),
+            get("requestId", "").partition("=")[2] if get("project") else get("requestId", ""),
             _result(fields, status) if status in FINAL or get("reason") else None,
             fields["createdAt"],
             fields["updatedAt"],
@@ -324,6 +327,8 @@ def _spec(fields: dict[str, str]) -> TaskSpec:
     for name in fields.keys() & _OPTIONAL.keys():
         if text := fields[name]:
             values[_OPTIONAL[name][0]] = _KINDS.get(name, str)(text)
+    if values["limits"] and fields.get("project"):
+        values["limits"] = {written_limit(key): most for key, most in dict(values["limits"]).items()}
     # Don't validate the values again: `submit` has done that, and it would take longer than the rest of `take`.
     return TaskSpec.trusted(values)
 

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 
 from common.domain.output import truncation_marker
 from common.domain.phrases import phrase
+from common.domain.stage5.projects import written_limit
 from common.domain.status import Status
 from common.domain.task import DependencyResult
 from common.domain.workflows.expansion import name_of
@@ -53,4 +54,4 @@ def needs_text(task_id: str, workflow_id: str) -> str:
 
 def limit_text(key: str) -> str:
     """Return the reason to show for a task that waits for a place under the limit `key`."""
-    return phrase("limit", "waits for the limit {}", key)
+    return phrase("limit", "waits for the limit {}", written_limit(key))

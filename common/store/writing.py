@@ -11,7 +11,7 @@ from redis import Redis
 from common.domain.batches import batches
 from common.domain.errors import Unready
 from common.domain.ids import IdGenerator
-from common.domain.stage5.projects import project_fields
+from common.domain.stage5.projects import project_fields, stored_key
 from common.domain.status import Answer
 from common.domain.task import Submission, Task
 from common.domain.tracing import caller
@@ -103,11 +103,11 @@ class TaskWriter(TaskReader):
         keys = self.keys
 
         def item(submission: Submission, task_id: str) -> tuple[list[str], list[Any]]:
-            request, fields = submission.request_id, self._fields(submission)
+            request, fields = stored_key(submission.project, submission.request_id or ""), self._fields(submission)
             task = keys.task(task_id)
             return (
                 [task, keys.history(task_id), keys.request(request) if request else task],
-                [task_id, submission.digest(), request or "", len(fields), *fields],
+                [task_id, submission.digest(), request, len(fields), *fields],
             )
 
         def items() -> Iterator[tuple[list[str], list[Any]]]:

@@ -34,7 +34,7 @@ STEP_FIELDS = (
     *("params", "forEach", "onlyIf", "allowFailure"),
     *("atOnce", "stopAfter", "job", "shards", "onEach", "requireAll"),
 )
-_IDS = ("taskId", "requestId", "traceparent", "tracestate")
+_IDS = ("taskId", "requestId", "project", "traceparent", "tracestate")
 _UNSET = ("agent", "boot", "requestId", "startedAt", "finishedAt")
 _RESULT = ("result", "reason", "exitCode", "error", "outputBytes", "returned")
 

@@ -70,7 +70,7 @@ class Routes:
         with self._runner.lock:
             task_id = sent.get("taskId") or uuid.uuid4().hex
             if request_id := sent.get("requestId"):
-                task_id = self._requests.setdefault(request_id, task_id)
+                task_id = self._requests.setdefault(f"{sent.get('project') or 'default'}={request_id}", task_id)
             if earlier := self._runner.records.get(task_id):
                 status = 200 if earlier.sent == sent else 409
                 return {"taskId": task_id, "status": status, "problem": {"code": "ID_TAKEN"}}
@@ -84,6 +84,8 @@ class Routes:
     def _submit_workflow(self, sent: Document) -> Document:
         workflow_id = sent.get("workflowId") or uuid.uuid4().hex
         steps = steps_of(workflow_id, sent["tasks"])
+        for step in steps:
+            step.update(project=sent.get("project"))
         earlier = self.stored["workflows"].setdefault(workflow_id, sent)
         if earlier is sent:
             self._runner.add(steps)

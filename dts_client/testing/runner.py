@@ -108,6 +108,8 @@ class Runner:
             Record(f"{step.task_id}.{number}", shared | {"kwargs": values.kwargs(item=item)}, step.task["workflow"])
             for number, item in enumerate(values.items())
         ]
+        for item in items:
+            item.update(project=step.task.get("project"))
         self.records.update({item.task_id: item for item in items})
         step.update(attempt=1, startedAt=now())
         step.expanded, step.items, failed = True, items, list[Record]()

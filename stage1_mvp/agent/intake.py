@@ -17,7 +17,7 @@ from common.messaging.redis.list import RedisListQueue
 from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome
 from common.process.service import LONG_WAIT, Service, interrupt_of
-from common.service.admission import admit
+from common.service.admission import admit, why_id_is_foreign
 from common.startup.resources import Resources
 from common.store.tasks import TaskStore
 
@@ -69,7 +69,8 @@ class Intake(Service):
         full = []
         for message, submitted in zip(messages, answers, strict=True):
             if submitted.answer is Answer.CONFLICT:
-                self._queue.reject(message, f"task {submitted.task_id!r} exists already with another body")
+                why = why_id_is_foreign(self._store, submitted.task_id, message.body.project)
+                self._queue.reject(message, why or f"task {submitted.task_id!r} exists already with another body")
             elif submitted.answer is Answer.NOT_FOUND:
                 self._queue.reject(message, f"it needs the task {submitted.task_id!r}, which does not exist")
             elif submitted.answer is Answer.FULL:

@@ -13,8 +13,10 @@ from common.domain.work import Way, Work
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.service import stage5
 from common.store.tasks import TaskStore
+from common.store.workflows import StoredWorkflow
 from stage5_ops.access.secrets.checks import check_receivers, check_secrets, why_outdated
 from stage5_ops.access.secrets.store import SecretStore
+from stage5_ops.automation.borders import Borders
 from stage5_ops.automation.jobs.agent_values import check_agents
 from stage5_ops.automation.jobs.changes import JobChange
 from stage5_ops.automation.jobs.child_retry import why_not_alone
@@ -34,6 +36,8 @@ class Admission(stage5.Admission):
         self._store = store
 
     def check(self, work: Work) -> None:
+        # First, because the other checks read the jobs that the work names.
+        Borders(self._store).check(work)
         # The tasks of such a retry belong to one run.
         first = work.tasks[0] if work.way is Way.RETRY and work.tasks else None
         if isinstance(first, Submission) and (why := why_not_alone(self._store, first.task_id or "")):
@@ -59,6 +63,9 @@ class Admission(stage5.Admission):
         # A receiver that was removed later must not keep the work from running.
         if work.way in (Way.SUBMIT, Way.DEFINE):
             check_receivers(self._store, work.notify, work.job, work.refusal, work.project)
+
+    def check_copy(self, stored: StoredWorkflow) -> None:
+        Borders(self._store).check_copy(stored)
 
     def decide_inputs(self, workflow: Workflow) -> Workflow:
         if not any(task.job_run or task.job for task in workflow.tasks.values()):
@@ -87,7 +94,7 @@ class Admission(stage5.Admission):
     def _why_only_admins(self, work: Work) -> str:
         if isinstance(work, JobChange):
             return work.protection.why(work.job, work.new)
-        if work.way is Way.DEFINE and work.job and (secret := Protection(self._store).receiver(work.notify)):
+        if work.way is Way.DEFINE and work.job and (secret := Protection(self._store).receiver(work.job, work.notify)):
             english = "notify: only an admin may store a schedule that sends to the secret {}"
             return phrase("secret.schedule", english, secret)
         for task in work.tasks if work.way is Way.RETRY else ():

@@ -41,3 +41,12 @@ def foreign_name(name: str, project: str, role: Role, rights: Rights) -> NeedsAd
 def mixed_projects() -> NeedsProject:
     """Refuse a batch whose tasks belong to several projects."""
     return NeedsProject(phrase("project.mixed", "a batch belongs to one project; send a batch for each project"))
+
+
+def foreign_job(job_id: str, project: str) -> str:
+    """Return why work of `project` can't name a job without its prefix. It does not say whether the job exists."""
+    english = (
+        "there is no job {} in the project {}. Steps, schedules and `after` stay within their project; "
+        "to start another team's job, ask that team for a runner's token or a hook"
+    )
+    return phrase("project.foreign-job", english, repr(job_id), project)

@@ -36,6 +36,16 @@ def project_fields(project: str) -> list[str]:
     return [] if project in ("", DEFAULT_PROJECT) else ["project", project]
 
 
+def stored_key(project: str, key: str) -> str:
+    """Return a requestId or a key of `limits` as it is stored, so that it counts only within its project."""
+    return f"{project}={key}" if key and project not in ("", DEFAULT_PROJECT) else key
+
+
+def written_limit(stored: str) -> str:
+    """Return a key of `limits` without its project. The keys that people write have no "="."""
+    return stored.rpartition("=")[2]
+
+
 def project_of_name(name: str, projects: Container[str]) -> str:
     """Return which of these projects owns the job, schedule, secret or calendar with this name."""
     prefix, dash, _ = name.partition("-")

@@ -50,7 +50,7 @@ class Workflow(MayBeRun):
     notify: NotifyField | None = Field(None, description="who is notified when the workflow as a whole fails")
     late_after: LateAfter | None = Field(None, description=LATE_AFTER)
     files: BundleId = Field("", description=FILES_OF_TASKS)
-    project: ProjectId = Field("", description=PROJECT_FIELD)
+    project: ProjectId = Field(default="", description=PROJECT_FIELD)
 
     @field_validator("tasks", mode="before")
     @classmethod

@@ -41,6 +41,7 @@ STAGE_5 = tuple(
         "allowed",
         "approvals",
         "archive",
+        "borders",
         "budget",
         "clock",
         "ends",

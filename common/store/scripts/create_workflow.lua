@@ -13,7 +13,8 @@ local function create_workflow(all, tasks, workflows, room, at, is_child_run)
   local workflow = workflows .. id
   local known = redis.call('HGET', workflow, 'digest')
   if known then
-    return { known == digest and 'SAME' or 'CONFLICT', id }
+    local same = known == digest and not stage5.is_foreign(workflow, at + 7, at + 6 + ARGV[at + 6])
+    return { same and 'SAME' or 'CONFLICT', id }
   elseif room < tonumber(count) then
     return { 'FULL', id }
   end

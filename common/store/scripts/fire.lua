@@ -79,7 +79,8 @@ local function at_own_limit(one)
   local spec = one.runs[1] and decoded(fields(space .. 'schedule:' .. one.id, 'spec')[1]) or {}
   local task = type(spec.job) == 'string' and decoded(fields(space .. 'job:' .. spec.job, 'spec')[1]).task or spec.task
   for key, most in pairs(type(task) == 'table' and task.limits or {}) do
-    if string.find(key, '^dts%.schedule%.') and redis.call('SCARD', space .. 'limit:' .. key) >= most then
+    if string.find(key, '^dts%.schedule%.')
+      and redis.call('SCARD', space .. 'limit:' .. stage5.limit_of_schedule(one.id, key)) >= most then
       return true
     end
   end
@@ -152,7 +153,8 @@ local function start(one, task, task_history, from)
   end
   local kind = 'taskId'
   stage5.on_fire(time)
-  if digest ~= '' and stage5.is_outdated(from + 3) then
+  local last = from + 2 + count
+  if digest ~= '' and (stage5.is_outdated(from + 3, last) or stage5.has_moved(one.id, from + 3, last)) then
     -- The time stays first in line, and the leader builds the run again at once.
     return
   elseif digest ~= '' then
@@ -160,7 +162,7 @@ local function start(one, task, task_history, from)
     if one.over_quota then
       return
     end
-    create(task, task_history, run, digest, '', from + 3, from + 2 + count)
+    create(task, task_history, run, digest, '', from + 3, last)
     room = room - 1
   else
     local answer, other, reason = unpack(create_workflow(KEYS[17], KEYS[15], KEYS[18], room, from + 3))

@@ -9,7 +9,8 @@
 --         then per task: id
 --         then optionally 'together': retry all of them, or none; then the round of a step that retries its child run
 -- Returns per task OK; SAME: it waits already because of a retry; STALE_STATE: it has not ended, or a task that needs
---         it or a follower is ready or running, or `stage5.parent_refuses`; TERMINAL: it succeeded; NOT_FOUND;
+--         it or a follower is ready or running, or `stage5.parent_refuses`, or `stage5.is_left_behind`;
+--         TERMINAL: it succeeded; NOT_FOUND;
 --         ARCHIVED: stage 5 must bring it or a follower back first; FULL: there is no room for it, or for its workflow;
 --         or, if ARGV[4] is 0, {FULL, the reason} for a quota of stage 5
 local count = (#KEYS - 11) / 2
@@ -206,6 +207,8 @@ local function retry(ids)
   for i = 1, #ids + #followers + #kept do
     if stage5.is_archived(ids[i] or kept[i - #ids - #followers] or followers[i - #ids][1]) then
       return 'ARCHIVED'
+    elseif i <= #ids + #followers and stage5.is_left_behind(key_of(ids[i] or followers[i - #ids][1])) then
+      return 'STALE_STATE'
     end
   end
   -- A retry of one run needs only one free place, or a run that is larger than the quota could never be retried.

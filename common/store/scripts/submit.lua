@@ -12,11 +12,14 @@ local answers = {}
 local at, k = 4, 13
 
 -- Returns the answer for a task that exists already, else nil.
-local function existing(task, request, digest, id, request_id)
+local function existing(task, request, digest, id, request_id, from, to)
   if request_id ~= '' then
     local known = redis.call('GET', request)
     if known then
       local known_id, known_digest = string.match(known, '^(%S+) (%S+)$')
+      if stage5.is_foreign(space .. 'task:' .. known_id, from, to) then
+        return { 'CONFLICT', id }
+      end
       return { known_digest == digest and 'SAME' or 'CONFLICT', known_id }
     end
   end
@@ -24,7 +27,7 @@ local function existing(task, request, digest, id, request_id)
     local known = fields(task, 'digest', 'requestId')
     -- A task has only one requestId. A second one could not be stored.
     local same = known[1] == digest and (request_id == '' or known[2] == request_id)
-    return { same and 'SAME' or 'CONFLICT', id }
+    return { same and not stage5.is_foreign(task, from, to) and 'SAME' or 'CONFLICT', id }
   end
 end
 
@@ -33,7 +36,8 @@ local function unknown_need(task, id, from, to)
   for i = from, to, 2 do
     if ARGV[i] == 'needs' then
       for _, need in ipairs(decoded(ARGV[i + 1])) do
-        if not fields(string.sub(task, 1, -#id - 1) .. need, 'status')[1] then
+        local needed = string.sub(task, 1, -#id - 1) .. need
+        if not fields(needed, 'status')[1] or stage5.is_foreign(needed, from, to) then
           return { 'NOT_FOUND', need }
         end
       end
@@ -44,11 +48,12 @@ end
 while at <= #ARGV do
   local id, digest, request_id, count = ARGV[at], ARGV[at + 1], ARGV[at + 2], tonumber(ARGV[at + 3])
   local task, history, request = KEYS[k], KEYS[k + 1], KEYS[k + 2]
-  local answer = existing(task, request, digest, id, request_id)
+  local answer = existing(task, request, digest, id, request_id, at + 4, at + 3 + count)
   if not answer and room <= 0 then
     answer = { 'FULL', id }
   end
-  answer = answer or stage5.refuse_task(id, at + 4) or unknown_need(task, id, at + 4, at + 3 + count)
+  answer = answer or stage5.refuse_task(id, request_id, at + 4, at + 3 + count)
+    or unknown_need(task, id, at + 4, at + 3 + count)
   answer = answer or stage5.refuse_over_quota(id, at + 4, at + 3 + count, 1)
   if not answer then
     create(task, history, id, digest, request_id, at + 4, at + 3 + count)

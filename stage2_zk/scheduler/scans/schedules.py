@@ -15,6 +15,7 @@ from common.process.logs import task_fields
 from common.process.service import LONG_WAIT, Service
 from common.service import stage5
 from common.service.admission import scheduled_run
+from common.store.names import Names
 from common.store.scheduling import DueSchedule, ScheduleChange, ScheduleChangeResult, StoredSchedule
 from common.store.tasks import TaskStore
 from stage2_zk.scheduler.scans.rewind import Rewinder
@@ -74,7 +75,8 @@ class ScheduleScan(Service):
 
     def _act(self, all_due: Sequence[DueSchedule], now: float) -> None:
         self._learn(all_due)
-        acts = [self._decided(due, now) for due in all_due]
+        names = Names(self._store)
+        acts = [self._decided(due, now, names.project(due.schedule_id)) for due in all_due]
         done = self._store.act_on_schedules(acts, self._term.leader, self._term.epoch)
         self._term.check(one.answer for one in done)
         # The script has decided which runs to cancel. It lists them again until they have ended.
@@ -83,7 +85,7 @@ class ScheduleScan(Service):
         for due, act, one in zip(all_due, acts, done, strict=True):
             _log(due, one, act.run[0] if act.run else None)
 
-    def _decided(self, due: DueSchedule, now: float) -> ScheduleChange:
+    def _decided(self, due: DueSchedule, now: float, project: str = "") -> ScheduleChange:
         schedule = self._known.get((due.schedule_id, due.revisions))
         if schedule is None:
             problem = phrase("trouble.unreadable", "this scheduler can't read it: `dts schedule show` says why")
@@ -94,7 +96,7 @@ class ScheduleScan(Service):
         if schedule.overlap == "replace" and decision.due and not decision.late:
             turn = decision.due[-1]
         try:
-            run = (turn, scheduled_run(self._store, schedule, due, turn)) if turn else None
+            run = (turn, scheduled_run(self._store, schedule, due, turn, project=project)) if turn else None
         except Rejected as error:
             # The scheduled time keeps waiting, and runs when its job can be started again.
             log.error("schedule %s does not run: %s", due.schedule_id, error)  # noqa: TRY400

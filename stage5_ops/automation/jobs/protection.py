@@ -3,11 +3,12 @@
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from functools import cache, cached_property
+from functools import cache
 
 from common.domain.notify import NotifyValue, secrets_of_receivers
 from common.domain.phrases import phrase
 from common.domain.schedules.schedule import Schedule
+from common.store.names import Names
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.checks import why_refused
 from stage5_ops.access.secrets.store import SecretStore
@@ -26,6 +27,7 @@ class Protection:
 
     def __init__(self, store: TaskStore) -> None:
         self._store, self._jobs = store, JobStore(store)
+        self._names, self._users = Names(store), cache(self._users_in)
 
     def why(self, job_id: str, job: Job | None) -> str:
         """Return why only an admin may store this job, or delete it for None; '' if an operator may."""
@@ -33,11 +35,11 @@ class Protection:
         for one in (job, _readable(stored)):
             if one and one.needs_admin:
                 return needs_admin_text(job_id)
-            if one and (secret := self.receiver(one.notify)):
+            if one and (secret := self.receiver(job_id, one.notify)):
                 english = "the job {} sends to the secret {}, or would do so: only an admin may write or delete it"
                 return phrase("job.receiver", english, repr(job_id), secret)
         for user, path in paths_from(job_id, self._naming).items():
-            if (outer := self._job(user)) and self._is_own(outer):
+            if (outer := self._job(user)) and self._is_own(user, outer):
                 if path[1] == user and job_id in outer.step_jobs:
                     english = "the job {} is a step of the protected job {}: only an admin may write or delete it"
                     return phrase("job.step-of", english, repr(job_id), repr(user))
@@ -51,25 +53,26 @@ class Protection:
         strict = (one for one in (job_id, *steps) if (job := self._job(one)) and not job.any_input)
         return next((one for one in strict if self.why(one, None)), "")
 
-    def receiver(self, notify: Iterable[NotifyValue]) -> str:
+    def receiver(self, job_id: str, notify: Iterable[NotifyValue]) -> str:
         """Return a secret among these receivers that not every task may use, or ''. A missing one may become such."""
         names = [name for value in notify for name in secrets_of_receivers(value)]
-        found = SecretStore(self._store).read(names) if names else {}
+        own = [name for name in names if self._names.project(name) == self._names.project(job_id)]
+        found = SecretStore(self._store).read(own) if own else {}
         return next((name for name in names if name not in found or not found[name].record.any_task), "")
 
     def _job(self, job_id: str) -> Job | None:
         return _readable(self._jobs.get(job_id))
 
     def _naming(self, job_id: str) -> list[str]:
-        return [user for user in self._users.get(job_id, ()) if (job := self._job(user)) and job_id in job.named_jobs]
+        users = self._users(self._names.project(job_id)).get(job_id, ())
+        return [user for user in users if (job := self._job(user)) and job_id in job.named_jobs]
 
-    def _is_own(self, job: Job) -> bool:
-        return job.needs_admin or bool(self.receiver(job.notify))
+    def _is_own(self, job_id: str, job: Job) -> bool:
+        return job.needs_admin or bool(self.receiver(job_id, job.notify))
 
-    @cached_property
-    def _users(self) -> dict[str, list[str]]:
+    def _users_in(self, project: str) -> dict[str, list[str]]:
         users: dict[str, list[str]] = {}
-        for job_id, spec in field_of_jobs(self._store, JobHash.spec_json).items():
+        for job_id, spec in field_of_jobs(self._store, JobHash.spec_json, frozenset([project])).items():
             for named in set(NAMED.findall(spec)):
                 users.setdefault(named, []).append(job_id)
         return users

@@ -16,6 +16,7 @@ from common.domain.work import Way
 from common.domain.workflows.workflow import Workflow
 from common.service import stage5
 from common.service.admission import admit
+from common.store.projects import read_projects
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from dts_client.status import Submitted
@@ -26,6 +27,7 @@ from stage5_ops.automation.jobs.references.empty_values import why_newly_empty
 from stage5_ops.automation.jobs.references.runs import resolve_workflow, scheduled_run, with_time
 from stage5_ops.automation.jobs.runs import RunRequest, build_run, with_receivers
 from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.base.store.runs import read_workflows
 
 JOB_CHANGES = 10
 """How often to try again if a job is changed while a workflow that names it is submitted."""
@@ -54,7 +56,8 @@ class Resolver(stage5.Jobs):
         if digest := self._store.workflow_digest(workflow_id):
             # The answer to a repeated request must not depend on what has happened to the jobs since.
             self._store.await_replicas()
-            return Submitted(workflow_id, Answer.SAME if digest == workflow.digest() else Answer.CONFLICT)
+            same = digest == workflow.digest() and not self._was_removed(workflow_id, workflow.project)
+            return Submitted(workflow_id, Answer.SAME if same else Answer.CONFLICT)
         return self._put(workflow_id, partial(self._resolved, workflow), by)
 
     def put_copy(self, workflow_id: str, stored: StoredWorkflow, by: str) -> Submitted:
@@ -62,6 +65,12 @@ class Resolver(stage5.Jobs):
 
     def after_retry(self, task_ids: Sequence[str]) -> None:
         warn_of_newer_runs(self._store, task_ids)
+
+    def _was_removed(self, workflow_id: str, project: str) -> bool:
+        """Return whether the workflow belongs to an earlier project with this id."""
+        found = read_projects(self._store.redis, self._store.keys).get(project)
+        (run,) = read_workflows(self._store, [workflow_id], StoredWorkflow.created_at)
+        return found is not None and "" < run.created_at <= found.since
 
     def _put(self, workflow_id: str, build: Callable[[RunRequest], Workflow], by: str) -> Submitted:
         for _ in range(JOB_CHANGES):

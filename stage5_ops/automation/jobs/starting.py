@@ -13,6 +13,7 @@ from common.domain.ids import IdGenerator
 from common.domain.phrases import phrase
 from common.domain.schedules.runs import PendingRun
 from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.stage5.scope import in_scope, scope
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.work import Way
@@ -20,6 +21,7 @@ from common.domain.workflows.workflow import Workflow
 from common.service.admission import admit
 from common.service.documents import PlacementCheck, agent_documents
 from common.store.codec import StoredRun
+from common.store.names import Names
 from common.store.projects import read_project_of
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.agent_values import agent_problems
@@ -32,6 +34,7 @@ from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import Lookup, find, resolve_workflow, with_time, with_untrusted_params
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run, with_receivers
 from stage5_ops.automation.jobs.values import message_of, read_params
+from stage5_ops.base.project_refusals import foreign_job
 from stage5_ops.base.runs import KINDS, RunRef
 from stage5_ops.base.store.runs import read_runs
 
@@ -74,6 +77,8 @@ class Cause:
     depth: int = 0
     """For a child run: how many runs are around it."""
     machine: Machine | None = None
+    project: str = ""
+    """For a child run: the project of its parent."""
 
 
 def run_id_of(job_id: str, request_id: str) -> str:
@@ -99,7 +104,7 @@ class JobStarter:
         if start.request_id:
             # Of the values as they were given: `today` is still the same request after midnight.
             digest = _digest(json.dumps(start.params, sort_keys=True))
-            request = replace(request, run_id=run_id_of(start.job_id, start.request_id), digest=digest)
+            request = replace(request, run_id=self._run_id(start.job_id, start.request_id), digest=digest)
         for _ in range(TRIES):
             stored = current_job(self._store, start.job_id)
             if start.revision and stored and stored.revision != start.revision:
@@ -123,6 +128,7 @@ class JobStarter:
         OK; FULL; STALE_STATE if a job was changed meanwhile; CONFLICT if the cause is used up or withdrawn.
         Raises QueueFull if it has to wait for the quota of its project.
         """
+        self._check_project(start.job_id, cause)
         revision = find(self._jobs(cause), start.job_id)
         if start.revision not in (0, revision.number):
             return Answer.STALE_STATE
@@ -141,7 +147,7 @@ class JobStarter:
                 raise InvalidJob(phrase("nested.untrusted", english, repr(guard)))
             revision = replace(revision, trusted=False)
         # With the time, nobody can block the run by taking its id first.
-        run_id = run_id_of(start.job_id, f"{cause.fields} {self._store.now()}")
+        run_id = self._run_id(start.job_id, f"{cause.fields} {self._store.now()}")
         request = RunRequest(run_id, start.by, cause.time, start.params, cause.timezone, start.digest)
         started = self._create(revision, request, cause)
         if started["answer"] == INVALID:
@@ -149,6 +155,20 @@ class JobStarter:
         if "quota" in started:
             raise QueueFull(started["quota"])
         return Answer(started["answer"])
+
+    def _check_project(self, job_id: str, cause: Cause) -> None:
+        """A new project may have adopted the job since its cause was stored."""
+        names = Names(self._store)
+        if (project := cause.project or names.project(cause.jobs[-1])) != names.project(job_id):
+            raise InvalidJob(foreign_job(job_id, project))
+
+    def _run_id(self, job_id: str, request_id: str) -> str:
+        """A job named billing belongs to `default`, so the ids of its new runs avoid the prefix billing-."""
+        store, run_id = self._store, run_id_of(job_id, request_id)
+        if "-" in job_id or read_project_of(store.redis, store.keys, run_id) == DEFAULT_PROJECT:
+            return run_id
+        earlier = read_runs(store, [RunRef(kind, run_id) for kind in KINDS], StoredRun.job_id)
+        return run_id if any(run.job_id == job_id for run in earlier) else run_id.replace("-", "_")
 
     def _jobs(self, cause: Cause | None) -> Lookup:
         return cause.machine.jobs(self._store) if cause and cause.machine else stored_jobs(self._store)
@@ -159,7 +179,8 @@ class JobStarter:
             run = with_receivers(build_run(revision, request), revision.job)
         except InvalidParams as error:
             return {"answer": INVALID, "problems": error.problems}
-        run = run.in_project(read_project_of(self._store.redis, self._store.keys, revision.job_id))
+        project = cause and cause.project
+        run = run.in_project(project or read_project_of(self._store.redis, self._store.keys, revision.job_id))
         # The admission would refuse it too, but a form shows each problem at its field.
         if problems := agent_problems(self._store, run.job_run, run.project):
             return {"answer": INVALID, "problems": problems}
@@ -201,10 +222,17 @@ class JobStarter:
     def _earlier(self, job_id: str, request: RunRequest) -> Started | None:
         """Return SAME or CONFLICT if a task or workflow has the id of this run."""
         refs = [RunRef(kind, request.run_id) for kind in KINDS]
-        runs = read_runs(self._store, refs, StoredRun.created_at, StoredRun.job_id, StoredRun.job_request)
+        runs = read_runs(
+            self._store, refs, StoredRun.created_at, StoredRun.job_id, StoredRun.job_request, StoredRun.project_text
+        )
+        names = Names(self._store, scope())
         existing = {ref: run for ref, run in zip(refs, runs, strict=True) if run.created_at}
         for ref, run in existing.items():
-            if (run.job_id, run.job_request) == (job_id, request.digest):
+            if (
+                (run.job_id, run.job_request) == (job_id, request.digest)
+                and names.saw(job_id, run.created_at)
+                and in_scope(run.project)
+            ):
                 # The first call may have ended before the replicas had its run.
                 self._store.await_replicas()
                 return started_document(Answer.SAME, ref)

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 
 from common.store.field_reads import read_fields, read_row
 from common.store.fields import Field, flag_field, number_field, optional_field, text_field
+from common.store.names import Names
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.base.job_keys import JobKeys
 
 
@@ -46,9 +46,8 @@ def read_jobs(store: TaskStore, job_ids: Iterable[str], *fields: Field[object], 
     return [*map(JobHash, read_fields(store.redis, map(JobKeys(store.keys).job, job_ids), fields, strict=strict))]
 
 
-def field_of_jobs(store: TaskStore, field: Field[str]) -> dict[str, str]:
+def field_of_jobs(store: TaskStore, field: Field[str], scope: frozenset[str] | None = None) -> dict[str, str]:
     """Return one field of each job, by its id; '' if the job is damaged. Raises Unavailable."""
-    with redis_errors():
-        job_ids = sorted(map(str, store.redis.smembers(JobKeys(store.keys).all)))
+    job_ids = Names(store, scope).listed(JobKeys(store.keys).all, "set")
     jobs = zip(job_ids, read_jobs(store, job_ids, JobHash.is_valid, field, strict=False), strict=True)
     return {job_id: job.fields.get(field.name, "") if job.is_valid else "" for job_id, job in jobs}

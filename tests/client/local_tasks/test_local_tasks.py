@@ -128,3 +128,10 @@ def test_the_plugin_loads_without_the_names_that_pytest_6_lacks(monkeypatch: pyt
     with monkeypatch.context() as patch:
         patch.setitem(sys.modules, "pytest", SimpleNamespace(fixture=pytest.fixture))
         assert "dts_tasks" in runpy.run_path(pytest_plugin.__file__)
+
+
+def test_tasks_have_the_project_that_they_name(dts_tasks: LocalTasks, shop: Any) -> None:
+    Client().submit("true", request_id="r")
+    Client().submit("true", request_id="r", project="billing")
+    Client().submit_workflow(shop.share.map([1]), project="shop")
+    assert [task.project for task in dts_tasks.submitted] == ["default", "billing", "shop"]

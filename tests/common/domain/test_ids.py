@@ -38,11 +38,18 @@ def test_ids_within_one_millisecond_increase() -> None:
 def test_a_batch_of_ids_equals_single_ones() -> None:
     clock = ManualClock(1_000.0)
     one_by_one, batches = (
-        IdGenerator(clock, lambda count: b"\x55" * count),
-        IdGenerator(clock, lambda count: b"\x55" * count),
+        IdGenerator(clock, lambda _: b"\x55" * 4 + zeros(6)),
+        IdGenerator(clock, lambda _: b"\x55" * 4 + zeros(6)),
     )
     expected = [one_by_one.new() for _ in range(5000)]
     assert [*batches.batch(1), *batches.batch(0), *batches.batch(2222), *batches.batch(2777)] == expected
+
+
+def test_an_id_does_not_reveal_the_next_one() -> None:
+    ids = IdGenerator(ManualClock(1_000.0))
+    given = [ids.new() for _ in range(10)]
+    assert given == sorted(given)
+    assert len({text[:-3] for text in given}) == 10
 
 
 def test_ids_increase_with_the_clock() -> None:

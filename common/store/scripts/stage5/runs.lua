@@ -1,19 +1,21 @@
 -- Runs of jobs, and late runs (stage5_ops/automation). The fields of a job's run begin with: job, its id, jobRevision,
 -- its number.
 
--- Returns whether the fields from ARGV[from] on are those of a job's run, and the job was changed or deleted since the
--- caller read it.
-local function is_outdated(from)
-  return ARGV[from] == 'job' and fields(space .. 'job:' .. ARGV[from + 1], 'revision')[1] ~= ARGV[from + 3]
+-- Returns whether the fields ARGV[from] to ARGV[to] are those of a job's run, and the job was changed, deleted or
+-- adopted since the caller read it.
+local function is_outdated(from, to)
+  local job = ARGV[from] == 'job' and ARGV[from + 1]
+  return job and (fields(space .. 'job:' .. job, 'revision')[1] ~= ARGV[from + 3] or has_moved(job, from, to))
 end
 
--- Returns the answer for a run that must not be created, else nil. Its fields begin at ARGV[from].
-local function refuse_task(id, from)
+-- Returns the answer for a run that must not be created, else nil. Its fields are ARGV[from] to ARGV[to].
+local function refuse_task(id, request_id, from, to)
   if ARGV[from] == 'job' then
     -- The first of two equal requests may have created a workflow, if the job was one then.
     return redis.call('EXISTS', space .. 'workflow:' .. id) == 1 and { 'CONFLICT', id }
-      or cause_is_gone(from) and { 'CONFLICT', id } or is_outdated(from) and { 'STALE_STATE', id }
+      or cause_is_gone(from) and { 'CONFLICT', id } or is_outdated(from, to) and { 'STALE_STATE', id }
   end
+  return ids_are_foreign(id, request_id, from, to) and { 'CONFLICT', id }
 end
 
 -- The same for a workflow. Its own fields begin at ARGV[from], and its `count` tasks at ARGV[at].
@@ -23,11 +25,14 @@ local function refuse_workflow(id, from, at, count)
     return { 'CONFLICT', id }
   elseif is_run and ARGV[from + 4] == 'parent' and ARGV[from + 8] == 'machine' then
     -- All machines of a rollout get the revisions with which it began.
-    return
+    return has_moved(ARGV[from + 1], from, at - 1) and { 'STALE_STATE', id }
+  elseif not is_run and ids_are_foreign(id, '', from, at - 1) then
+    return { is_fired and has_moved(id, from, at - 1) and 'STALE_STATE' or 'CONFLICT', id }
   end
-  local outdated = is_run and is_outdated(from)
+  local outdated = is_run and is_outdated(from, at - 1)
   for _ = 1, count do
-    outdated, at = outdated or is_outdated(at + 3), at + 3 + tonumber(ARGV[at + 2])
+    local last = at + 2 + tonumber(ARGV[at + 2])
+    outdated, at = outdated or is_outdated(at + 3, last), last + 1
   end
   return outdated and { 'STALE_STATE', id }
 end

@@ -143,7 +143,13 @@ class ChildRuns:
             fields += [StoredWorkflow.machine.name, machine.agent_id]
         untrusted = () if self._has_trusted_values(step, parent) else list(step.values)
         cause = Cause(
-            tuple(fields), jobs, to_seconds(root.created_at), untrusted=untrusted, depth=len(steps), machine=machine
+            tuple(fields),
+            jobs,
+            to_seconds(root.created_at),
+            untrusted=untrusted,
+            depth=len(steps),
+            machine=machine,
+            project=step.stored.project,
         )
         if scheduled := root.job_started_by and SCHEDULED.fullmatch(root_id):
             (stored,), turn = self._store.schedules([scheduled[1]]), PendingRun.parse(scheduled[2])

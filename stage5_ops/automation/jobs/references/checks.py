@@ -13,6 +13,7 @@ from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
 from common.domain.workflows.value_types import check_use, returned_type
 from common.domain.workflows.workflow import WorkflowTaskSpec
+from common.store.names import Names
 from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.after import After
@@ -30,6 +31,7 @@ from stage5_ops.automation.jobs.references.step_types import check_default, chec
 from stage5_ops.automation.jobs.runs import Revision
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.jobs.values import problems_of, undeclared
+from stage5_ops.base.project_refusals import foreign_job
 from stage5_ops.base.store.jobs import JobHash, read_jobs
 from stage5_ops.base.store.schedules import read_schedules
 
@@ -85,6 +87,9 @@ def problems_after(
 
     empty = partial(why_newly_empty, store, before, after)
     written: list[tuple[str, Job | Schedule | None]] = [*jobs.items(), *schedules.items()]
+    # The other checks would describe the jobs of other projects.
+    if crossing := list(_crossing(Names(store), written)):
+        return crossing
     problems = [found for name, one in written if one and (found := _check(after, name, one, empty))]
     problems += _circles(store, after, jobs)
     problems += _shared_ids(store, jobs, schedules)
@@ -100,6 +105,19 @@ def problems_after(
         if (found := _check(after, name, one, empty, unchanged=True)) and not _check(before, name, one):
             problems.append(replace(found, jobs=[job_id for job_id in found.jobs if job_id in affected]))
     return problems
+
+
+def _crossing(names: Names, written: Sequence[tuple[str, Job | Schedule | None]]) -> Iterator[BrokenReference]:
+    """Yield the definitions that name a job outside of their project."""
+    for name, new in written:
+        kind, named = ("job", new.named_jobs) if isinstance(new, Job) else ("schedule", new.jobs if new else [])
+        if foreign := [job_id for job_id in named if names.project(job_id) != names.project(name)]:
+            yield BrokenReference(f"{kind} {name!r}: {foreign_job(foreign[0], names.project(name))}", kind, name)
+
+
+def _beside(store: TaskStore, job_ids: Collection[str], ids: Sequence[str]) -> list[str]:
+    """Return those `ids` that are in the projects of these jobs."""
+    return Names(store, frozenset(map(Names(store).project, job_ids))).among(ids)
 
 
 def _circles(store: TaskStore, lookup: Lookup, jobs: Mapping[str, Job | None]) -> Iterator[BrokenReference]:
@@ -277,7 +295,7 @@ def _why_not_passed_on(source: str, given: Parameter, taken: Parameter) -> str:
 
 def _jobs_naming(store: TaskStore, job_ids: Collection[str]) -> Iterator[tuple[str, Job]]:
     jobs = JobStore(store)
-    ids = jobs.ids()
+    ids = _beside(store, job_ids, jobs.ids())
     ids = _mentioning(ids, read_jobs(store, ids, JobHash.spec_json), job_ids)
     for name, stored in zip(ids, jobs.read(ids), strict=True):
         with suppress(InvalidJob):
@@ -286,7 +304,7 @@ def _jobs_naming(store: TaskStore, job_ids: Collection[str]) -> Iterator[tuple[s
 
 
 def _schedules_naming(store: TaskStore, job_ids: Collection[str]) -> Iterator[tuple[str, Schedule]]:
-    ids = sorted(store.schedule_ids())
+    ids = _beside(store, job_ids, sorted(store.schedule_ids()))
     ids = _mentioning(ids, read_schedules(store, ids, StoredSchedule.spec_json), job_ids)
     for name, stored in zip(ids, store.schedules(ids), strict=True):
         with suppress(InvalidSchedule):

@@ -15,12 +15,14 @@ from redis import Redis
 
 from common.domain.audit import AuditQuery
 from common.domain.errors import CorruptTask
+from common.domain.ids import IdGenerator
 from common.domain.query import Query
 from common.domain.responses import LogPage, Page
 from common.domain.status import Answer, Status
-from common.domain.task import Task
+from common.domain.task import Submission, Task
 from common.domain.timestamps import to_ms_or_zero
 from common.domain.workflows.dependencies import WorkflowTaskState
+from common.domain.workflows.workflow import Workflow
 from common.process.settings import Settings
 from common.startup.resources import Resources
 from common.store.audit import Document, entry_document
@@ -33,6 +35,7 @@ from common.store.search import TaskFinder
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from common.store.writing import Limits, ScriptObserver, decode_answers
+from dts_client.status import Submitted
 from stage5_ops.history.archive.moving.link import Link
 from stage5_ops.history.archive.moving.restorer import Restorer
 from stage5_ops.history.archive.opening import Archive, open_archive
@@ -40,6 +43,7 @@ from stage5_ops.history.archive.reading.counts import TaskCounts
 from stage5_ops.history.archive.reading.lists import TaskLists
 from stage5_ops.history.archive.reading.logs import LogReads
 from stage5_ops.history.archive.reading.source import ArchiveSource, ArchiveUnavailable
+from stage5_ops.history.archive.reading.taken_ids import TakenIds
 from stage5_ops.history.archive.reading.tasks import TaskReads
 from stage5_ops.history.archive.reading.workflows import WorkflowReads
 from stage5_ops.history.archive.store.live import LiveStore
@@ -72,6 +76,25 @@ class ReadingStore(TaskStore):
         self._task_counts = TaskCounts(live, source, self._task_lists)
         self._log_reads = LogReads(live, source)
         self._workflow_reads = WorkflowReads(live, source)
+        self._taken_ids = TakenIds(live, source)
+
+    def submit(self, submissions: Iterable[Submission], by: str, ids: IdGenerator) -> list[Submitted]:
+        if not isinstance(submissions, Sequence):
+            # Only commands that work on Redis itself send a stream.
+            return super().submit(submissions, by, ids)
+        chosen = {task.task_id: task.project for task in submissions if task.task_id and not task.job_run}
+        if not (taken := self._taken_ids.foreign(chosen)):
+            return super().submit(submissions, by, ids)
+        stored = iter(super().submit([task for task in submissions if task.task_id not in taken], by, ids))
+        return [
+            Submitted(str(task.task_id), Answer.CONFLICT) if task.task_id in taken else next(stored)
+            for task in submissions
+        ]
+
+    def put_workflow(self, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
+        if not workflow.job_run and self._taken_ids.foreign({workflow_id: workflow.project}, workflows=True):
+            return Submitted(workflow_id, Answer.CONFLICT)
+        return super().put_workflow(workflow_id, workflow, by)
 
     def get_many(self, task_ids: Sequence[str]) -> list[Task | None]:
         return self._task_reads.get_many(task_ids)

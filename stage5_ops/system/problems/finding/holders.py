@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from common.domain.phrases import Phrase, in_sequence, phrase
+from common.domain.stage5.projects import written_limit
 from common.domain.timestamps import to_seconds_or_zero
 from common.store.projects import read_ownerships
 from common.store.tasks import TaskStore
@@ -60,7 +61,9 @@ def stalled_limit(store: TaskStore, key: str, now: float, seconds: float) -> Hol
     if not tasks or now - _began(tasks[-1]) < seconds:
         return None
     text = "the limit {}, which is held by {}, the oldest for {}"
-    return Holders(tasks, phrase("found.limit-held", text, key, _counted(tasks), _duration(now - _began(tasks[0]))))
+    return Holders(
+        tasks, phrase("found.limit-held", text, written_limit(key), _counted(tasks), _duration(now - _began(tasks[0])))
+    )
 
 
 def _began(held: Waiting) -> float:

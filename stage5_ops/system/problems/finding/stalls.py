@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from functools import cache
 
 from common.domain.phrases import find_phrase, phrase
+from common.domain.stage5.projects import stored_key
 from common.domain.timestamps import from_seconds
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
@@ -62,7 +63,8 @@ class StallCheck:
             if at_quota(waiting.task.project):
                 continue
             # A task leaves the queue for its limit only when an agent has room for it.
-            if all(taken(key) < places for key, places in waiting.task.spec.limits.items()):
+            task = waiting.task
+            if all(taken(stored_key(task.project, key)) < places for key, places in task.spec.limits.items()):
                 lines[ready_for(waiting.requirements)].append(waiting)
         return lines
 

@@ -9,10 +9,12 @@ from redis import Redis
 from common.domain.audit import AuditEntry, AuditQuery
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
+from common.domain.workflows.workflow import Workflow
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.store.writing import Limits
 from stage5_ops.history.archive.moving import mover as mover_module
+from stage5_ops.history.archive.moving.mover import Timing
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.store.backlog import read_backlog
 from tests.stage5.access.test_project_audit import all_pages
@@ -243,3 +245,20 @@ def test_the_audit_log_of_a_project_goes_on_in_the_archive(world: World) -> None
     assert all_pages(world.plain, "a") == ["a-7", "a-8"]
     assert all_pages(world.store, "a") == [f"a-{number}" for number in range(9)]
     assert [all_pages(world.store, "a", about=name) for name in ("a-1", "b-1", "project b")] == [["a-1"], [], []]
+
+
+@pytest.mark.parametrize("timing", [HASH_LEAVES, STUB_LEAVES], ids=["stub", "only archived"])
+def test_another_project_cannot_take_an_archived_id(world: World, timing: Timing) -> None:
+    add_projects(world.store, "billing", "shop")
+
+    def submit(project: str) -> list[Answer]:
+        tasks = [Submission(content="true", task_id=task_id, project=project) for task_id in ("a" * 32, None)]
+        flow = Workflow.of({"tasks": {"a": {"content": "true"}}, "project": project})
+        made = [*world.store.submit(tasks, "ann", world.driver.ids), world.store.put_workflow("b" * 32, flow, "ann")]
+        return [submitted.answer for submitted in made]
+
+    submit("billing")
+    world.store.cancel(["a" * 32, f"{'b' * 32}.a"], "ann")
+    world.settle(timing)
+    assert submit("") == submit("shop") == [Answer.CONFLICT, Answer.OK, Answer.CONFLICT]
+    assert all(answer.done for answer in submit("billing"))

@@ -1,0 +1,74 @@
+-- The checks at the borders of projects that must be atomic. stage5_ops/automation/borders.py has the others.
+
+-- Returns the project of the task or workflow with this key; '-' if its project was removed.
+local function project_of_run(hash)
+  return indexed_under(hash) or 'default'
+end
+
+-- Returns the project of new work, whose fields are ARGV[from] to ARGV[to].
+local function project_of_new(from, to)
+  for i = from, to, 2 do
+    if ARGV[i] == 'project' then
+      return ARGV[i + 1]
+    end
+  end
+  return 'default'
+end
+
+-- Returns the project whose id a name begins with, before this separator. The usual one is '-'.
+local function project_by_prefix(name, separator)
+  local prefix = string.match(name, '^(%l[%l%d]*)' .. (separator or '%-'))
+  return prefix and fields(space .. 'projects:all', prefix)[1] and prefix or 'default'
+end
+
+-- Returns whether a job or schedule has come to another project since its new run was built.
+local function has_moved(name, from, to)
+  return has_project_indexes() and project_by_prefix(name) ~= project_of_new(from, to)
+end
+
+-- Returns whether the task or workflow with this key belongs to another project than the new work.
+local function is_foreign(hash, from, to)
+  return has_project_indexes() and project_of_run(hash) ~= project_of_new(from, to)
+end
+
+-- Returns whether new work can't have the ids that its caller has chosen, or its project was just removed.
+local function ids_are_foreign(id, request_id, from, to)
+  if not has_project_indexes() then
+    return false
+  end
+  local project, prefix = project_of_new(from, to), project_by_prefix(id)
+  if prefix ~= 'default' then
+    return prefix ~= project
+  elseif project_by_prefix(project == 'default' and request_id or project .. '=', '=') ~= project then
+    return true
+  end
+  -- A workflow gets some of its tasks later, so it owns all ids that begin with its own and a dot.
+  for dot in string.gmatch(id .. '.', '()%.') do
+    local workflow = space .. 'workflow:' .. string.sub(id, 1, dot - 1)
+    if redis.call('EXISTS', workflow) == 1 and project_of_run(workflow) ~= project then
+      return true
+    end
+  end
+  return redis.call('EXISTS', space .. 'task:' .. id) == 1 and project_of_run(space .. 'task:' .. id) ~= project
+end
+
+-- Returns whether a task can't run again, because its project was removed, or because its job or the id of a task that
+-- it needs belongs to another project now.
+local function is_left_behind(task)
+  if not has_project_indexes() then
+    return false
+  end
+  local project, job, needs, workflow = project_of_run(task), unpack(fields(task, 'job', 'needs', 'workflow'), 1, 3)
+  for _, need in ipairs(not workflow and decoded(needs) or {}) do
+    if redis.call('EXISTS', space .. 'task:' .. need) == 1 and project_of_run(space .. 'task:' .. need) ~= project then
+      return true
+    end
+  end
+  return project == '-' or job and project_by_prefix(job) ~= project
+end
+
+-- Returns the stored key of a limit in a schedule's task; see `stored_key` in common/domain/stage5/projects.py.
+local function limit_of_schedule(id, key)
+  local project = project_by_prefix(id)
+  return project == 'default' and key or project .. '=' .. key
+end

@@ -1,0 +1,107 @@
+"""The part of the admission that keeps work within its project, whoever asks for it. Internal.
+
+Names are judged by their prefix alone, so no refusal shows what exists in another project. Secrets and bundles have
+their own checks, and common/store/scripts/stage5/borders.lua has those that must be atomic.
+"""
+
+import re
+from collections.abc import Iterable, Iterator
+from functools import cached_property
+
+from common.domain.errors import InvalidWorkflow
+from common.domain.phrases import phrase
+from common.domain.schedules.schedule import Timetable
+from common.domain.stage5.job_run import MayBeRun
+from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
+from common.domain.task import Submission
+from common.domain.work import Way, Work
+from common.domain.workflows.workflow import Workflow
+from common.store.codec import StoredRun
+from common.store.projects import Project, read_projects
+from common.store.tasks import TaskStore
+from common.store.workflows import StoredWorkflow
+from stage5_ops.automation.jobs.changes import JobChange
+from stage5_ops.base import project_refusals as refusals
+from stage5_ops.history.runs.reader import RunReader
+
+RANDOM_ID = re.compile(r"[0-7][0-9A-HJKMNP-TV-Z]{25}|[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+"""A ULID or a UUID. It has no dot, so it is never the id of a step, an item or a scheduled run."""
+
+
+class Borders:
+    """Reads the projects at most once, so use it for one request. Raises Unavailable."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store = store
+
+    def check(self, work: Work) -> None:
+        """Raise Rejected if the work's project does not exist, or if the work reaches into another one."""
+        if work.way is Way.RETRY:
+            ids = [task.task_id or "" for task in work.tasks[:1] if isinstance(task, Submission)]
+            runs = RunReader(self._store).origins("task", ids) if work.project != DEFAULT_PROJECT else ()
+            why = self._why_not_again(work.project, runs, _jobs_of(work))
+        else:
+            # Of many tasks, the script refuses each by itself.
+            why = "" if work.way is Way.RETRY_MANY else next(self._problems(work), "")
+        if why:
+            raise work.refusal(why)
+
+    def check_copy(self, stored: StoredWorkflow) -> None:
+        """Raise InvalidWorkflow if a workflow can't be submitted again in its project."""
+        if why := self._why_not_again(stored.project, [stored], [stored.job_id, *stored.workflow.jobs]):
+            raise InvalidWorkflow(why)
+
+    def _problems(self, work: Work) -> Iterator[str]:
+        project = work.project
+        if project != DEFAULT_PROJECT and project not in self._projects:
+            yield refusals.unknown_project(project).args[0]
+        for part in (*work.around, *work.tasks):
+            if isinstance(part, Submission) and (part.project or DEFAULT_PROJECT) != project:
+                raise refusals.mixed_projects()
+            if isinstance(part, Workflow) and part.project not in ("", project):
+                english = "workflow.project: the name of a job or schedule says whose it is; leave this field out"
+                yield phrase("project.in-definition", english)
+            if isinstance(part, Timetable) and self._owner(part.calendar or "") not in (DEFAULT_PROJECT, project):
+                english = (
+                    "calendar: there is no calendar {} in the project {}. "
+                    "A schedule can use the calendars of its own project, and those of default"
+                )
+                yield phrase("project.calendar", english, repr(part.calendar), project)
+            if work.way is Way.SUBMIT and project != DEFAULT_PROJECT:
+                yield from _wrong_id(part, project)
+        yield from (refusals.foreign_job(job, project) for job in _jobs_of(work) if self._owner(job) != project)
+
+    def _why_not_again(self, project: str, runs: Iterable[StoredRun], jobs: Iterable[str]) -> str:
+        if project != DEFAULT_PROJECT and (
+            project not in self._projects or any("" < run.created_at <= self._projects[project].since for run in runs)
+        ):
+            return phrase("project.removed", "its project {} was removed, so it can't run again", project)
+        if job_id := next((job for job in jobs if job and self._owner(job) != project), ""):
+            english = (
+                "the job {0} has moved to another project since this run, so the run can't be repeated. "
+                "An operator of that project can start a new one: `dts run {0}`"
+            )
+            return phrase("project.adopted", english, job_id)
+        return ""
+
+    def _owner(self, name: str) -> str:
+        return project_of_name(name, self._projects if "-" in name else ())
+
+    @cached_property
+    def _projects(self) -> dict[str, Project]:
+        return read_projects(self._store.redis, self._store.keys)
+
+
+def _jobs_of(work: Work) -> list[str]:
+    """Return the jobs that the work names or is a run of."""
+    if isinstance(work, JobChange):
+        return work.new.named_jobs if work.new else []
+    runs = {task.job_run.job_id for task in work.tasks if isinstance(task, MayBeRun) and task.job_run}
+    return sorted(filter(None, {work.job, *runs, *(vars(task).get("job") for task in work.tasks)}))
+
+
+def _wrong_id(part: object, project: str) -> Iterator[str]:
+    chosen = part.task_id if isinstance(part, Submission) else part.workflow_id if isinstance(part, Workflow) else ""
+    if chosen and not (chosen.startswith(f"{project}-") or RANDOM_ID.fullmatch(chosen)):
+        english = "ids in the project {0} begin with {0}-, or are random like a UUID; use {1}, or leave the id out"
+        yield phrase("project.own-id", english, project, repr(f"{project}-{chosen}"))
