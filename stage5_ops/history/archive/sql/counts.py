@@ -8,7 +8,7 @@ import sqlalchemy as sa
 
 from common.domain.query import Query
 from common.store.project_indexes import REMOVED, scope_of
-from stage5_ops.history.archive.sql.lists import projects
+from stage5_ops.history.archive.sql import projects
 from stage5_ops.history.archive.sql.lists.filters import MAX_MS, bounds, score
 from stage5_ops.history.archive.sql.rows import DAY_MS, MAX_INDEXED
 from stage5_ops.history.archive.sql.schema import task_counts, tasks

@@ -11,9 +11,19 @@ from common.domain.batches import batches
 from common.domain.query import Query, has_field_filters
 from common.store.project_indexes import RunScope
 from stage5_ops.base.runs import RunRef
-from stage5_ops.history.archive.sql import audit, counts, lookups, migrations, move_mark, run_numbers, schema, writing
+from stage5_ops.history.archive.sql import (
+    audit,
+    counts,
+    lookups,
+    migrations,
+    move_mark,
+    projects,
+    run_numbers,
+    schema,
+    writing,
+)
 from stage5_ops.history.archive.sql.connections import Connections
-from stage5_ops.history.archive.sql.lists import filters, finding, job_tasks, projects
+from stage5_ops.history.archive.sql.lists import filters, finding, job_tasks
 from stage5_ops.history.archive.sql.migrations import project_columns
 from stage5_ops.history.archive.sql.records import (
     ArchivedOutput,

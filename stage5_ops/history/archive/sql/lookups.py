@@ -9,9 +9,8 @@ import sqlalchemy as sa
 
 from common.domain.batches import batches
 from common.store.project_indexes import RunScope
-from stage5_ops.history.archive.sql import schema
+from stage5_ops.history.archive.sql import projects, schema
 from stage5_ops.history.archive.sql.columns import safe_text
-from stage5_ops.history.archive.sql.lists import projects
 from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedRun, ArchivedTask, ArchivedWorkflow, TaskKey
 from stage5_ops.history.archive.sql.rows import unpack
 from stage5_ops.history.archive.sql.schema import outputs, task_bodies, tasks, workflows

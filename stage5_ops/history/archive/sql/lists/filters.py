@@ -10,8 +10,8 @@ from common.domain.query import Query
 from common.domain.stage5.job_patterns import matches
 from common.store.project_indexes import scope_of
 from common.store.search import entry_of
+from stage5_ops.history.archive.sql import projects
 from stage5_ops.history.archive.sql.columns import LAST_CHARACTER, Position, SafeText
-from stage5_ops.history.archive.sql.lists import projects
 from stage5_ops.history.archive.sql.rows import tag_text
 from stage5_ops.history.archive.sql.schema import jobs, task_tags, tasks
 

@@ -17,8 +17,9 @@ import sqlalchemy as sa
 from common.domain.query import Query
 from common.store.project_indexes import scope_of
 from common.store.search import COUNTED
+from stage5_ops.history.archive.sql import projects
 from stage5_ops.history.archive.sql.columns import safe_text
-from stage5_ops.history.archive.sql.lists import filters, projects
+from stage5_ops.history.archive.sql.lists import filters
 from stage5_ops.history.archive.sql.lists.filters import Condition
 from stage5_ops.history.archive.sql.records import ListEntry, ListPage
 from stage5_ops.history.archive.sql.rows import tag_text

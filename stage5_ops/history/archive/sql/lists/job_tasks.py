@@ -7,7 +7,8 @@ import sqlalchemy as sa
 
 from common.domain.query import Query, has_field_filters
 from common.store.project_indexes import scope_of
-from stage5_ops.history.archive.sql.lists import filters, projects
+from stage5_ops.history.archive.sql import projects
+from stage5_ops.history.archive.sql.lists import filters
 from stage5_ops.history.archive.sql.lookups import where_in
 from stage5_ops.history.archive.sql.records import ListEntry, ListPage
 from stage5_ops.history.archive.sql.schema import runs, tasks
