@@ -17,6 +17,7 @@ from common.domain.errors import CorruptTask
 from common.domain.output import as_bytes
 from common.domain.phrases import encode_phrases, values_of
 from common.domain.result import Result
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.run_warnings import encode_warnings
 from common.domain.stage5.trust import SHARED, gives
 from common.domain.status import ANSWERS, IN_PROGRESS, STATUSES, Answer, Status
@@ -92,10 +93,15 @@ class LeaderOperations(TaskWriter):
         answers = self._scripts.call("ready", "", keys, [limit, *BRIEF])
         return [decode_brief(task_id, values) for task_id, *values in answers]
 
-    def ready_ids(self) -> list[str]:
-        """Return the ids of all ready tasks in the order of the queue. Internal."""
+    def ready_ids(self, project: str) -> list[str]:
+        """Return the ids of all ready tasks of a project in the order of the queue. Internal."""
+        first, last = "0", "+inf"
         with redis_errors():
-            return list(map(str, self._redis.zrange(self.keys.pending, 0, -1)))
+            if project != DEFAULT_PROJECT:
+                # Each project has eight lanes below 0 (scripts/stage5/turns.lua).
+                number, width = int(self._redis.hget(self.keys.project_lanes, project) or 0), 8 * 10**13
+                first, last = str(-number * width), f"({(1 - number) * width}"
+            return list(map(str, self._redis.zrangebyscore(self.keys.pending, first, last)))
 
     def assign(self, assignments: Sequence[Assignment], by: str, epoch: int) -> list[tuple[Answer, int]]:
         """Give tasks to agents: PENDING -> SCHEDULED. Only the leader calls this.

@@ -120,7 +120,7 @@ class ReadyBatches:
             return 0
         answers = assign(self._store.in_detail(ready) if self._choices.mixed else ready)
         blocked = len(answers) < len(ready) == most and self._choices.room
-        if blocked and (behind := self._overtaking.next_tasks(most)):
+        if blocked and (behind := self._overtaking.next_tasks(ready)):
             answers = [*answers, *assign(behind)]
         if not answers:
             return LOOK_AGAIN

@@ -3,6 +3,8 @@
 Without it, a backlog for one machine would keep all other machines idle.
 """
 
+from collections.abc import Sequence
+from functools import cache, partial
 from heapq import nsmallest
 from itertools import islice
 
@@ -19,10 +21,27 @@ REST, REST_PER_TASK = 0.1, 1e-5
 
 
 class Overtaking:
-    """Sorts the queue into one line for each set of requirements. The lines are only hints, like the queue."""
+    """Searches each project's part of the queue by itself, and only while one of its machines has room."""
 
     def __init__(self, store: TaskStore, choices: Placement, clock: Clock) -> None:
-        self._store, self._choices, self._clock = store, choices, clock
+        self._choices = choices
+        self._lines_of = cache(partial(_Lines, store, choices, clock))
+
+    def next_tasks(self, front: Sequence[Task]) -> list[Task]:
+        """Return ready tasks for which an agent has room. `front` has the tasks that were tried. Raises Unavailable."""
+        projects = filter(self._choices.has_room_in, dict.fromkeys(task.project for task in front))
+        return [task for project in projects for task in self._lines_of(project).next_tasks(len(front))]
+
+    def forget(self) -> None:
+        """Drop the lines, because the queue is short again."""
+        self._lines_of.cache_clear()
+
+
+class _Lines:
+    """Sorts a project's tasks into one line for each set of requirements. The lines are only hints, like the queue."""
+
+    def __init__(self, store: TaskStore, choices: Placement, clock: Clock, project: str) -> None:
+        self._store, self._choices, self._clock, self._project = store, choices, clock, project
         self._lines: dict[Requirements, dict[str, int]] = {}
         """For each line, the ids of its tasks with their places in the queue, in the order of those places."""
         self._unsorted: dict[str, int] = {}
@@ -46,12 +65,8 @@ class Overtaking:
             del first[task_id][task_id]
         return ready
 
-    def forget(self) -> None:
-        """Drop the lines, because the queue is short again."""
-        self._lines, self._unsorted, self._read_at = {}, {}, 0.0
-
     def _read_queue(self) -> None:
-        places = {task_id: place for place, task_id in enumerate(self._store.ready_ids())}
+        places = {task_id: place for place, task_id in enumerate(self._store.ready_ids(self._project))}
         self._read_at = self._clock.monotonic() + REST + REST_PER_TASK * len(places)
         self._lines = {
             requirements: left

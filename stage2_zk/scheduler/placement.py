@@ -159,6 +159,10 @@ class Placement:
         """Return whether an agent that meets these requirements can take a task."""
         return any(agent.room > 0 for agent in self._fitting(requirements))
 
+    def has_room_in(self, project: str) -> bool:
+        """Return whether any agent that a project may use can take a task."""
+        return any(agent.room > 0 and agent.ownership.serves(project) for agent in self._pool)
+
     def _window(self, one: Candidate, held: int, now: float) -> int:
         if now < self._slots_only.get(one.agent, now):
             self._credits.forget(one)
