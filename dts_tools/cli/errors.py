@@ -18,6 +18,7 @@ from common.domain.errors import (
     DuplicateAgent,
     InvalidTask,
     NotAllowed,
+    QueueFull,
     Unanswered,
     Unavailable,
     Unready,
@@ -41,6 +42,7 @@ _OUTCOMES: dict[type[BaseException], tuple[ExitCode, str]] = {
     BadSetting: (ExitCode.USAGE, ""),
     CorruptTask: (ExitCode.USAGE, "Check its hash with redis-cli; another program may use this Redis."),
     DuplicateAgent: (ExitCode.REFUSED, ""),
+    QueueFull: (ExitCode.REFUSED, ""),
     SessionEnded: (ExitCode.REFUSED, ""),
     NotAllowed: (
         ExitCode.REFUSED,

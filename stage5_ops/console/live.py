@@ -33,8 +33,9 @@ LASTS = 60.0
 
 def follow(console: Console, page: PageRoute, path: Mapping[str, str]) -> Response:
     """Send the content of a page now, and again after each change: one JSON text per line."""
-    open_page, streams = _OpenPage(console, page, path), console.context.streams
+    open_page = _OpenPage(console, page, path)
     content = open_page.content(_since())
+    streams = open_page.streams
     if not streams.acquire(blocking=False):
         # The browser asks again after a moment.
         return Response(content, content_type="application/x-ndjson")
@@ -47,6 +48,8 @@ def follow(console: Console, page: PageRoute, path: Mapping[str, str]) -> Respon
 class _OpenPage:
     def __init__(self, console: Console, page: PageRoute, path: Mapping[str, str]) -> None:
         self._console, self._page, self._path = console, page, path
+        self.streams = console.context.streams
+        """The places for requests that stay open. After `content`, it is the share of the user's projects."""
         task_id = path.get("task_id", "")
         # A step's id has a dot. Its page also shows the other steps, so it follows all tasks.
         self._task_id = "" if "." in task_id else task_id
@@ -60,6 +63,7 @@ class _OpenPage:
         # The token may have been removed since the last time.
         reset_deadline()
         visit = authorize_request(self._console, self._page)
+        self.streams = visit.context.streams
         visit.path, self._confined = self._path, None if visit.may_open("viewer", server=True) else visit.context
 
         def render() -> bytes:

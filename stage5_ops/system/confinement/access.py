@@ -7,6 +7,7 @@ from common.process.tokens import Token
 from stage4_api.api.access import RunnerRules
 from stage4_api.api.routes import Context
 from stage5_ops.system.confinement.service import ConfinedService
+from stage5_ops.system.confinement.streams import ProjectStreams
 from stage5_ops.system.runners.rules import PAGES, ROUTES
 
 
@@ -18,4 +19,7 @@ class Rules(RunnerRules):
 
     def confine(self, context: Context, token: Token | None, project: str) -> Context:
         rights = token.rights if token else Rights((Grant(Role.ADMIN),))
+        if rights.limited:
+            projects = {grant.project for grant in rights.grants if grant.project}
+            context = replace(context, streams=ProjectStreams(context.streams, projects))
         return replace(context, service=ConfinedService(context.service, rights, project, token.name if token else ""))
