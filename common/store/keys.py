@@ -43,6 +43,7 @@
     project:<id>:figures       hash     a project's part of figures, without the minutes in which it had no tasks
     project:<id>:audit         stream   the ids of a project's entries in the audit log
     agents:projects            hash     agent -> JSON with its owner and guests, unless only the project default uses it
+    agents:projects:log        list     the last 10,000 changes of owners and loans, for the history checker
     agents:joined              hash     joined agent -> the hash of its credential; no direct agent can have its name
     agents:drained             set      ids of drained agents
     agents:quarantined         zset     ids of agents that get no tasks for a while, by when that ends (ms)
@@ -103,7 +104,7 @@ class Keys:
         self.delayed = f"{namespace}queue:delayed"
         self.known_agents = f"{namespace}agents:known"
         self.seen_agents = f"{namespace}agents:seen"
-        self.project_lanes = f"{namespace}projects:lanes"
+        self.project_lanes, self.owner_log = f"{namespace}projects:lanes", f"{namespace}agents:projects:log"
         self.projects, self.agent_projects = f"{namespace}projects:all", f"{namespace}agents:projects"
         self.joined_agents = f"{namespace}agents:joined"
         self.agent_credentials = f"{namespace}agents:credentials"

@@ -118,6 +118,7 @@ class KeySpace:
             keys.joined_agents: "hash",
             keys.projects: "hash",
             keys.project_lanes: "hash",
+            keys.owner_log: "list",
             keys.agent_projects: "hash",
             **dict.fromkeys([keys.epoch, keys.current_epoch], "string"),
             keys.announced_features: "hash",

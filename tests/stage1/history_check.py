@@ -8,6 +8,7 @@ from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.checker import CheckSettings, HistoryChecker, InvariantResult
 from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.doctor.history.leftovers import Leftovers
+from dts_tools.doctor.history.machine_owners import read_owner_log
 from dts_tools.doctor.history.reader import TaskRecordsReader
 from tests.support.journal import Journal
 from tests.support.queue_client import QueueClient
@@ -27,6 +28,7 @@ def check_history(
     now = time.time()
     lives, lines = TaskRecordsReader(queue_client.redis, queue_client.keys, archive), journal.by_task()
     terms |= {"archived": archive is not None, "lookup": lives.fields, "read_tasks": lives.task_fields}
+    terms["owners"] = read_owner_log(queue_client.redis, queue_client.keys)
     checker = HistoryChecker(CheckSettings(now, all_journaled=True, agents=lives.agents(), **terms), lines, client_log)
     for driver in lives.of(dict.fromkeys([*task_ids, *checker.missing])):
         checker.look(driver)

@@ -26,6 +26,7 @@ from dts_tools.doctor.history.job_runs import check_job_runs, job_run_check
 from dts_tools.doctor.history.lateness import check_lateness
 from dts_tools.doctor.history.leftovers import Leftovers, check_leftovers
 from dts_tools.doctor.history.liveness import AvailableAgents, check_liveness
+from dts_tools.doctor.history.machine_owners import OwnerLog, check_machine_owners
 from dts_tools.doctor.history.machine_runs import MachineRuns
 from dts_tools.doctor.history.outermost_runs import OutermostRuns
 from dts_tools.doctor.history.reader import archived_records
@@ -76,6 +77,7 @@ class CheckSettings:
     """Reads the jobs, workflows and needs of tasks. Without it, the rules that depend on them are left out."""
     read_tasks: ReadTasks | None = None
     """Reads the values and items of steps. Without it, I33 and I34 are left out."""
+    owners: OwnerLog = field(default_factory=OwnerLog)
 
 
 @dataclass(slots=True)
@@ -254,6 +256,7 @@ class HistoryChecker:
         yield from check_lateness(life, now=terms.now, quiet=terms.quiet)
         yield from self._deliveries.note(life)
         yield from check_revocations(life, terms.revocations, terms.quiet)
+        yield from check_machine_owners(life, terms.owners, terms.holds, terms.now)
         yield from check_runs(life, gate=terms.gate)
         yield from check_results(life, max_lost=terms.max_lost, journaled_until=terms.now if journaled else 0.0)
         yield from self._requests.note(life)

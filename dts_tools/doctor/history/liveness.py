@@ -27,6 +27,8 @@ class AvailableAgents:
     """How many slots each agent has."""
     refusing: Set[tuple[str, str]] = frozenset()
     """The agents that refuse untrusted tasks, each with its boot."""
+    project_rooms: Mapping[str, int] = field(default_factory=dict)
+    """`room` is for the project `default`, and this for the others. A project at its quota has none."""
 
 
 def check_liveness(
@@ -61,4 +63,5 @@ def _stuck(stored: StoredTask, agents: AvailableAgents) -> str:
         return ""
     if stored.phase and not stored.waits_for:
         return "no task-manager has resolved it"
-    return f"{agents.room} slots are free" if agents.room > 0 and not (stored.waiting or stored.waits_for) else ""
+    room = agents.project_rooms.get(stored.project, 0) if stored.project else agents.room
+    return f"{room} slots are free" if room > 0 and not (stored.waiting or stored.waits_for) else ""

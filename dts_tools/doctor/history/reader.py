@@ -8,12 +8,14 @@ from typing import Any
 from redis import Redis
 
 from common.domain.batches import batches
+from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership
 from common.domain.stage5.run_limit import TO_FILL_NEEDS, TO_START
 from common.domain.stage5.steps import UNRESOLVED
 from common.domain.stage5.trust import REFUSE
 from common.domain.status import Status
 from common.domain.timestamps import to_seconds, to_seconds_or_zero
 from common.store.keys import Keys
+from common.store.projects import read_ownerships, read_projects
 from common.store.reading import TaskReader
 from common.store.shared_values import FOR_READERS, add_shared
 from common.transports.redis.client import redis_errors
@@ -44,7 +46,7 @@ _FIELDS = (
     *("job", "jobStartedBy", "jobRequest", "approval", "lateAfter", "lateAt"),
     *("jobRevision", "approvalAfter", "trusted", "input", "maxLost"),
     *("createdAt", "step", UNRESOLVED, "group", "atOnce", "stopAfter", "held", "itemOf", "follows"),
-    *("child", "childRound", "stepRound", "when", "waves", "reached", "cause", "allowFailure"),
+    *("child", "childRound", "stepRound", "when", "waves", "reached", "cause", "allowFailure", "project"),
 )
 _TEXTS = {
     "request_id": "requestId",
@@ -62,6 +64,7 @@ _TEXTS = {
     "follows": "follows",
     "reached": "reached",
     "when": "when",
+    "project": "project",
 }
 """The fields of a StoredTask that are text, and their names in the hash."""
 
@@ -100,9 +103,15 @@ class TaskRecordsReader:
             for agent in slots:
                 pipe.zcard(self._keys.held_tasks(agent))
             held = dict(zip(slots, pipe.execute(), strict=True))
-        room = sum(max(0, slots[agent] - held[agent]) for agent in slots if agent not in shut)
+        free = {agent: max(0, slots[agent] - held[agent]) for agent in slots if agent not in shut}
+        owners = read_ownerships(self._redis, self._keys)
+        rooms = {
+            project: sum(room for agent, room in free.items() if owners.get(agent, Ownership()).owner == project)
+            for project in read_projects(self._redis, self._keys)
+            if not reader.running_quota(project)
+        }
         refusing = {(agent, boots[agent]) for agent, lease in leases.items() if lease.get("untrusted") == REFUSE}
-        return AvailableAgents(boots, room, slots, refusing)
+        return AvailableAgents(boots, rooms.pop(DEFAULT_PROJECT, 0), slots, refusing, rooms)
 
     def fields(self, key: str, *names: str) -> Sequence[str]:
         """Return fields of a hash, with '' for missing ones. `key` is without the namespace. Internal."""

@@ -161,6 +161,8 @@ class StoredTask:
     follows: str = ""
     """The end of a run that has started it."""
     when: str = ""
+    project: str = ""
+    """It is empty for the project `default`."""
 
 
 @dataclass(frozen=True, slots=True)

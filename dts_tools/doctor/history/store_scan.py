@@ -14,6 +14,7 @@ from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.doctor.history.holds import read_holds
 from dts_tools.doctor.history.journal import read_journal
 from dts_tools.doctor.history.leftovers import Leftovers
+from dts_tools.doctor.history.machine_owners import read_owner_log
 from dts_tools.doctor.history.reader import BATCH, TaskRecordsReader
 from dts_tools.doctor.history.revocations import read_revocations
 from dts_tools.doctor.history.schedule_times import read_schedules
@@ -63,7 +64,9 @@ def check_all_histories(
     Raises Unavailable, and BadMessage or OSError if a record can't be read.
     """
     begun, lives = time.monotonic(), TaskRecordsReader(*place, archive)
-    terms = replace(terms, now=lives.now(), agents=lives.agents(), holds=read_holds(*place))
+    terms = replace(
+        terms, now=lives.now(), agents=lives.agents(), holds=read_holds(*place), owners=read_owner_log(*place)
+    )
     terms = replace(terms, revocations=read_revocations(*place), lookup=lives.fields, read_tasks=lives.task_fields)
     if archive:
         terms = replace(terms, archived=True, retention=max(terms.retention, archive.retention))

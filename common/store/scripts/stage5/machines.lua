@@ -43,10 +43,17 @@ end
 -- Stores who may use a machine. Empty lists are left out, because cjson would write them as objects.
 local function set_ownership(agent, owner, guests, offered)
   if owner == 'default' and #guests + #offered == 0 then
-    return redis.call('HDEL', space .. 'agents:projects', agent)
+    redis.call('HDEL', space .. 'agents:projects', agent)
+  else
+    redis.call('HSET', space .. 'agents:projects', agent,
+      cjson.encode({ owner = owner, guests = guests[1] and guests, offered = offered[1] and offered }))
   end
-  redis.call('HSET', space .. 'agents:projects', agent,
-    cjson.encode({ owner = owner, guests = guests[1] and guests, offered = offered[1] and offered }))
+  if has_project_indexes() then
+    -- Only the history checker reads this log.
+    local log = space .. 'agents:projects:log'
+    redis.call('RPUSH', log, cjson.encode({ at = stamp, agent = agent, owner = owner, guests = guests[1] and guests }))
+    redis.call('LTRIM', log, -10000, -1)
+  end
 end
 
 -- Turns the loans of a machine back into offers. With new labels, it would get tasks and secrets of its guests that
