@@ -22,12 +22,12 @@ class SecretLabels:
     def __call__(self, tasks: Sequence[Task]) -> dict[str, tuple[Task, str]]:
         """Return by their ids the tasks that need more labels, each with the reason."""
         using = [(task, names) for task in tasks if (names := _names(task))]
-        found = self._secrets.read(name for _, names in using for name in names)
+        found, owners = self._secrets.read_with_owners(name for _, names in using for name in names)
         narrowed: dict[str, tuple[Task, str]] = {}
         for task, names in using:
             labels, reasons = dict(task.spec.labels), []
             for name in names:
-                if wanted := found[name].record.labels if name in found else None:
+                if name in found and owners[name] == task.project and (wanted := found[name].record.labels):
                     labels = wanted | labels
                     listed = ", ".join(f"{label}={value}" for label, value in wanted.items())
                     reasons.append(phrase("secret.only-for", "the secret {} is only for agents with {}", name, listed))

@@ -75,16 +75,22 @@ class SecretStore:
 
     def read_for(self, project: str, names: Iterable[str], refusal: type[Rejected] = SecretError) -> dict[str, Secret]:
         """Like `read`, for the work of a project. Raises `refusal` for a foreign name, whether or not it exists."""
+        found, owners = self.read_with_owners(names)
+        for name, owner in owners.items():
+            if owner != project:
+                raise refusal(_not_in(project, name))
+        return found
+
+    def read_with_owners(self, names: Iterable[str]) -> tuple[dict[str, Secret], dict[str, str]]:
+        """Return those of these secrets that exist, and the project of each name, in one round trip."""
         if not (asked := sorted(set(names))):
-            return {}
+            return {}, {}
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             pipe.hmget(self._keys.secrets, asked)
             pipe.hkeys(self._store.keys.projects)
             texts, projects = pipe.execute()
-        for name in asked:
-            if project_of_name(name, projects) != project:
-                raise refusal(_not_in(project, name))
-        return {name: _secret(name, text) for name, text in zip(asked, texts, strict=True) if text}
+        found = {name: _secret(name, text) for name, text in zip(asked, texts, strict=True) if text}
+        return found, {name: project_of_name(name, projects) for name in asked}
 
     def all(self, projects: frozenset[str] | None = None) -> list[Secret]:
         """Return all secrets, or those of some projects, sorted by name."""

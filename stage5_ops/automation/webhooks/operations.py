@@ -1,9 +1,11 @@
 """The operations on webhooks. Internal."""
 
+from common.domain.stage5.scope import scope
 from common.process.tokens import Role
 from common.service.audit import AuditRecorder
 from common.service.codecs import Codec
 from common.service.operations import From, Operations, changes, reads
+from common.store.names import Names
 from common.store.tasks import TaskStore
 from dts_client.webhooks import PATH
 from stage5_ops.access.secrets.store import SecretError
@@ -37,13 +39,13 @@ class StoreHooks(Operations):
         stored = JobStore(self._store).get(job_id)
         if stored is None:
             return None
-        hook = stored.job.hook
+        hook, names = stored.job.hook, Names(self._store, scope())
         return {
             "jobId": job_id,
             "path": f"{PATH}/{job_id}" if hook else None,
             "secret": hook.secret if hook else None,
             "trouble": self._trouble(job_id, hook.secret) if hook else None,
-            "deliveries": self._hooks.deliveries(job_id),
+            "deliveries": [entry for entry in self._hooks.deliveries(job_id) if names.saw(job_id, entry["at"])],
         }
 
     def _trouble(self, job_id: str, name: str) -> str | None:

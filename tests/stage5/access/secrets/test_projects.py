@@ -10,6 +10,7 @@ from common.domain.workflows.expansion import AGENT_LABEL
 from common.store.leases import Leases
 from stage5_ops.access.secrets import store
 from stage5_ops.access.secrets.operations import StoreSecrets
+from stage5_ops.access.secrets.placement import SecretLabels
 from stage5_ops.access.secrets.vault import Vault
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
@@ -72,10 +73,11 @@ def test_a_project_uses_its_own_secret(backend: Manager) -> None:
 
 
 def test_the_start_gate_refuses_a_secret_that_was_adopted_while_the_task_waited(backend: Manager) -> None:
-    backend.put("web-db")
+    backend.put("web-db", anyTask=True, labels={"role": "db"})
     backend.submit("a", secrets={"DB": "web-db"})
     add_projects(backend.store, "web")
-    assert backend.start("a") is None
+    assert SecretLabels(backend.store)(backend.store.summaries(["a"])) == {}
+    assert backend.start("a", role="db") is None
     assert "no secret web-db in the project default" in backend.error("a")
 
 
