@@ -39,6 +39,10 @@ class Api:
         self.site, self._connection = site, connection
         self.headers = {"Authorization": f"Bearer {site.server.token}", "Content-Type": "application/json"}
 
+    def reconnect(self) -> None:
+        """Let the next request open a new connection, because the server closes an idle one."""
+        self._connection.close()
+
     def milliseconds(self, method: str, path: str, body: Any = None) -> float:
         """Send a request, and return how long its answer took."""
         sent, began = body and json.dumps(body).encode(), time.perf_counter()
@@ -51,7 +55,7 @@ class Api:
 
 
 @contextmanager
-def _api() -> Iterator[Api]:
+def server_api() -> Iterator[Api]:
     with (
         tempfile.TemporaryDirectory() as home,
         Site(Path(home)) as site,
@@ -71,7 +75,7 @@ def runs(requests: int) -> None:
     """Compare a run with a plain submission."""
     kinds = {"plain": ("/api/v1/tasks", TASK), "run": ("/api/v1/jobs/report/runs", RUN)}
     times: dict[str, list[float]] = {kind: [] for kind in kinds}
-    with _api() as api:
+    with server_api() as api:
         api.milliseconds("PUT", "/api/v1/jobs/report", JOB)
         for _ in range(requests):
             for kind, (path, body) in kinds.items():
@@ -88,9 +92,9 @@ def runs(requests: int) -> None:
 @click.option("--turns", default=9, show_default=True)
 def list_(jobs: int, each: int, turns: int) -> None:
     """Open the list of many jobs. Each has a schedule, and every tenth is failing."""
-    with _api() as api:
+    with server_api() as api:
         with api.site.store() as store:
-            _fill(store, jobs, each)
+            add_jobs(store, jobs, each)
         api.headers["Cookie"] = log_in(api.site.url.removeprefix("http://"), api.site.server.token)
         for path in ("/api/v1/jobs", "/api/v1/jobs?search=sales", "/api/v1/jobs?failing=true", "/jobs"):
             # Another cursor each time, so that no cache answers.
@@ -99,12 +103,13 @@ def list_(jobs: int, each: int, turns: int) -> None:
     click.echo("aim: 200 ms with 2,000 jobs")
 
 
-def _fill(store: TaskStore, count: int, each: int) -> None:
+def add_jobs(store: TaskStore, count: int, each: int, prefix: str = "report") -> None:
+    """Store jobs with a schedule and `each` ended runs."""
     jobs = StoreJobs(store)
     job = Job.of(JOB | {"schedule": {"cron": "0 3 29 2 *", "params": {"day": "yesterday"}}})
     for number in range(count):
-        jobs.put_job(f"report-{number}", job, "bench")
-        ids = [jobs.run_job(f"report-{number}", RUN["params"], "bench")["taskId"] for _ in range(each)]
+        jobs.put_job(f"{prefix}-{number}", job, "bench")
+        ids = [jobs.run_job(f"{prefix}-{number}", RUN["params"], "bench")["taskId"] for _ in range(each)]
         # The list reads ended runs alike, whatever their status, and an agent would take much longer.
         store.cancel(ids, "bench")
         if ids and number % 10 == 0:
