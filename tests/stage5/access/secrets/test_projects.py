@@ -27,6 +27,7 @@ def _projects(backend: Manager) -> None:
 
 
 def give_machine(backend: Manager, project: str) -> None:
+    Leases(backend.redis, backend.keys).take("db1", BOOT, 600, {"slots": 1, "joined": 1})
     backend.redis.hset(backend.keys.agent_projects, "db1", json.dumps({"owner": project}))
 
 
@@ -93,7 +94,6 @@ def test_a_pattern_outside_the_project_gets_a_warning(backend: Manager) -> None:
 
 
 def test_a_foreign_machine_is_unknown_to_a_secret(backend: Manager) -> None:
-    Leases(backend.redis, backend.keys).take("db1", BOOT, 600, {"slots": 1})
     give_machine(backend, "shop")
     assert backend.put("shop-db", labels={AGENT_LABEL: "db1"})["project"] == "shop"
     with pytest.raises(Rejected, match="no agent is named db1"):
