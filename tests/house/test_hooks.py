@@ -26,6 +26,7 @@ from stage5_ops.history.bundles.operations import Bundles
 from stage5_ops.system.confinement.access import Rules
 from stage5_ops.system.confinement.audit import page_of_projects, with_projects
 from stage5_ops.system.problems.finding.holders import slot_holders
+from stage5_ops.system.problems.project_view import project_overview
 from stage5_ops.system.problems.store import stuck_ids
 
 T = TypeVar("T")
@@ -44,6 +45,7 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(stage5.EXPIRING_CALENDARS, expiring_calendars),
         _loaded(stage5.UNREACHABLE_AGENTS, unreachable_agents),
         _loaded(stage5.SLOT_HOLDERS, slot_holders),
+        _loaded(stage5.PROJECT_OVERVIEW, project_overview),
         _loaded(stage5.STUCK_IDS, stuck_ids),
         _loaded(stage5.BUNDLES, Bundles),
         _loaded(stage5.COMMAND_STORE, command_store),

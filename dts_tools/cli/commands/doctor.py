@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import click
 from click.core import ParameterSource
 
-from common.domain.errors import BadSetting, DtsError, Unavailable
+from common.domain.errors import BadSetting, DtsError, Unavailable, Unready
 from common.process.plugins import plugin_modules
 from dts_tools.cli.errors import NoServer
 from dts_tools.cli.options import json_option, server_option
@@ -165,7 +165,9 @@ def _build_report(
         report.why = "a setting is wrong"
     except Unavailable as error:
         report.why = f"{error}; {_WAYS_TO_A_STORE}"
-        if isinstance(error, NoServer):
+        if isinstance(error, Unready) or os.environ.get("DTS_API_URL"):
+            report.why += ". `dts status` lists your problems by the API"
+        elif isinstance(error, NoServer):
             report.why += ", `dts up 1 -d` starts stage 1 here"
     return report
 

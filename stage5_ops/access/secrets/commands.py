@@ -268,7 +268,7 @@ def _print_stored(stored: Mapping[str, Any], *, as_json: bool, intended: str = "
         where = f", on agents with {agents(stored)}" if stored["labels"] else ""
         print_line(f"{name} (version {stored['version']}) may be used by {users(stored)}{where}.")
     else:
-        print_line(f"{name} (version {stored['version']}) is stored, but nothing may use it.")
+        print_line(f"{name} (version {stored['version']}) is stored, but no job or task may use it.")
         print_note(f"To allow that: dts secret allow {name} --job JOB")
     if stored["masked"] is False:
         print_note(f"Warning: values of fewer than {SHORTEST_MASKED} bytes are not masked in the output of tasks.")

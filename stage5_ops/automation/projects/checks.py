@@ -35,5 +35,5 @@ def receiver_warnings(store: TaskStore, project: StoredProject) -> list[str]:
     """Return a warning for each secret that a project's receiver lacks. The project may be added before them."""
     names = secrets_of_receivers(project.settings.notify)
     found = SecretStore(store).read(names) if names else {}
-    english = "its messages can't be sent until the secret {0} has the receiver's URL: dts secret set {0} --job '{1}-*'"
-    return [phrase("manage.no-secret", english, name, project.id) for name in names if name not in found]
+    english = "its messages can't be sent until the secret {0} has the receiver's URL: dts secret set {0}"
+    return [phrase("manage.no-secret", english, name) for name in names if name not in found]

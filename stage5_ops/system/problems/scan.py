@@ -20,11 +20,12 @@ from common.domain.timestamps import from_seconds
 from common.process.failpoints import failpoint
 from common.process.service import Service
 from common.process.settings import Settings
+from common.store.projects import read_projects
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.delivery.sender import default_receivers
 from stage5_ops.base.failing_services import describe
 from stage5_ops.base.overview import FullCluster
-from stage5_ops.base.problems import Problem, ProblemKind, ProblemList
+from stage5_ops.base.problems import Problem, ProblemKind, ProblemList, split_id
 from stage5_ops.system.problems.messages import Message, ProblemMessages
 from stage5_ops.system.problems.store import Entry, ProblemStore, Scan
 
@@ -88,7 +89,7 @@ class ProblemScan(Service):
 
     def scan(self) -> bool:
         """Find the problems, and store them with their messages. Returns False if another change came first."""
-        before = self._problems.read()
+        before = self._without_removed_projects(self._problems.read())
         scan, messages = self._reported(self._advanced(before, self._search(before, 0.0)))
         if messages:
             failpoint("problem-messages-planned")
@@ -109,6 +110,14 @@ class ProblemScan(Service):
     def added_to(self, state: Callable[[], FullCluster]) -> Callable[[], FullCluster]:
         """Return a function that adds `problems` to a task-manager's state."""
         return lambda: state() | {"problems": self.current().document()}
+
+    def _without_removed_projects(self, scan: Scan) -> Scan:
+        """End their silences, so that a later project with the same id does not get them."""
+        if not scan.silences:
+            return scan
+        existing = {"", *read_projects(self._store.redis, self._store.keys)}
+        ended = {name: "" for name in scan.silences if split_id(name)[0] not in existing}
+        return replace(scan, silences={**scan.silences, **ended})
 
     def _search(self, before: Scan, max_age: float) -> Sequence[Problem]:
         if not self._lock.acquire(timeout=HANGS_AFTER):

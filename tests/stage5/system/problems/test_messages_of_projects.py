@@ -9,6 +9,7 @@ from common.domain.timestamps import from_seconds
 from stage5_ops.automation.notifications.operations import StoreNotifications
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.runs import RunRef
+from stage5_ops.system.problems.store import ProblemStore
 from tests.stage5.projects import add_projects, member
 from tests.stage5.system.problems import test_messages
 from tests.stage5.system.problems.test_messages import DISK, LOST, System
@@ -57,3 +58,12 @@ def test_other_events_of_a_run_go_to_its_project(system: System, chat: str, even
     assert [(sent["event"], sent["url"], sent["project"]) for sent in system.sent()] == [
         (f"task.{event}", chat, "billing")
     ]
+
+
+@pytest.mark.usefixtures("chat")
+def test_the_silences_of_a_removed_project_end(system: System) -> None:
+    store = ProblemStore(system.store)
+    for name in ("no-leader", "billing/run-late", "removed/run-late"):
+        store.silence(name, 3600, "test")
+    system.scans(30)
+    assert set(store.read().silences) == {"no-leader", "billing/run-late"}

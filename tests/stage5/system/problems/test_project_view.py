@@ -7,8 +7,10 @@ from redis import Redis
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.overview import Letter, Member
+from common.domain.status import Status
 from common.service.store_service import StoreService
 from common.store.keys import Keys
+from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from stage5_ops.base.overview import FullCluster, full_overview
 from stage5_ops.base.problems import Problem, ProblemList
@@ -16,11 +18,13 @@ from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.base.runs import RunRef
 from stage5_ops.system.problems.rpc_form import PROBLEM_LIST
 from tests.stage5.projects import add_projects, member
+from tests.support.task_driver import TaskDriver
 
 
 def test_a_team_learns_that_nothing_starts_but_sees_nothing_else_of_the_server(redis: Redis) -> None:
     store = TaskStore(redis, Keys())
     add_projects(store, "billing", "shop")
+    TaskDriver(store, Leases(redis, Keys())).reach(Status.FAILED)
     problems = [
         Problem(Kind.NO_LEADER, "", "hidden", "hidden", runs=[RunRef("task", "hidden")], jobs=["hidden", "billing-a"]),
         Problem(Kind.TOKEN_EXPIRES, "hidden", "", ""),
@@ -39,6 +43,7 @@ def test_a_team_learns_that_nothing_starts_but_sees_nothing_else_of_the_server(r
     seen = full_overview(member(service, billing="admin").overview())
 
     assert "hidden" not in json.dumps(seen)
+    assert (seen["agents"], seen["failed"], sum(seen["counts"].values())) == ([], 0, 0)
     shown = [(problem["problemId"], problem["jobs"]) for problem in seen["problems"]["problems"]]
     assert shown == [("no-leader", ["billing-a"]), ("billing/agent-full:db1", [])]
     assert seen["problems"]["withoutReceiver"] == ["billing"]

@@ -8,11 +8,13 @@ import pytest
 from common.clock import SystemClock
 from common.domain.errors import NeedsAdmin
 from common.domain.ids import IdGenerator
+from common.domain.rights import Role
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.versions import GUESTS, fields_lacking
 from common.service.store_service import StoreService
 from common.store.attempts import Assignment
+from stage5_ops.access.tokens.store import Bounds, TokenStore
 from stage5_ops.base.problems import Problem, ProblemList
 from stage5_ops.system.problems.finding import waiting
 from stage5_ops.system.problems.finding.holders import slot_holders
@@ -136,3 +138,19 @@ def test_many_tasks_without_an_agent_hide_none_of_another_project(
         system.redis.zadd(keys.unplaceable, {name: at})
         system.redis.hset(keys.task(name), "waiting", "{}")
     assert "shop/no-agent-fits:has=tape" in found(system)
+
+
+def test_an_expiring_token_belongs_to_its_only_project(system: Watched) -> None:
+    for name, projects in {"a": ["billing"], "b": ["billing", "shop"], "c": []}.items():
+        TokenStore(system.store).create(name, Role.VIEWER, name * 64, 100, "test", bounds=Bounds(projects))
+    system.ahead = 95 * 86_400
+    problems = found(system)
+    assert [problem.project for problem in problems.values()] == ["billing", "", ""]
+    assert "--role viewer --project billing`" in problems["billing/token-expires:a"].advice
+
+
+def test_a_team_is_not_told_to_read_the_servers_log(system: Watched) -> None:
+    submit(system, "billing-a")
+    assert not found(system)
+    system.ahead = 400
+    assert system.only("billing/queue-stalled").advice.endswith("ask an admin of the server.")
