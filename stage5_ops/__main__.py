@@ -142,10 +142,12 @@ def compose_manager(
     *,
     watchdog: bool = True,
     members: Callable[[Resources], Members] | None = None,
+    beside: Sequence[Callable[[Resources], Service]] = (),
 ) -> RegisteredProcess:
     """Create one boot of a task-manager. `client` is the same as in `compose_agent`.
 
     `dts server` turns `watchdog` off, because it has one of its own. In a cluster it passes `members`.
+    `beside` creates further services.
     """
     # Imported here, because the other processes need no calendars, late runs or webhooks.
     from stage5_ops.automation.late_runs.overview import with_late_runs
@@ -195,6 +197,7 @@ def compose_manager(
         *([sentinels] if sentinels else []),
         problems,
         *plugin_services(resources, store),
+        *(create(resources) for create in beside),
         *rpc_services(
             resources, {**RpcMetrics(metrics).measured(methods(service)), **(exchange.methods() if exchange else {})}
         ),

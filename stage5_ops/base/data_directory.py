@@ -33,6 +33,8 @@ FORMAT = 2
 FIRST_FORMAT = 1
 MEMBER_FORMAT = 3
 """The format of a cluster's member. 0.10.0 would run its copy of the store as a second system, so it refuses."""
+PROJECTS_FORMAT = 4
+"""The format of a directory whose store has had a project. 0.11.0 would not keep the teams apart, so it refuses."""
 ARCHIVE_SETTINGS = tuple(
     name for name in Settings.model_fields if name.startswith("archive_") and "retention" not in name
 )
@@ -139,12 +141,22 @@ class DataDirectory:
 
     def update(self, **changes: Any) -> None:
         """Change fields of the state, under the lock. Fields of later versions are kept. Raises OSError."""
-        before = self.state()
-        after = replace(before, **changes)
-        if after.private_address:
-            after = replace(after, format=MEMBER_FORMAT)
-        if after != before:
-            self._write(self._read() | asdict(after))
+        # The processes of one server share that lock, so they take turns with this one.
+        handle = os.open(self.path, os.O_RDONLY)
+        try:
+            fcntl.flock(handle, fcntl.LOCK_EX)
+            before = self.state()
+            after = replace(before, **changes)
+            least = MEMBER_FORMAT if after.private_address else FIRST_FORMAT
+            after = replace(
+                after, format=before.format if before.format == PROJECTS_FORMAT else max(after.format, least)
+            )
+            if after != before:
+                self._write(self._read() | asdict(after))
+        finally:
+            # A fork may have the descriptor too.
+            fcntl.flock(handle, fcntl.LOCK_UN)
+            os.close(handle)
 
     def store_password(self) -> str:
         """Return the password of a cluster's Valkeys and Sentinels. Raises BadSetting."""
@@ -260,14 +272,14 @@ class DataDirectory:
             raise BadSetting(f"{self.path} is not a data directory of `dts server`. Name the right one with --data")
         try:
             stored: dict[str, Any] = json.loads(self._state.read_bytes())
-            newer = stored["format"] > MEMBER_FORMAT
+            newer = stored["format"] > PROJECTS_FORMAT
         except (ValueError, KeyError, TypeError):
             raise BadSetting(
                 f'{self._state} is damaged. Replace its content by {{"format": {FORMAT}}}; tasks and keys are kept'
             ) from None
         if newer:
             raise BadSetting(
-                f"{self.path} has format {stored['format']}, and this dts reads only formats up to {MEMBER_FORMAT}. "
+                f"{self.path} has format {stored['format']}, and this dts reads only formats up to {PROJECTS_FORMAT}. "
                 "A newer dts has used it: install that version again. Nothing was changed"
             )
         return stored

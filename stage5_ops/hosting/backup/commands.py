@@ -16,6 +16,7 @@ from stage5_ops.base.target_option import open_target
 
 if TYPE_CHECKING:
     from stage5_ops.base.target import Target
+    from stage5_ops.hosting.backup.file import Manifest
     from stage5_ops.hosting.backup.reports import Report
 
 file_argument = click.argument("file", type=click.Path(path_type=Path, readable=False, allow_dash=True))
@@ -148,8 +149,7 @@ def restore(
                     check_secret_keys(target.directory, secret_keys)
                 work.begin(target.name)
                 with _noting_interruption():
-                    if target.directory and found.manifest.archive_id:
-                        target.directory.record_archive(target.settings if target.settings.archive_url else None)
+                    _raise_format(target, found.manifest)
                     work.write()
                     if target.directory:
                         write_secret_keys(target.directory, secret_keys)
@@ -228,6 +228,16 @@ def _print(report: "Report", *, as_json: bool) -> None:
         print_table(("id", "status", "agent", "name"), report.tasks, elastic=["name"])
     for note in report.notes:
         print_note(note)
+
+
+def _raise_format(target: "Target", manifest: "Manifest") -> None:
+    """Keep the versions that can't serve the backup's data away from the data directory."""
+    from stage5_ops.base.data_directory import PROJECTS_FORMAT
+
+    if target.directory and manifest.archive_id:
+        target.directory.record_archive(target.settings if target.settings.archive_url else None)
+    if target.directory and manifest.projects:
+        target.directory.update(format=PROJECTS_FORMAT)
 
 
 def _refuse_dash(file: Path) -> None:

@@ -23,7 +23,9 @@ from stage5_ops.base.files import PARTIAL, sync
 from stage5_ops.base.kept_untrusted import Untrusted
 from stage5_ops.hosting.backup.errors import BackupError, BadBackup, TargetInUse
 
-FORMAT = 2
+FORMAT = 3
+"""The newest format. Only a store that has had a project needs it."""
+ARCHIVE_FORMAT = 2
 PLAIN_FORMAT = 1
 """The format for a store without an archive, which 0.3.0 and 0.4.0 can restore."""
 ROWS, OBJECTS = "archive/rows.jsonl", "archive/objects.tar"
@@ -76,10 +78,12 @@ class Manifest:
     """None if there was no archive, or it was left out."""
     untrusted: Untrusted | None = None
     """The DTS_UNTRUSTED that the data directory kept."""
+    projects: bool = False
+    """Whether the store has had a project."""
 
     @property
     def format(self) -> int:
-        return FORMAT if self.archive_id else PLAIN_FORMAT
+        return FORMAT if self.projects else ARCHIVE_FORMAT if self.archive_id else PLAIN_FORMAT
 
 
 @contextmanager

@@ -12,6 +12,7 @@ from redis import exceptions
 from redis.connection import AbstractConnection
 
 from common.domain.timestamps import from_seconds
+from common.domain.versions import PROJECTS
 from common.process.release import release
 from common.store.tasks import TaskStore
 from stage5_ops.base.kept_untrusted import Untrusted
@@ -108,7 +109,7 @@ def _export(
 ) -> tuple[Manifest, int]:
     """Write the keys of dts. Returns their manifest, and the number of foreign keys."""
     keys, selection = store.keys, KeySelection(store.keys)
-    total, tasks, schedules, workflows, held, restoring, fenced, current, archive_id, left = reader.ask(
+    total, tasks, schedules, workflows, held, restoring, fenced, current, archive_id, left, projects = reader.ask(
         [
             ("DBSIZE",),
             *(("ZCOUNT", key, "-inf", "+inf") for key in (keys.all, keys.schedules, keys.workflows)),
@@ -117,6 +118,7 @@ def _export(
             *(("EXISTS", key) for key in (keys.epoch, keys.current_epoch)),
             ("GET", ArchiveKeys(keys).id),
             ("HVALS", ArchiveKeys(keys).counts),
+            ("SISMEMBER", keys.used_features, PROJECTS),
         ]
     )
     if restoring:
@@ -141,4 +143,5 @@ def _export(
         )
     led = bool(current if held else fenced)
     counts = written, tasks + sum(map(int, left)), schedules, workflows
-    return Manifest(created_at, release(), keys.namespace, led, *counts, (archive_id or b"").decode()), foreign
+    archive_id = (archive_id or b"").decode()
+    return Manifest(created_at, release(), keys.namespace, led, *counts, archive_id, projects=bool(projects)), foreign

@@ -29,6 +29,7 @@ from stage5_ops.base.failing_services import FailureReporter
 from stage5_ops.base.valkey import Valkey
 from stage5_ops.hosting.server.cgroups import enter_agent_group
 from stage5_ops.hosting.server.direct_waiting import DirectWaiting
+from stage5_ops.hosting.server.format_marker import FormatMarker
 from stage5_ops.hosting.server.local_agent.files import LocalIdentity
 from stage5_ops.hosting.server.local_agent.run import run_local_agent
 from stage5_ops.hosting.server.member.key_exchange import KeyExchange
@@ -71,7 +72,10 @@ def _run_manager_and_scheduler(settings: Settings, client: Client, directory: Da
     """They share a process, because each fork takes about 20 MiB (benchmarks/server.py). If one fails, both end."""
     signals = running.start(settings, logging.getLogger("dts.manager"), "manager")
     members = partial(KeyExchange, directory.keys) if directory.state().private_address else None
-    manager = partial(compose_manager, _later_metrics_port(settings, 1), client, watchdog=False, members=members)
+    beside = [partial(FormatMarker, directory)]
+    manager = partial(
+        compose_manager, _later_metrics_port(settings, 1), client, watchdog=False, members=members, beside=beside
+    )
     compose = partial(compose_scheduler, _later_metrics_port(settings, 2), client)
     scheduler = ThreadPoolExecutor(1).submit(running.run, compose, signals)
     scheduler.add_done_callback(lambda _: signals.stop.set())

@@ -82,9 +82,9 @@ def test_a_bad_file_is_refused_before_anything_is_written(backup: Path, target: 
 
 def test_a_newer_format_is_refused(source: RedisProcess, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as newer:
-        newer.setattr(backup_file, "PLAIN_FORMAT", 3)
+        newer.setattr(backup_file, "PLAIN_FORMAT", 4)
         dts("backup", file, "--redis-url", source.url)
-    assert "has format 3, and this dts reads up to format 2. Upgrade" in dts("restore", file, "--check", code=1)
+    assert "has format 4, and this dts reads up to format 3. Upgrade" in dts("restore", file, "--check", code=1)
 
 
 @pytest.mark.long

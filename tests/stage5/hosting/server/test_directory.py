@@ -75,10 +75,10 @@ def test_a_newer_format_is_refused_and_unknown_fields_of_this_one_are_kept(direc
     file.write_text('{"format": 1, "later": true}')
     directory.update(listen="127.0.0.1:1")
     assert json.loads(file.read_text())["later"] is True
-    file.write_text('{"format": 4}')
-    with pytest.raises(BadSetting, match=r"has format 4.*install that version again"):
+    file.write_text('{"format": 5}')
+    with pytest.raises(BadSetting, match=r"has format 5.*install that version again"):
         directory.create()
-    assert file.read_text() == '{"format": 4}'
+    assert file.read_text() == '{"format": 5}'
 
 
 def test_two_commands_never_start_a_store_on_the_same_files(directory: DataDirectory) -> None:

@@ -1,0 +1,24 @@
+"""FormatMarker: raises the format of a data directory when its store gets the first project. Internal."""
+
+import threading
+
+from common.domain.versions import PROJECTS
+from common.process.service import UNTIL_WOKEN, Service
+from common.startup.resources import Resources
+from stage5_ops.base.data_directory import PROJECTS_FORMAT, DataDirectory
+
+
+class FormatMarker(Service):
+    """It runs on each server, because any of them can add the project. Until then, the store keeps old ones out."""
+
+    name = "format-marker"
+
+    def __init__(self, directory: DataDirectory, resources: Resources) -> None:
+        self._directory, self._used = directory, resources.used_features
+        self.wakeup = threading.Event()
+        resources.feature_wakeups.append(self.wakeup)
+
+    def step(self) -> float:
+        if PROJECTS in self._used:
+            self._directory.update(format=PROJECTS_FORMAT)
+        return UNTIL_WOKEN
