@@ -19,16 +19,20 @@ class Projects:
         return list(self._http.ask("GET", PATH)["projects"])
 
     def add_project(self, project_id: str, **settings: Any) -> Document:
-        """Add a project with the settings `notify`, `max_running` and `max_waiting`. Repeating it changes nothing."""
+        """Add a project with the settings `notify`, `max_running` and `max_waiting`. Repeating it changes nothing.
+
+        It adopts the definitions with its prefix, and the machines in the list `agents`. Returns what it has `adopted`.
+        With `dry_run=True` it only reports that, and the `obstacles`, which otherwise raise Refused.
+        """
         return self._http.ask("POST", PATH, {"projectId": project_id, **_fields(settings)})
 
     def set_project(self, project_id: str, **settings: Any) -> Document:
         """Change `notify`, `max_running` or `max_waiting`. None resets a setting; those that you leave out stay."""
         return self._http.ask("PATCH", item_path(PATH, project_id), _fields(settings))
 
-    def remove_project(self, project_id: str) -> None:
-        """Remove a project. Unless it is empty, this raises Refused with the code PROJECT_REFUSED."""
-        self._http.ask("DELETE", item_path(PATH, project_id))
+    def remove_project(self, project_id: str) -> Document:
+        """Remove a project, and return its `revokedTokens`. Raises Refused unless it is empty."""
+        return self._http.ask("DELETE", item_path(PATH, project_id))
 
 
 def _fields(settings: Document) -> Document:

@@ -7,7 +7,7 @@ from contextvars import ContextVar
 
 from common.domain.errors import Rejected
 from common.domain.status import Answer
-from common.domain.versions import DEFAULT, FEATURES, JOINED_AGENTS, RELEASES, STAGE_5_FEATURES, STEPS
+from common.domain.versions import DEFAULT, FEATURES, JOINED_AGENTS, PROJECTS, RELEASES, STAGE_5_FEATURES, STEPS
 from common.store.clock import ClockOperations, ClockReading
 from common.store.writing import milliseconds
 from common.transports.redis.client import redis_errors
@@ -92,11 +92,11 @@ def _announcement(features: Iterable[str], silent: Sequence[str] | None, seconds
 
 
 def _needs_stage_5(feature: str, lacking: Sequence[str]) -> str:
-    joining = feature == JOINED_AGENTS
-    what = "an agent that joins" if joining else _NAMES.get(feature, f"`{feature.replace(':', ': ')}`")
+    no_field = {JOINED_AGENTS: "an agent that joins", PROJECTS: "a project"}.get(feature)
+    what = no_field or _NAMES.get(feature, f"`{feature.replace(':', ': ')}`")
     needs = f"{what} needs stage 5 (`dts server` or `dts up 5`)"
     if lacking:
         why = f"these are of an earlier stage or release: {', '.join(sorted(set(lacking)))}. Replace them"
     else:
         why = "no scheduler or task-manager of it is running. Start one"
-    return f"{needs}, but {why}{'' if joining else ', or leave the field out'}. {UPGRADE}"
+    return f"{needs}, but {why}{'' if no_field else ', or leave the field out'}. {UPGRADE}"

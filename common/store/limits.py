@@ -1,6 +1,7 @@
 """Converts settings to the limits of the store, for processes and commands alike."""
 
 from common.domain.errors import BadSetting
+from common.domain.notify import secret_of
 from common.process.settings import Settings
 from common.store.writing import Limits
 
@@ -23,6 +24,7 @@ def limits_of(settings: Settings) -> Limits:
         audit_entries=settings.audit_entries,
         archived=bool(settings.archive_url),
         run_budget=settings.run_budget,
+        notify_secrets=tuple(filter(None, map(secret_of, settings.notify_url.replace(",", " ").split()))),
     )
 
 

@@ -61,6 +61,8 @@ class Limits:
     """Whether the settings name an archive. If so, nothing is purged, even before the archive is noted in the store."""
     run_budget: int = 1_000_000
     """How many tasks an outermost run may have, with its items, shards and child runs."""
+    notify_secrets: tuple[str, ...] = ()
+    """The secrets of stage 5 that are default receivers."""
 
 
 class TaskWriter(TaskReader):
@@ -164,6 +166,11 @@ class TaskWriter(TaskReader):
     def run_budget(self) -> int:
         """How many tasks an outermost run may have. Internal."""
         return self._limits.run_budget
+
+    @property
+    def notify_secrets(self) -> tuple[str, ...]:
+        """The names of the secrets in DTS_NOTIFY_URL. Internal."""
+        return self._limits.notify_secrets
 
     def in_detail(self, tasks: Sequence[Task]) -> list[Task]:
         """Return these ready tasks with all their fields, shortened as in lists. Unreadable tasks stay as they are."""

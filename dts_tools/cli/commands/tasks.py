@@ -155,7 +155,7 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
     """
     from dts_tools.cli.api_task import json_of
     from dts_tools.cli.connection import open_tasks
-    from dts_tools.cli.views.task import ROW, task_row
+    from dts_tools.cli.views.task import task_table
 
     if options["quick"] and options["grep"] is None:
         raise click.UsageError("--quick needs --grep TEXT.")
@@ -171,7 +171,7 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
         if options["as_json"]:
             print_json({"tasks": [json_of(task) for task in tasks], "nextCursor": cursor or None})
         elif tasks or not on_terminal():
-            print_table(ROW, (task_row(task, now) for task in tasks), elastic=["name", "agent"])
+            print_table(*task_table(tasks, now), elastic=["name", "agent"])
         else:
             print_note("No tasks. `dts submit 'echo hello'` makes one.")
         if cursor and not options["as_json"]:

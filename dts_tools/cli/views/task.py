@@ -7,13 +7,14 @@ from typing import Any
 from common.domain.formatting import shorten_value
 from common.domain.output import EXCERPT_HEAD, EXCERPT_TAIL
 from common.domain.stage5.approval import waits_for_approval
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.revisions import commit_text
 from common.domain.task_limits import UNPLACEABLE
 from common.domain.terminal import render_plain
 from common.domain.timestamps import seconds_between, to_seconds_or_none
 from dts_tools.cli.api_task import AnyTask, json_of
 from dts_tools.cli.views.times import ago, format_duration
-from dts_tools.output.console import Cell, status_cell
+from dts_tools.output.console import Cell, on_terminal, status_cell
 
 ROW = ("task id", "status", "name", "type", "attempt", "agent", "created", "took")
 TIMELINE = ("when", "act", "from", "to", "attempt", "by", "more")
@@ -40,12 +41,22 @@ def task_row(task: AnyTask, now: float) -> Sequence[Cell | str]:
     )
 
 
+def task_table(tasks: Sequence[AnyTask], now: float) -> tuple[Sequence[str], list[Sequence[Cell | str]]]:
+    """Return the columns and rows of a list. A terminal also gets the projects, if the tasks have different ones."""
+    rows = [task_row(task, now) for task in tasks]
+    projects = [json_of(task).get("project", DEFAULT_PROJECT) for task in tasks] if on_terminal() else []
+    if len(set(projects)) < 2:
+        return ROW, rows
+    return (*ROW, "project"), [(*row, project) for row, project in zip(rows, projects, strict=True)]
+
+
 def task_details(task: AnyTask, now: float) -> Iterator[tuple[str, Cell | str]]:
     """Yield the task's names and values, without empty ones."""
     document = json_of(task)
     for name, value in document.items():
         filled = value is not False and value not in (None, "", [], {})
         unusual = {"when": bool(document.get("needs")), "backgroundEnded": bool(value), "warnings": False}
+        unusual["project"] = value != DEFAULT_PROJECT
         if name == "returned" and value is not None:
             yield name, shorten_value(json.dumps(value, ensure_ascii=False))
         elif name == "exception" and value:

@@ -83,7 +83,7 @@ class Applying:
         }
         doubtful |= {one.id for one in wanted.values()}
         doubtful -= {one.id for one in wanted.values() if one.model}
-        stored = self._stored() if wanted else {}
+        stored = self._stored(wanted) if wanted else {}
         plan = make_plan(self._request, wanted, stored, doubtful)
         check_calendar_uses(plan, wanted, stored, doubtful, self._context.clock.time())
         plan.errors += self._refusals(plan)
@@ -113,9 +113,10 @@ class Applying:
                     prunable = f"{problem.kind} {problem.id}" in plan.leftovers
                     yield _placed(problem, ", for example with --prune" if prunable else "", wanted)
 
-    def _stored(self) -> dict[Key, Stored]:
+    def _stored(self, wanted: Mapping[Key, Definition]) -> dict[Key, Stored]:
         found: dict[Key, Stored] = {}
-        for kind in KINDS:
+        # Task-managers before 0.12.0 can't list projects.
+        for kind in (kind for kind in KINDS if KINDS[kind].has_source or kind in dict(wanted.keys())):
             cursor: str | None = ""
             while cursor is not None:
                 page = self._service.apply_inventory(kind, cursor)

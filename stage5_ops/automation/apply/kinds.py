@@ -8,6 +8,7 @@ from functools import cached_property
 from typing import Any, ClassVar, NotRequired, TypedDict
 
 from pydantic import BaseModel
+from pydantic.alias_generators import to_camel
 
 from common.domain.errors import Rejected
 from common.domain.notify_headers import restore_headers
@@ -16,17 +17,20 @@ from common.domain.schedules import files, schedule
 from common.domain.schedules.cron_syntax import dialect_warning
 from common.domain.schedules.decision import initial_decision
 from common.domain.schedules.schedule import Schedule, Timetable
+from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.stage5.scope import scope
 from common.domain.status import Answer
 from common.domain.tracing import acting_as
 from common.domain.work import Way
 from common.service.operations import Document
 from common.service.schedules import check_schedule
 from common.service.stage5 import stored_calendars
+from common.store.names import Names
 from common.store.scheduling import ScheduleWrite
 from common.store.tasks import TaskStore
 from stage5_ops.automation.calendars import model as calendar
 from stage5_ops.automation.calendars.model import Calendar
-from stage5_ops.automation.calendars.operations import check_calendar
+from stage5_ops.automation.calendars.operations import check_calendar, still_used
 from stage5_ops.automation.calendars.store import CalendarStore
 from stage5_ops.automation.jobs import model
 from stage5_ops.automation.jobs.changes import admit_job
@@ -34,7 +38,14 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.protection import Protection
 from stage5_ops.automation.jobs.references.checks import BrokenReference, problems_after
 from stage5_ops.automation.jobs.store import JobStore, Writer
+from stage5_ops.automation.projects import adding
+from stage5_ops.automation.projects.checks import check_change, check_shared
+from stage5_ops.automation.projects.contents import some_of
+from stage5_ops.automation.projects.model import ProjectSettings
+from stage5_ops.automation.projects.model import check_id as check_project_id
+from stage5_ops.automation.projects.store import ProjectStore
 from stage5_ops.automation.webhooks.hook_secret import why_unusable
+from stage5_ops.history.bundles.store import BundleIndex
 
 Key = tuple[str, str]
 """The name of a kind, and an id."""
@@ -50,6 +61,10 @@ class Stored(TypedDict):
     definition: Document
     trusted: NotRequired[bool]
     """Whether an admin has stored it. Calendars and task-managers of 0.5.0 leave it out."""
+    project: NotRequired[str]
+    """It is left out for `default`."""
+    foreign: NotRequired[bool]
+    """Set for a calendar of `default` that the caller may use, but not change."""
 
 
 class Step(TypedDict):
@@ -64,6 +79,8 @@ class Step(TypedDict):
     """Lower ranks are first. Steps of one rank don't depend on each other."""
     commit: NotRequired[str]
     """The git commit of its file."""
+    bundles: NotRequired[list[str]]
+    """For a new project: those of its definitions. They were checked before it existed, so `default` has them."""
 
 
 @dataclass(frozen=True)
@@ -88,6 +105,8 @@ class Kind(ABC):
     """The fields that the API adds. They are ignored, so that its answers can be applied."""
     one_of: ClassVar[Sequence[Sequence[str]]] = ()
     """Groups of fields of which one is required; for the JSON Schema."""
+    has_source: ClassVar[bool] = True
+    """Whether its objects belong to a source, which can prune them."""
 
     @property
     def id_field(self) -> str:
@@ -261,12 +280,63 @@ class Calendars(Kind):
     def check(self, caller: Caller, step: Step) -> None:
         if step["definition"] is not None:
             check_calendar(caller.store, step["id"], step["definition"])
+        elif (users := CalendarStore(caller.store).schedules(step["id"])) != Names(caller.store, scope()).among(users):
+            raise Rejected(still_used([]))
 
     def write(self, caller: Caller, step: Step) -> Answer:
         calendars, name, revision = CalendarStore(caller.store), step["id"], step["revision"]
         if step["definition"] is None:
             return calendars.delete(name, caller.by, revision)[0]
         return calendars.put(name, Calendar.of(step["definition"]), caller.by, revision, step["source"])[0]
+
+
+class Projects(Kind):
+    """Projects. A file sets only the fields that it names, so `notify` and quotas can be in two repositories."""
+
+    name, model, response_fields, has_source = "project", ProjectSettings, frozenset(), False
+
+    def parse(self, object_id: str, values: Mapping[str, Any]) -> ProjectSettings:
+        check_project_id(object_id)
+        return ProjectSettings.of(values)
+
+    def document(self, parsed: ProjectSettings, old: Document) -> Document:
+        named = set(map(to_camel, parsed.model_fields_set))
+        return {name: value for name, value in old.items() if name not in named} | super().document(parsed, old)
+
+    def ranks(self, definition: Document) -> tuple[int, int]:
+        # The other objects of a new project must be stored as its own.
+        return -2, -2
+
+    def ids(self, store: TaskStore) -> list[str]:
+        return [*{DEFAULT_PROJECT, *ProjectStore(store).all()}]
+
+    def read(self, store: TaskStore, ids: Sequence[str]) -> list[Stored]:
+        return [self._stored(old.id, old.revision, "", old.settings) for old in map(ProjectStore(store).get, ids)]
+
+    def check(self, caller: Caller, step: Step) -> None:
+        old, new = ProjectStore(caller.store).get(step["id"]), ProjectSettings.of(step["definition"] or {})
+        if old.exists:
+            check_shared(caller.store)
+            check_change(old, new)
+            return
+        report = adding.preview(caller.store, old.id, new)
+        if report["adopted"]:
+            raise Rejected(
+                f"it would adopt {some_of(report['adopted'])}. Add it with `dts project add {old.id}`, which shows "
+                "what that changes, and then apply the files again"
+            )
+
+    def write(self, caller: Caller, step: Step) -> Answer:
+        old, new = ProjectStore(caller.store).get(step["id"]), ProjectSettings.of(step["definition"] or {})
+        self.check(caller, step)
+        if old.revision != step["revision"]:
+            return Answer.CONFLICT
+        if old.exists:
+            return ProjectStore(caller.store).put(old, new)
+        answer, _ = adding.add(caller.store, old.id, new)
+        if answer.done:
+            BundleIndex(caller.store).claim(step.get("bundles", ()), old.id, [DEFAULT_PROJECT])
+        return answer
 
 
 def put_schedules(caller: Caller, steps: Sequence[Step]) -> list[Answer]:
@@ -281,7 +351,7 @@ def put_schedules(caller: Caller, steps: Sequence[Step]) -> list[Answer]:
         return caller.store.put_schedules(writes, caller.by)
 
 
-KINDS: Mapping[str, Kind] = {kind.name: kind for kind in (Jobs(), Schedules(), Calendars())}
+KINDS: Mapping[str, Kind] = {kind.name: kind for kind in (Jobs(), Schedules(), Calendars(), Projects())}
 
 
 def reference_problems(store: TaskStore, steps: Sequence[Step]) -> list[BrokenReference]:

@@ -14,6 +14,8 @@ from typing import TypedDict
 from common.domain.audit import AuditEntry
 from common.domain.errors import Rejected
 from common.domain.phrases import Phrase, values_of
+from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.stage5.scope import in_scope
 from common.domain.status import Answer
 from common.domain.tracing import acting_as
 from common.process.failpoints import failpoint
@@ -23,6 +25,7 @@ from common.service.codecs import Codec, many
 from common.service.operations import From, Operations, changes, reads
 from common.store.features import only_checking
 from stage5_ops.automation.apply.kinds import KINDS, Caller, Step, Stored, put_schedules, reference_problems
+from stage5_ops.automation.apply.rights import ApplyRights, lock_name
 from stage5_ops.automation.apply.store import ApplyLock
 from stage5_ops.automation.jobs.references.checks import BrokenReference
 
@@ -62,48 +65,52 @@ class StepsDone(TypedDict):
 
 
 class StoreApply(Operations):
-    """A lock lets one apply change objects at a time. Each change also checks the revision that it replaces."""
+    """A lock lets each team run one apply at a time. Each change also checks the revision that it replaces."""
 
-    @reads(Role.OPERATOR, project=From.SERVER)
+    @reads(Role.OPERATOR, project=From.SCOPE)
     def apply_inventory(self, kind: str, cursor: str) -> Inventory:
-        """Return the stored objects of a kind, with nothing hidden."""
-        ids = sorted(one for one in KINDS[kind].ids(self._store) if one > cursor)
-        return {"objects": KINDS[kind].read(self._store, ids[:PAGE]), "cursor": ids[PAGE - 1] if ids[PAGE:] else ""}
+        """Return the caller's stored objects of a kind, with nothing hidden."""
+        rights = ApplyRights(self._store)
+        ids = sorted(one for one in KINDS[kind].ids(self._store) if one > cursor and rights.may_read(kind, one))
+        objects = [*map(rights.described, KINDS[kind].read(self._store, ids[:PAGE]))]
+        return {"objects": objects, "cursor": ids[PAGE - 1] if ids[PAGE:] else ""}
 
-    @reads(Role.OPERATOR, project=From.SERVER)
+    @reads(Role.OPERATOR, project=From.SCOPE)
     def apply_problems(self, steps: Sequence[Step], admin: bool, dry_run: bool = False) -> list[str]:
         """Return for each step why it would be refused, or ''. References are left to `apply_references`."""
-        caller = Caller(self._store, "", admin)
-        with only_checking() if dry_run else nullcontext(), acting_as(admin=admin):
-            return [self._problem(step, caller) for step in steps]
+        rights = ApplyRights(self._store, admin=admin)
+        with only_checking() if dry_run else nullcontext():
+            return [self._problem(step, rights) for step in steps]
 
-    @reads(Role.OPERATOR, project=From.SERVER, result=many(REFERENCE))
+    @reads(Role.OPERATOR, project=From.SCOPE, result=many(REFERENCE))
     def apply_references(self, steps: Sequence[Step]) -> list[BrokenReference]:
         """Return the references that would be wrong after all these steps."""
-        return reference_problems(self._store, steps)
+        rights = ApplyRights(self._store)
+        own = [step for step in steps if in_scope(rights.project(step["kind"], step["id"]))]
+        return reference_problems(self._store, own)
 
-    @reads(Role.VIEWER, project=From.SERVER)
+    @reads(Role.VIEWER, project=From.SCOPE)
     def running_apply(self) -> dict[str, str] | None:
         """Return the fields of the lock; None if no apply is under way."""
-        return ApplyLock(self._store).read() or None
+        return ApplyLock(self._store, lock_name()).read() or None
 
-    @changes(None, Role.OPERATOR, project=From.SERVER)
+    @changes(None, Role.OPERATOR, project=From.SCOPE)
     def lock_apply(self, apply_id: str, fields: dict[str, str]) -> bool:
         """Take or renew the lock, and store `fields` in it. Returns False if another apply has it."""
         return self._lock("take", apply_id, *(text for pair in fields.items() for text in pair))
 
-    @changes(None, Role.OPERATOR, project=From.SERVER)
+    @changes(None, Role.OPERATOR, project=From.SCOPE)
     def renew_apply(self, apply_id: str) -> bool:
         """Renew the lock. Returns False if it has expired."""
         return self._lock("renew", apply_id)
 
-    @changes(None, Role.OPERATOR, project=From.SERVER)
+    @changes(None, Role.OPERATOR, project=From.SCOPE)
     def unlock_apply(self, apply_id: str) -> None:
         """Release the lock, if this apply has it."""
         self._lock("release", apply_id)
 
     # A second call would take the changes of the first for somebody else's.
-    @changes(None, Role.OPERATOR, project=From.SERVER, repeatable=False)
+    @changes(None, Role.OPERATOR, project=From.SCOPE, repeatable=False)
     def apply_steps(
         self, apply_id: str, steps: Sequence[Step], progress: Sequence[int], by: str, admin: bool
     ) -> StepsDone:
@@ -114,14 +121,24 @@ class StoreApply(Operations):
         if not self._lock("renew", apply_id, "done", progress[0], "total", progress[1]):
             return {"done": 0, "problem": "this apply stalled for so long that its lock expired"}
         end, done, problems = time.monotonic() + WORK_SECONDS, 0, list[str]()
+        rights = ApplyRights(self._store, by, admin=admin)
+        try:
+            caller = rights.caller_for(steps[0])
+            steps = list(takewhile(lambda step: rights.caller_for(step) is caller, steps))
+        except Rejected as error:
+            return {"done": 0, "problem": str(error)}
         entries = [] if progress[0] else [audit_entry("apply", [steps[0]["source"].partition("//")[0]], by)]
-        caller = Caller(self._store, by, admin)
         group: list[Step] = []
         try:
             with ThreadPoolExecutor(AT_ONCE, "apply") as threads:
                 while steps[done:] and not problems and (not done or time.monotonic() < end):
                     if group := list(takewhile(_puts_schedule, steps[done:])):
                         results = list(map(_problem_of, group, put_schedules(caller, group)))
+                    elif steps[done]["kind"] == "project":
+                        # Its checks need the caller, whom only this thread knows.
+                        group = [steps[done]]
+                        with acting_as(admin=caller.admin):
+                            results = [self._carry_out(steps[done], caller)]
                     else:
                         group = [step for step in steps[done : done + AT_ONCE] if step["rank"] == steps[done]["rank"]]
                         results = list(threads.map(partial(self._carry_out, caller=caller), group))
@@ -136,9 +153,11 @@ class StoreApply(Operations):
                 self._recorder.record([*entries, *(_entry(step, by) for step in group)])
         return {"done": done, "problem": next(iter(problems), "")}
 
-    def _problem(self, step: Step, caller: Caller) -> str:
+    def _problem(self, step: Step, rights: ApplyRights) -> str:
         try:
-            KINDS[step["kind"]].check(caller, step)
+            caller = rights.caller_for(step)
+            with acting_as(admin=caller.admin):
+                KINDS[step["kind"]].check(caller, step)
         except Rejected as error:
             return str(error)
         return ""
@@ -152,7 +171,7 @@ class StoreApply(Operations):
         return _problem_of(step, answer)
 
     def _lock(self, verb: str, apply_id: str, *fields: str | int) -> bool:
-        return ApplyLock(self._store).change(verb, apply_id, LOCK_SECONDS, *fields)
+        return ApplyLock(self._store, lock_name()).change(verb, apply_id, LOCK_SECONDS, *fields)
 
 
 def _puts_schedule(step: Step) -> bool:
@@ -165,6 +184,9 @@ def _problem_of(step: Step, answer: Answer) -> str:
 
 
 def _entry(step: Step, by: str) -> AuditEntry:
+    if step["kind"] == "project":
+        is_new = step["revision"] == "0" and step["id"] != DEFAULT_PROJECT
+        return audit_entry("project.add" if is_new else "project.set", [step["id"]], by)
     return audit_entry(f"{step['kind']}.{'delete' if step['definition'] is None else 'put'}", [step["id"]], by)
 
 

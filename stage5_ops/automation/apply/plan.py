@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from common.domain.errors import Rejected
+from common.domain.schedules.schedule import Schedule
 from common.domain.tracing import caller
 from common.service.operations import Document
 from stage5_ops.automation.apply.diff import changed_fields
@@ -15,6 +16,9 @@ from stage5_ops.automation.apply.models import Action, AppliedChange, ApplyReque
 from stage5_ops.automation.apply.reader import Definition, FileError
 from stage5_ops.automation.apply.sources import Source
 from stage5_ops.automation.jobs.graph import paths_from
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.projects.adoption import crossings
+from stage5_ops.automation.projects.contents import some_of
 
 NEW = "0"
 """The revision of an object that must not exist yet."""
@@ -79,11 +83,12 @@ def make_plan(
 ) -> Plan:
     """Return the plan. `doubtful` are the ids that a file with errors may define."""
     plan, source = Plan(), Source.of(request)
+    stored = {key: old for key, old in stored.items() if not old.get("foreign")}
     for key, definition in wanted.items():
         if definition.model is None:
             continue
         old = stored.get(key)
-        if old and not source.owns(old["source"]) and not request.take_over:
+        if old and definition.kind.has_source and not source.owns(old["source"]) and not request.take_over:
             plan.errors.append(definition.error(_foreign(old), definition.line))
         try:
             _compare(plan, definition, old, source.mark(definition.file))
@@ -94,13 +99,39 @@ def make_plan(
         for key, old in stored.items()
         if key not in wanted and key[1] not in doubtful and source.owns(old["source"])
     ]
+    gone = _in_projects_of_files(plan, gone, wanted)
     if request.prune:
         plan.changes += map(_deletion, gone)
     else:
         plan.leftovers = [f"{old['kind']} {old['id']}" for old in gone]
+    _fill_new_projects(plan)
     _rank_by_names(plan.steps, stored)
     plan.changes.sort(key=lambda change: (change.step["rank"], change.step["kind"], change.step["id"]))
     return plan
+
+
+def _in_projects_of_files(plan: Plan, gone: list[Stored], wanted: Collection[Key]) -> list[Stored]:
+    """Leave out the objects of the projects that the files don't mention. Their teams have probably taken the files."""
+    known = {name.partition("-")[0] for kind, name in wanted if "-" in name or kind == "project"} | {""}
+    for project in sorted({old.get("project", "") for old in gone} - known):
+        names = some_of([f"{old['kind']} {old['id']}" for old in gone if old.get("project") == project])
+        plan.warnings.append(
+            f"the files have nothing of the project {project}, so --prune keeps {names}. Its team can apply its own "
+            f"files with --take-over. To prune there too, add a file with `projectId: {project}`"
+        )
+    return [old for old in gone if old.get("project", "") in known]
+
+
+def _fill_new_projects(plan: Plan) -> None:
+    """Check the borders of new projects, and list their bundles. The other checks know only the stored projects."""
+    for new in (
+        change.step for change in plan.changes if (change.step["kind"], change.action) == ("project", "create")
+    ):
+        own = [step["definition"] for step in plan.steps if step["id"].startswith(f"{new['id']}-")]
+        new["bundles"] = sorted(set(re.findall(r'"files": "(sha256:\w+)"', json.dumps(own))))
+        for definition in (change.definition for change in plan.changes):
+            if definition and isinstance(definition.model, Job | Schedule):
+                plan.errors += map(definition.error, crossings(new["id"], definition.id, definition.model))
 
 
 def _rank_by_names(steps: list[Step], stored: Mapping[Key, Stored]) -> None:
@@ -122,7 +153,7 @@ def _compare(plan: Plan, definition: Definition, old: Stored | None, mark: str) 
     after = kind.document(definition.model, before)
     plan.warnings += definition.warnings(before)
     fields = changed_fields(kind.compared(before, after), kind.compared(after, before))
-    if old and old["source"] != mark:
+    if old and kind.has_source and old["source"] != mark:
         fields.append({"field": "source", "old": old["source"] or None, "new": mark})
     if old and not fields and not old.get("trusted", True) and caller.get().admin:
         fields.append({"field": "trusted", "old": False, "new": True})

@@ -23,7 +23,7 @@ from stage5_ops.automation.apply.selections import Selection, with_sent_bundles
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 
-_IDS = " or ".join(f"`{kind.id_field}`" for kind in KINDS.values())
+_IDS = " or ".join(f"`{kind.id_field}`" for kind in KINDS.values() if kind.has_source)
 _OF_ANSWERS = frozenset({"nextCursor", "total", "failing", "$schema"})
 """Keys beside a list of definitions that have no meaning here."""
 _IF_DATA = "(if this file is a job's data, end its name with .data.yaml or .data.json)"

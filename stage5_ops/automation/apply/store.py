@@ -9,8 +9,8 @@ from stage5_ops.automation.apply.keys import lock_key
 class ApplyLock:
     """Thread-safe; raises Unavailable and Unanswered."""
 
-    def __init__(self, store: TaskStore) -> None:
-        self._store, self._key = store, lock_key(store.keys)
+    def __init__(self, store: TaskStore, name: str = "") -> None:
+        self._store, self._key = store, lock_key(store.keys, name)
 
     def read(self) -> dict[str, str]:
         """Return the fields of the lock; none if it is free."""

@@ -9,7 +9,7 @@ from common.domain.stage5.scope import is_admin_of
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.projects.model import ProjectSettings
-from stage5_ops.automation.projects.store import StoredProject
+from stage5_ops.automation.projects.store import ProjectStore, StoredProject
 from stage5_ops.base.project_refusals import lacks_role
 
 
@@ -29,6 +29,13 @@ def check_change(old: StoredProject, new: ProjectSettings) -> None:
         if project_of_name(name, [old.id]) != old.id:
             english = "notify: the secret {0} does not belong to the project {1}; use one like {1}-chat"
             raise InvalidProject(phrase("manage.foreign-secret", english, name, old.id))
+
+
+def check_shared(store: TaskStore) -> None:
+    """Raise InvalidProject unless the server has projects. Without any, `default` has no settings."""
+    if not ProjectStore(store).all():
+        english = "default is the only project; use the server's settings DTS_NOTIFY_URL and DTS_PENDING_BOUND"
+        raise InvalidProject(phrase("manage.only-default", english))
 
 
 def receiver_warnings(store: TaskStore, project: StoredProject) -> list[str]:

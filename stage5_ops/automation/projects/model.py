@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Any, Self
 
 from pydantic import BaseModel, Field
+from pydantic.alias_generators import to_snake
 
 from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
 from common.domain.errors import InvalidProject
@@ -12,8 +13,6 @@ from common.domain.stage5.projects import PROJECT_ID
 
 LARGEST = 100_000
 LARGEST_QUOTA = 1_000_000_000
-RESPONSE_FIELDS = frozenset({"source", "warnings"})
-"""The fields that answers have beside the settings."""
 
 
 class ProjectSettings(BaseModel):
@@ -29,7 +28,10 @@ class ProjectSettings(BaseModel):
     @classmethod
     def of(cls, values: Mapping[str, Any]) -> Self:
         """Read an object. Raises InvalidProject, which names the field."""
-        return _READER.of(cls, values)
+        found = _READER.of(cls, values)
+        # The reader drops nulls, but `model_fields_set` must have them: null resets a setting.
+        named = cls.model_fields.keys() & map(to_snake, values)
+        return found.model_copy(update={name: getattr(found, name) for name in named})
 
     def document(self) -> dict[str, Any]:
         """Return the settings as JSON values, without the id and without defaults."""

@@ -32,11 +32,6 @@ class StoredProject:
         return hashlib.blake2b(self.text.encode(), digest_size=8).hexdigest() if self.text else "0"
 
     @property
-    def source(self) -> str:
-        """The source of `dts apply` that manages it, or ''."""
-        return str(json.loads(self.text or "{}").get("source", ""))
-
-    @property
     def max_waiting(self) -> int | None:
         """The quota that is in force, also if it is the default one."""
         return int(json.loads(self.text or "{}").get("maxWaiting") or 0) or None
@@ -65,16 +60,19 @@ class ProjectStore:
         """Return a project, also one that does not exist."""
         return self.all().get(project_id, StoredProject(project_id))
 
-    def put(self, old: StoredProject, settings: ProjectSettings | None, source: str = "") -> Answer:
-        """Replace a project's settings, or with None remove it. Returns OK, SAME, or CONFLICT if `old` is outdated."""
-        store, entry = self._store, {} if settings is None else self._entry(old, settings, source or old.source)
-        args = [old.id, old.text, json.dumps(entry, sort_keys=True) if entry else ""]
-        scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
-        return Answer(scripts.call("put_project", "", [store.keys.projects], args))
+    def put(self, old: StoredProject, settings: ProjectSettings | None, checked_at: float = 0.0) -> Answer:
+        """Replace a project's settings, or with None remove it. Returns the answer of put_project.lua.
 
-    def _entry(self, old: StoredProject, settings: ProjectSettings, source: str) -> dict[str, object]:
+        `checked_at` is when the check of a new project's runs began, by the store's clock.
+        """
+        keys, entry = self._store.keys, {} if settings is None else self._entry(old, settings)
+        args = [old.id, old.text, json.dumps(entry, sort_keys=True) if entry else "", str(int(checked_at * 1000) or "")]
+        scripts = Scripts(self._store.redis, keys, f"{__package__}.scripts")
+        return Answer(scripts.call("put_project", "", [keys.projects, keys.all, keys.workflows], args))
+
+    def _entry(self, old: StoredProject, settings: ProjectSettings) -> dict[str, object]:
         since = json.loads(old.text or "{}").get("since") if old.exists else from_seconds(self._store.now())
-        entry = settings.document() | {"since": since, "source": source}
+        entry = settings.document() | {"since": since}
         if not settings.max_waiting and old.id != DEFAULT_PROJECT:
             usual = max(1, min(USUAL_MAX_WAITING, self._store.pending_bound // 10))
             entry |= {"maxWaiting": usual, "usualMaxWaiting": True}

@@ -7,7 +7,9 @@ import click
 
 from dts_tools.cli.notify_options import notify_from, notify_options
 from dts_tools.cli.options import PROJECT_ID, F, api_url_option, json_option
-from dts_tools.output.console import print_json, print_note, print_table
+from dts_tools.output.console import print_json, print_note
+from dts_tools.output.exit_codes import ExitCode
+from stage5_ops.base.confirmation import confirm
 
 _SETTINGS = ("notify", "max-running", "max-waiting")
 
@@ -38,24 +40,44 @@ def project() -> None:
 @project.command(short_help="Add a project.")
 @click.argument("name", metavar="ID", type=PROJECT_ID)
 @_settings_options
+@click.option("--agent", "agents", metavar="NAME", multiple=True, help="Take this joined machine along (repeatable).")
+@click.option("--dry-run", is_flag=True, help="Only list what it would adopt, and what would break.")
+@click.option("--yes", is_flag=True, help="Adopt without asking.")
 @json_option
 @api_url_option
 @click.pass_context
-def add(ctx: click.Context, /, name: str, as_json: bool, **given: Any) -> None:
+def add(ctx: click.Context, /, name: str, dry_run: bool, yes: bool, as_json: bool, **given: Any) -> None:
     """Add a project. This needs an admin of the server.
 
-    \b
-    Example:
-      dts project add billing --max-running 20
+    The project adopts the definitions whose names begin with ID and a dash; their earlier runs stay in the project
+    default. The command lists them and asks first. It refuses while anything would break, and says what to do.
 
     \b
-    Exit codes: 0 added · 2 invalid input · 4 refused, or not allowed · 5 no server
+    Examples:
+      dts project add billing --dry-run
+      dts project add billing --agent db1 --max-running 20
+
+    \b
+    Exit codes: 0 added · 2 invalid input, or not confirmed · 4 something would break, or not allowed · 5 no server
     """
-    from stage5_ops.system.projects.terminal import open_projects, print_project
+    from stage5_ops.system.projects.terminal import open_projects, print_adoption, print_result, refuse_obstacles
 
-    settings = _settings(given)
+    settings = _settings(given) | {"agents": list(given["agents"])}
     with open_projects(ctx) as api:
-        print_project(api.add_project(name, **settings), as_json=as_json)
+        report = result = api.add_project(name, dry_run=True, **settings)
+        print_adoption(report)
+        if as_json and report["obstacles"]:
+            print_json(report)
+            ctx.exit(ExitCode.REFUSED)
+        refuse_obstacles(report["obstacles"])
+        if not dry_run:
+            if report["adopted"] and not yes:
+                confirm(f"Add the project {name}?", "Nothing was changed.", "To adopt these, add --yes.")
+            result = api.add_project(name, **settings)
+    for note in result["notes"]:
+        if note not in report["notes"]:
+            print_note("warning:", note)
+    print_result(result, "unchanged" if name in api.known else "can be added" if dry_run else "added", as_json=as_json)
 
 
 @project.command("list", short_help="List your projects.")
@@ -63,7 +85,7 @@ def add(ctx: click.Context, /, name: str, as_json: bool, **given: Any) -> None:
 @api_url_option
 @click.pass_context
 def list_projects(ctx: click.Context, as_json: bool) -> None:
-    """List your projects. In a pipe the columns are: id, maxRunning, maxWaiting, receivers, source.
+    """List your projects. In a pipe the columns are: id, maxRunning, maxWaiting, receivers.
 
     \b
     Example:
@@ -129,10 +151,7 @@ def set_project(ctx: click.Context, /, name: str, reset: Sequence[str], as_json:
     if not settings:
         raise click.UsageError("give --notify, --max-running, --max-waiting or --reset.")
     with open_projects(ctx) as api:
-        changed = api.set_project(name, **settings)
-    print_project(changed, as_json=as_json)
-    if changed["source"]:
-        print_note(f"warning: the next `dts apply` will undo this, unless you also change {changed['source']}")
+        print_project(api.set_project(name, **settings), as_json=as_json)
 
 
 @project.command(short_help="Remove an empty project.")
@@ -141,8 +160,8 @@ def set_project(ctx: click.Context, /, name: str, reset: Sequence[str], as_json:
 @api_url_option
 @click.pass_context
 def remove(ctx: click.Context, name: str, as_json: bool) -> None:
-    """Remove a project that has no definitions, machines, tokens or unfinished runs. A later project with this id does
-    not get its finished runs. This needs an admin of the server.
+    """Remove a project that has no definitions, machines or unfinished runs, and revoke its tokens. A later project
+    with this id does not get its finished runs. This needs an admin of the server.
 
     \b
     Example:
@@ -151,14 +170,13 @@ def remove(ctx: click.Context, name: str, as_json: bool) -> None:
     \b
     Exit codes: 0 removed · 3 there is no such project · 4 it is not empty, or not allowed · 5 no server
     """
-    from stage5_ops.system.projects.terminal import open_projects
+    from stage5_ops.system.projects.terminal import open_projects, print_result
 
     with open_projects(ctx) as api:
-        api.remove_project(name)
-    if as_json:
-        print_json({"projectId": name})
-    else:
-        print_table(("project", "answer"), [(name, "removed")])
+        removed = api.remove_project(name)
+    if removed["revokedTokens"]:
+        print_note(f"Its tokens are revoked: {', '.join(removed['revokedTokens'])}")
+    print_result(removed, "removed", as_json=as_json)
 
 
 COMMANDS = [project]

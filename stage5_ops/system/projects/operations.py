@@ -1,25 +1,29 @@
 """The operations on projects. Internal."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from typing_extensions import TypedDict
 
-from common.domain.errors import InvalidProject
+from common.domain.errors import InvalidProject, Rejected
 from common.domain.notify_headers import hide_headers, restore_headers
 from common.domain.notify_urls import hide_urls
-from common.domain.phrases import phrase
 from common.domain.responses import ChangeResult
 from common.domain.rights import Role
 from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.scope import in_scope
 from common.domain.status import Answer
 from common.domain.tracing import caller
-from common.domain.versions import PROJECTS
+from common.service.audit import audit_entry
 from common.service.codecs import CHANGED
 from common.service.operations import From, Operations, changes, reads
-from stage5_ops.automation.projects.checks import check_change, receiver_warnings
-from stage5_ops.automation.projects.model import ProjectSettings, check_id
+from stage5_ops.access.members import forget_project
+from stage5_ops.agents.ownership.store import Machines
+from stage5_ops.automation.projects.adding import add, preview
+from stage5_ops.automation.projects.adoption import AdoptionReport
+from stage5_ops.automation.projects.checks import check_change, check_shared, receiver_warnings
+from stage5_ops.automation.projects.contents import why_not_empty
+from stage5_ops.automation.projects.model import ProjectSettings
 from stage5_ops.automation.projects.store import ProjectStore, StoredProject
 
 PATH = "/api/v1/projects"
@@ -27,13 +31,12 @@ ONE = f"{PATH}/{{projectId}}"
 
 
 class ProjectShown(TypedDict):
-    """A project. A quota of null means no limit. `source` is set if `dts apply` manages the project."""
+    """A project. A quota of null means no limit."""
 
     projectId: str
     notify: Any
     maxRunning: int | None
     maxWaiting: int | None
-    source: str | None
     warnings: list[str]
 
 
@@ -53,19 +56,32 @@ class StoreProjects(Operations):
         return self._project_document(found) if found.exists and in_scope(project_id) else None
 
     @changes("project.add", Role.ADMIN, f"POST {PATH}", project=From.SERVER, result=CHANGED)
-    def add_project(self, project_id: str, fields: Mapping[str, Any], by: str) -> ChangeResult:
-        """Add a project.
+    def add_project(
+        self, project_id: str, fields: Mapping[str, Any], by: str, agents: Sequence[str] = (), dry_run: bool = False
+    ) -> ChangeResult:
+        """Add a project. It adopts the definitions with its prefix, and gets the machines `agents`.
 
-        Returns OK, SAME, or CONFLICT if it exists with other settings.
+        Returns OK; SAME, also for a dry run; FENCED if there are obstacles; CONFLICT if it exists with other settings.
+        The document is an AdoptionReport.
         """
-        check_id(project_id)
-        projects, new = ProjectStore(self._store), StoredProject(project_id)
-        settings = _with_changes(new, fields)
-        if (old := projects.get(project_id)).exists:
-            return self._project_result(Answer.SAME if old.settings == settings else Answer.CONFLICT, project_id)
-        check_change(new, settings)
-        self._store.require([PROJECTS], InvalidProject)
-        return self._project_result(projects.put(new, settings), project_id)
+        old, settings = ProjectStore(self._store).get(project_id), _with_changes(StoredProject(project_id), fields)
+        answer, report = Answer.SAME, AdoptionReport(adopted=[], obstacles=[], notes=[])
+        if old.exists and (old.settings.document() != settings.document() or project_id == DEFAULT_PROJECT):
+            answer = Answer.CONFLICT
+        elif old.exists:
+            owned = Machines(self._store).owned_by(project_id)
+            report["obstacles"] = [
+                f"the project exists already, and does not own {agent}; `dts agent give` changes a machine's owner"
+                for agent in agents
+                if agent not in owned
+            ]
+        elif dry_run:
+            report = preview(self._store, project_id, settings, agents)
+        else:
+            answer, report = add(self._store, project_id, settings, agents)
+        if answer is Answer.OK:
+            self._take_machines(project_id, agents, by, report)
+        return ChangeResult(Answer.FENCED if report["obstacles"] else answer, dict(report))
 
     @changes("project.set", Role.ADMIN, f"PATCH {ONE}", project=From.SCOPE, result=CHANGED)
     def set_project(self, project_id: str, fields: Mapping[str, Any], by: str) -> ChangeResult:
@@ -78,25 +94,42 @@ class StoreProjects(Operations):
             old = projects.get(project_id)
             if not old.exists or (rights and not rights.allows(Role.VIEWER, project_id)):
                 return ChangeResult(Answer.NOT_FOUND, None)
-            if not projects.all():
-                english = "default is the only project; use the server's settings DTS_NOTIFY_URL and DTS_PENDING_BOUND"
-                raise InvalidProject(phrase("manage.only-default", english))
+            check_shared(self._store)
             settings = _with_changes(old, fields)
             check_change(old, settings)
             answer = projects.put(old, settings)
-        return self._project_result(answer, project_id)
+        return ChangeResult(answer, dict(self._project_document(projects.get(project_id))))
 
     @changes("project.remove", Role.ADMIN, f"DELETE {ONE}", project=From.SERVER, result=CHANGED)
     def remove_project(self, project_id: str, by: str) -> ChangeResult:
-        """Remove a project."""
-        projects = ProjectStore(self._store)
-        old = projects.get(project_id)
+        """Remove an empty project, and revoke the tokens that have no other one.
+
+        Returns NOT_FOUND, OK with `revokedTokens`, or FENCED with `obstacles`.
+        """
+        store, old = self._store, ProjectStore(self._store).get(project_id)
         if project_id == DEFAULT_PROJECT:
             raise InvalidProject("the project default can't be removed, because it owns what no other project owns")
-        return ChangeResult(projects.put(old, None) if old.exists else Answer.NOT_FOUND, None)
+        if not old.exists:
+            return ChangeResult(Answer.NOT_FOUND, None)
+        obstacles = list(why_not_empty(store, project_id))
+        if obstacles or not ProjectStore(store).put(old, None).done:
+            return ChangeResult(
+                Answer.FENCED, {"obstacles": obstacles or ["it was used or changed just now. Try again"]}
+            )
+        Machines(store).forget_project(project_id)
+        return ChangeResult(Answer.OK, {"revokedTokens": forget_project(store, project_id, by)})
 
-    def _project_result(self, answer: Answer, project_id: str) -> ChangeResult:
-        return ChangeResult(answer, dict(self._project_document(ProjectStore(self._store).get(project_id))))
+    def _take_machines(self, project_id: str, agents: Sequence[str], by: str, report: AdoptionReport) -> None:
+        for agent in sorted(set(agents)):
+            try:
+                Machines(self._store).give(agent, project_id, by)
+            except Rejected as error:
+                # It has got a task since the check.
+                report["adopted"].remove(f"machine {agent}")
+                report["notes"].append(f"{agent} was not taken along; use `dts agent give` for it. {error}")
+            else:
+                if self._recorder:
+                    self._recorder.record([audit_entry("agent.give", [agent, project_id], by)])
 
     def _project_document(self, project: StoredProject) -> ProjectShown:
         settings, rights = project.settings, caller.get().rights
@@ -108,7 +141,6 @@ class StoreProjects(Operations):
             "notify": shown.get("notify"),
             "maxRunning": settings.max_running,
             "maxWaiting": project.max_waiting,
-            "source": project.source or None,
             "warnings": receiver_warnings(self._store, project),
         }
 

@@ -7,11 +7,11 @@ import click
 
 from dts_client.http import Document, Http, Misdirected, Refused
 from dts_client.team_projects import Projects
-from dts_tools.cli.errors import NotFound
+from dts_tools.cli import errors
 from dts_tools.output.console import Cell, print_details, print_json, print_note, print_table
 from stage5_ops.base.refusals import WrongInput, open_api
 
-COLUMNS = ("project", "max running", "max waiting", "notify", "source")
+COLUMNS = ("project", "max running", "max waiting", "notify")
 
 
 class ProjectApi(Projects):
@@ -29,7 +29,7 @@ class ProjectApi(Projects):
     def require(self, name: str) -> Document:
         """Return a project. Raises NotFound."""
         if name not in self.known:
-            raise NotFound(f"there is no project {name!r}; `dts project list` shows yours")
+            raise errors.NotFound(f"there is no project {name!r}; `dts project list` shows yours")
         return self.known[name]
 
 
@@ -37,7 +37,38 @@ class ProjectApi(Projects):
 def open_projects(ctx: click.Context) -> Iterator[ProjectApi]:
     """Yield the projects of the API that this command uses. Raises a CommandError if there is no API."""
     with open_api(ctx, "projects need the API of a server") as (_, api):
-        yield ProjectApi(api)
+        try:
+            yield ProjectApi(api)
+        except Refused as error:
+            refuse_obstacles(error.problem.get("obstacles", ()))
+            raise
+
+
+def refuse_obstacles(obstacles: Sequence[str]) -> None:
+    """If there are obstacles, print each, and raise the error with which the command ends."""
+    for obstacle in obstacles:
+        print_note(Cell("obstacle:", "red"), obstacle)
+    if obstacles:
+        raise errors.Refused("nothing was changed; remove each obstacle, and run the command again")
+
+
+def print_adoption(report: Document) -> None:
+    """Print on stderr what a new project would get, and what else would change."""
+    for thing in report["adopted"]:
+        print_note(f"{report['projectId']} adopts the {thing}")
+    for note in report["notes"]:
+        print_note("note:", note)
+    if report["everywhere"]:
+        print_note("note:", f"these keep their role in all projects: {', '.join(report['everywhere'])}")
+
+
+def print_result(result: Document, word: str, *, as_json: bool) -> None:
+    """Print that a project was added or removed, and the warnings."""
+    if as_json:
+        print_json(result)
+    else:
+        print_table(("project", "answer"), [(result["projectId"], word)])
+        _print_warnings(result)
 
 
 def print_projects(projects: Sequence[Document]) -> None:
@@ -59,7 +90,7 @@ def print_project(project: Document, *, as_json: bool) -> None:
 def _cells(project: Document) -> list[str]:
     notify = project["notify"] or []
     receivers = " ".join(receiver["url"] for receiver in (notify if isinstance(notify, list) else [notify]))
-    values = (project["projectId"], project["maxRunning"], project["maxWaiting"], receivers, project["source"])
+    values = (project["projectId"], project["maxRunning"], project["maxWaiting"], receivers)
     return [str(value or "-") for value in values]
 
 

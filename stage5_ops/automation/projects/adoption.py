@@ -1,0 +1,185 @@
+"""Finds what a new project would adopt, and what would break at its border. Internal."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import cached_property
+from typing import Annotated
+
+from pydantic import Field
+from typing_extensions import TypedDict
+
+from common.domain.errors import Rejected
+from common.domain.schedules.schedule import Schedule
+from common.domain.stage5.job_patterns import matches
+from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
+from common.domain.task import TaskSpec
+from common.store.left_out import agent_of, joined_agents
+from common.store.tasks import TaskStore
+from stage5_ops.access.secrets.store import SecretStore
+from stage5_ops.agents.ownership.store import Machines
+from stage5_ops.automation.jobs.graph import paths_from
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.references.listing import references_of
+from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.projects.contents import names_with_prefix, some_of
+from stage5_ops.automation.projects.run_store import MOST_CHECKED, runs_using
+from stage5_ops.automation.projects.store import ProjectStore
+
+_REMEDIES = {
+    "job": "Rename one of them, or start that job with a hook or a runner's token",
+    "secret": "Store its value under a second name with `dts secret set`, and use that name",
+    "calendar": "Give the calendar a name without a project's prefix; then all projects can use it",
+    "task": "Remove it from `needs`",
+}
+
+
+class AdoptionReport(TypedDict):
+    """What adding a project does."""
+
+    adopted: Annotated[list[str], Field(description="what it gets, like `job billing-export` or `machine db1`")]
+    obstacles: Annotated[list[str], Field(description="what would break, and the remedy. With any, it is not added")]
+    notes: Annotated[list[str], Field(description="what else changes")]
+
+
+class Adoption:
+    """The check for a new project that takes the machines `agents` along. It changes nothing; raises Unavailable."""
+
+    def __init__(self, store: TaskStore, project: str, agents: Sequence[str] = ()) -> None:
+        self._store, self._project, self._prefix, self._taken = store, project, f"{project}-", sorted(set(agents))
+        self._others = ProjectStore(store).all().keys() - {DEFAULT_PROJECT}
+        self._names = names_with_prefix(store, project)
+        self._ownerships = store.ownerships()
+        self._jobs: dict[str, Job] = {}
+        self._schedules: dict[str, Schedule] = {}
+
+    def report(self) -> AdoptionReport:
+        """Return what the project would get, and what prevents that."""
+        kinds = self._names | {"machine": self._taken}
+        adopted = [f"{kind} {name}" for kind, names in kinds.items() for name in names]
+        if not adopted:
+            return {"adopted": [], "obstacles": [], "notes": []}
+        self._read_definitions()
+        obstacles = [
+            *(why for name, definition in self._definitions for why in crossings(self._project, name, definition)),
+            *self._shared_limits(),
+            *self._server_receivers(),
+            *filter(None, map(Machines(self._store).why_not_given, self._taken)),
+            *self._stranded_schedules(),
+            *self._unfinished_runs(),
+        ]
+        return {"adopted": adopted, "obstacles": obstacles, "notes": [*self._stranded_jobs(), *self._wide_secrets()]}
+
+    def _read_definitions(self) -> None:
+        """Damaged definitions are left out, because they can't run anyway."""
+        jobs = JobStore(self._store)
+        for job in filter(None, jobs.read(jobs.ids())):
+            with suppress(Rejected):
+                self._jobs[job.job_id] = job.job
+        for schedule in filter(None, self._store.schedules(sorted(self._store.schedule_ids()))):
+            with suppress(Rejected):
+                self._schedules[schedule.schedule_id] = schedule.schedule
+
+    @property
+    def _definitions(self) -> list[tuple[str, Job | Schedule]]:
+        """A job's own schedule is a part of that job."""
+        own = {name for name, job in self._jobs.items() if job.schedule}
+        return [*self._jobs.items(), *(pair for pair in self._schedules.items() if pair[0] not in own)]
+
+    def _shared_limits(self) -> Iterator[str]:
+        users: dict[str, tuple[list[str], list[str]]] = {}
+        for name, definition in self._definitions:
+            for kind, key in references_of(name, definition):
+                if kind == "limit" and project_of_name(name, self._others) == DEFAULT_PROJECT:
+                    users.setdefault(key, ([], []))[name.startswith(self._prefix)].append(name)
+        for key, (staying, moving) in sorted(users.items()):
+            if staying and moving:
+                yield (
+                    f"the key {key!r} of `limits` would no longer hold between {some_of(moving)} and "
+                    f"{some_of(staying)}, because it counts within a project. Give one side another key, or rename "
+                    "them so that they are in one project"
+                )
+
+    def _server_receivers(self) -> Iterator[str]:
+        for name in self._names["secret"]:
+            if name in self._store.notify_secrets:
+                yield f"DTS_NOTIFY_URL names the secret {name}, which the project would own. {_REMEDIES['secret']}"
+
+    def _stranded_schedules(self) -> Iterator[str]:
+        for name, schedule in self._schedules.items():
+            if not schedule.paused and (lacking := self._lacking_machine(name, schedule)):
+                moves = name.startswith(self._prefix)
+                remedy = "Take one along with --agent NAME" if moves else "Take fewer machines along"
+                yield (
+                    f"the schedule {name} would have {lacking}. {remedy}, or pause it until its project has one: "
+                    f"`dts schedule pause {name}`"
+                )
+
+    def _stranded_jobs(self) -> Iterator[str]:
+        if names := sorted({name for name, found in self._definitions if self._lacking_machine(name, found)}):
+            yield (
+                f"runs of {some_of(names)} will wait until their project has a machine for them. "
+                "`dts agent token` adds one, and `dts agent share` lends one"
+            )
+
+    def _lacking_machine(self, name: str, definition: Job | Schedule) -> str:
+        """Describe the machine that a definition would lack because of the new project; '' if it lacks none."""
+        moves, owner = name.startswith(self._prefix), project_of_name(name, self._others)
+        for task in self._tasks(definition) if moves or self._taken else ():
+            # The value of a label can come from a parameter; any machine may fit that.
+            written: Mapping[str, object] = task.labels
+            wanted = {f"{label}={value}" for label, value in written.items() if isinstance(value, str)}
+            fitting = {agent for agent, labels in self._labels.items() if wanted <= labels}
+            before = {agent for agent in fitting if self._ownerships[agent].serves(owner)}
+            if fitting.isdisjoint(self._taken) if moves else before and before.issubset(self._taken):
+                labels = f" with {', '.join(sorted(wanted))}" if wanted else ""
+                return f"no machine{labels}" + (f" (now it has {some_of(sorted(before))})" if before else "")
+        return ""
+
+    def _tasks(self, definition: Job | Schedule) -> list[TaskSpec]:
+        """Return the tasks that agents run for a definition, also through the jobs that it names."""
+        named = definition.step_jobs if isinstance(definition, Job) else definition.jobs
+        reached = paths_from("", lambda job: self._jobs.keys() & (self._jobs[job].step_jobs if job else named))
+        tasks: list[TaskSpec | None] = []
+        for part in (definition, *(self._jobs[job] for job in reached if job)):
+            tasks += [step for step in part.workflow.tasks.values() if not step.job] if part.workflow else [part.task]
+        return list(filter(None, tasks))
+
+    @cached_property
+    def _labels(self) -> dict[str, set[str]]:
+        """The labels of the connected agents, and of the joined ones that are away."""
+        store = self._store
+        live = [agent_of(name, lease) for name, lease in store.leases(store.agents()).items() if lease]
+        agents = [*live, *joined_agents(store.redis, store.keys)]
+        return {agent.agent_id: set(map("=".join, agent.labels.items())) for agent in agents}
+
+    def _unfinished_runs(self) -> Iterator[str]:
+        runs = runs_using(self._store, self._prefix, self._others) if any(self._names.values()) else []
+        if runs is None:
+            yield f"default has over {MOST_CHECKED:,} unfinished tasks, too many to check. Try again when it has fewer"
+        elif runs:
+            yield (
+                f"unfinished runs use what it would adopt: {some_of(runs)}. Wait for their end, or cancel them. "
+                "`dts schedule pause` keeps new ones from starting"
+            )
+
+    def _wide_secrets(self) -> Iterator[str]:
+        jobs = [name for name in self._jobs if project_of_name(name, self._others) == DEFAULT_PROJECT]
+        for secret in SecretStore(self._store).all():
+            moves, record = secret.name.startswith(self._prefix), secret.record
+            if moves and record.any_task:
+                yield f"the secret {secret.name} is for any task, but will serve only the tasks of {self._project}"
+            elif project_of_name(secret.name, self._others) == DEFAULT_PROJECT and (
+                lost := [job for job in jobs if job.startswith(self._prefix) != moves and matches(record.jobs, job)]
+            ):
+                yield f"the job patterns of the secret {secret.name} will no longer cover {some_of(lost)}"
+
+
+def crossings(project: str, name: str, definition: Job | Schedule) -> Iterator[str]:
+    """Describe each reference of a definition that would cross the border of a new project."""
+    moves, what = name.startswith(f"{project}-"), "job" if isinstance(definition, Job) else "schedule"
+    for kind, target in references_of(name, definition):
+        # Earlier tasks stay in default, and everybody may use its calendars.
+        follows = kind != "task" and target.startswith(f"{project}-")
+        if kind in _REMEDIES and moves != follows and not (kind == "calendar" and moves):
+            place = "would stay outside of" if moves else "would move into"
+            yield f"the {what} {name} uses the {kind} {target}, which {place} {project}. {_REMEDIES[kind]}"

@@ -1,0 +1,199 @@
+"""Adding, changing and removing projects."""
+
+from typing import Any
+
+import pytest
+from redis import Redis
+
+from common.domain.status import Answer
+from common.domain.versions import FEATURES, PROJECTS, STAGE_5_FEATURES
+from common.process.settings import Settings
+from common.store.limits import limits_of
+from common.store.tasks import TaskStore
+from dts_client.errors import NotAllowed
+from dts_client.http import Refused
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.store import JobStore, Writer
+from stage5_ops.automation.projects.adoption import Adoption
+from stage5_ops.automation.projects.model import ProjectSettings
+from stage5_ops.automation.projects.store import ProjectStore, StoredProject
+from stage5_ops.system.projects.operations import StoreProjects
+from tests.stage5.agents.ownership.conftest import Teams
+from tests.stage5.system.projects.conftest import Server, apply, job
+
+HOOK = "https://example.com/key"
+ON_DAYS = "scheduleId: {}\ncron: 0 0 * * *\ncalendar: {}\npaused: true\ntask: {{content: date}}"
+
+
+@pytest.mark.parametrize(
+    ("documents", "why"),
+    [
+        (
+            [job("dump"), job("billing-a", "after: {job: dump}")],
+            "job billing-a uses the job dump, which would stay outside",
+        ),
+        ([job("billing-a"), "jobId: all\nworkflow: {tasks: {a: {job: billing-a}}}"], "job all uses the job billing-a"),
+        ([job("billing-a"), "scheduleId: daily\nevery: 1d\njob: billing-a"], "schedule daily uses the job billing-a"),
+        ([job("billing-a", task="secrets: {A: db}")], "uses the secret db"),
+        ([job("dump", task="notify: 'secret:billing-db'")], "uses the secret billing-db, which would move into"),
+        (["calendarId: billing-days", ON_DAYS.format("daily", "billing-days")], "uses the calendar billing-days"),
+        ([job(name, task="limits: {db: 1}") for name in ("billing-a", "dump")], "between billing-a and dump"),
+        ([job("billing-a", "schedule: {every: 1d}")], "`dts schedule pause billing-a`"),
+    ],
+)
+def test_a_project_is_refused_while_something_would_break(server: Server, documents: list[str], why: str) -> None:
+    for name in ("db", "billing-db"):
+        server.secret(name)
+    apply(server.admin, *documents)
+
+    with pytest.raises(Refused, match=why) as refused:
+        server.admin.add_project("billing")
+
+    assert len(refused.value.problem["obstacles"]) == len(server.admin.projects()) == 1
+    assert PROJECTS not in server.store.used_features()
+
+
+def test_a_dry_run_lists_what_moves_and_who_keeps_a_role_and_leaves_the_way_back_open(server: Server) -> None:
+    server.secret("db")
+    apply(server.admin, job("billing-a"), job("billingx-b"), "calendarId: days", ON_DAYS.format("billing-s", "days"))
+
+    report = server.admin.add_project("billing", dry_run=True)
+
+    assert (report["adopted"], report["obstacles"]) == (["job billing-a", "schedule billing-s"], [])
+    assert "token admin (admin)" in report["everywhere"]
+    assert "the job patterns of the secret db will no longer cover billing-a" in report["notes"]
+    assert PROJECTS not in server.store.used_features()
+
+
+@pytest.mark.parametrize("way", ["job", "workflow", "step", "schedule"])
+def test_an_unfinished_run_must_end_first_and_then_stays_in_default(server: Server, way: str) -> None:
+    admin = server.admin
+    apply(admin, job("billing-job"), "jobId: billing-workflow\nworkflow: {tasks: {a: {content: date}}}")
+    apply(admin, "scheduleId: billing-s\nevery: 1d\npaused: true\ntask: {content: date}")
+    if way == "step":
+        admin.submit_workflow({"a": {"job": "billing-workflow"}})
+    elif way == "schedule":
+        admin.run_schedule("billing-s")
+    else:
+        admin.run_job(f"billing-{way}")
+    (task,) = admin.tasks()
+    admin.submit("unrelated")
+
+    with pytest.raises(Refused, match="unfinished runs"):
+        admin.add_project("billing")
+    admin.cancel(task)
+    admin.add_project("billing")
+
+    assert server.member("admin", "billing").get(task) is None
+
+
+def test_a_run_that_starts_during_the_check_is_noticed(server: Server) -> None:
+    apply(server.admin, job("billing-a"))
+    began, projects = server.store.now(), ProjectStore(server.store)
+    server.admin.run_job("billing-a")
+
+    answers = [projects.put(StoredProject(name), ProjectSettings.of({}), began) for name in ("billing", "bill")]
+
+    assert answers == [Answer.FENCED, Answer.OK]
+
+
+def test_the_secret_of_the_servers_receiver_is_not_adopted(server: Server) -> None:
+    server.secret("ops-chat")
+    limits = limits_of(Settings.load(notify_url="mailto:a@example.com,secret:ops-chat"))
+
+    (why,) = Adoption(TaskStore(server.store.redis, server.store.keys, limits), "ops").report()["obstacles"]
+
+    assert why.startswith("DTS_NOTIFY_URL names the secret ops-chat")
+
+
+def test_a_machine_comes_along_unless_a_schedule_that_stays_needs_it(redis: Redis) -> None:
+    teams = Teams(redis)
+    teams.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 10**8)
+    teams.machine("db1", "default")
+    nightly = Job.of({"task": {"content": "date", "labels": {"role": "db"}}, "schedule": {"every": "1d"}})
+    for name in ("sales-export", "dump"):
+        JobStore(teams.store).put(name, nightly, Writer("test", admin=True))
+
+    def obstacles(*agents: str) -> str:
+        report = StoreProjects.on(teams.service).add_project("sales", {}, "test", agents).document or {}
+        return " ".join(report["obstacles"])
+
+    assert "sales-export would have no machine with role=db (now it has db1)" in obstacles()
+    assert "dump would have no machine" in obstacles("db1")
+    teams.machine("db2", "default")
+    assert "no joined agent 'typo'" in obstacles("db1", "typo")
+    assert [obstacles("db1"), obstacles("db1"), teams.machines.owned_by("sales")] == ["", "", ["db1"]]
+    assert "dts agent give" in obstacles("db2")
+    assert "it has machines: db1" in str(StoreProjects.on(teams.service).remove_project("sales", "test").document)
+
+
+def test_an_older_process_keeps_the_first_project_out(server: Server) -> None:
+    server.store.announce("manager old", STAGE_5_FEATURES - {PROJECTS}, [], 600)
+    with pytest.raises(Refused, match=r"a project needs stage 5.*manager old\. Replace them\."):
+        server.admin.add_project("billing")
+
+
+@pytest.mark.parametrize(
+    ("name", "settings", "why"),
+    [
+        ("Billing", {}, "not a valid id"),
+        ("a-b", {}, "not a valid id"),
+        ("default", {}, "exists already"),
+        ("billing", {"max_running": 0}, "maxRunning"),
+        ("billing", {"max_runing": 1}, "max_runing"),
+        ("billing", {"notify": "secret:ops-chat"}, "does not belong to the project billing"),
+        ("billing", {"notify": "https://example.com/***"}, "as viewers see it"),
+    ],
+)
+def test_invalid_input_is_refused(server: Server, name: str, settings: dict[str, Any], why: str) -> None:
+    with pytest.raises(Refused, match=why):
+        server.admin.add_project(name, **settings)
+
+
+def test_a_projects_admin_changes_its_receiver_and_nothing_else(server: Server) -> None:
+    for name in ("billing", "shop"):
+        server.admin.add_project(name, max_running=2)
+    lead = server.member("admin", "billing")
+
+    changed = lead.set_project("billing", notify={"url": HOOK, "headers": {"Authorization": "planted"}})
+
+    assert (changed["notify"]["headers"], changed["maxRunning"]) == ({"Authorization": "***"}, 2)
+    (seen,) = server.member("viewer", "billing").projects()
+    assert seen["notify"]["url"] == "https://example.com/***"
+    for quota in ({"max_running": None}, {"max_waiting": 10**6}):
+        with pytest.raises(NotAllowed, match="only an admin of the server"):
+            lead.set_project("billing", **quota)
+    for name in ("shop", "default", "missing"):
+        with pytest.raises(Refused, match=f"^there is no project '{name}'$"):
+            lead.set_project(name, notify=HOOK)
+    for change in (lead.add_project, lead.remove_project):
+        with pytest.raises(NotAllowed, match="on the whole server"):
+            change("billing")
+
+
+def test_default_gets_quotas_only_beside_other_projects(server: Server) -> None:
+    with pytest.raises(Refused, match="only project"):
+        server.admin.set_project("default", max_running=1)
+    server.admin.add_project("billing")
+    for quota in (1, None):
+        changed = server.admin.set_project("default", max_running=quota)
+        assert (changed["maxRunning"], changed["maxWaiting"]) == (quota, None)
+
+
+def test_only_an_empty_project_is_removed_and_its_successor_inherits_nothing(server: Server) -> None:
+    server.admin.add_project("billing")
+    lead = server.member("admin", "billing")
+    apply(lead, job("billing-a"))
+    task = lead.submit("date")
+    with pytest.raises(Refused, match=r"`dts job remove billing-a`\nit has unfinished tasks \(1\)"):
+        server.admin.remove_project("billing")
+    lead.delete_job("billing-a")
+    lead.cancel(task)
+
+    assert server.admin.remove_project("billing")["revokedTokens"] == ["billing-admin"]
+
+    server.admin.add_project("billing")
+    successor = server.member("operator", "billing")
+    assert (successor.get(task), list(successor.tasks())) == (None, [])
+    with pytest.raises(NotAllowed):
+        lead.projects()
