@@ -9,8 +9,7 @@ from pydantic_core import ErrorDetails
 
 from common.domain.durations import EXAMPLES
 from common.domain.phrases import Phrase, id_of, phrase
-from common.domain.stage5.projects import PROJECT_ID
-from common.domain.task_limits import TASK_ID_PATTERN
+from common.domain.task_limits import PROJECT_ID_PATTERN, TASK_ID_PATTERN
 from common.domain.text import UNSAFE, trimmed
 
 _UNSEEN = r"\x00-\x1f\x7f-\x9f\u061c\u2028-\u202e\u2066-\u2069\ufeff"
@@ -24,7 +23,7 @@ _MEMBER = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"
 _SECRET = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$"  # noqa: S105
 _JOB_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$"
 _WORKFLOW_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,83}$"
-_PROJECT = rf"^({PROJECT_ID.pattern})?$"
+_PROJECT = rf"^({PROJECT_ID_PATTERN})?$"
 _TAG = rf"^[^{_UNSEEN}:=,]{{1,63}}$"
 _TAG_VALUE = rf"^[^{_UNSEEN}]{{0,200}}$"
 _TAG_ASKED = r"^[^:]{1,63}:[^\n]{0,200}$"

@@ -7,6 +7,7 @@ MAX_CONTENT = 1_000_000
 """The largest size of content, arguments and environment together, in bytes. Put larger data into a file."""
 OUTPUT_LIMIT, LARGEST_OUTPUT = 8 * 1_048_576, 64 * 1_048_576
 """Bytes of output that are kept for each attempt: the default and the maximum."""
+PROJECT_ID_PATTERN = r"[a-z][a-z0-9]{0,23}"
 TASK_ID_PATTERN = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$"
 CALL = "CALL"
 """The type of tasks that call a Python function."""

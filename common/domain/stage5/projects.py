@@ -5,10 +5,11 @@ from collections.abc import Container
 from dataclasses import dataclass
 
 from common.domain.phrases import phrase
+from common.domain.task_limits import PROJECT_ID_PATTERN
 
 DEFAULT_PROJECT = "default"
 """It always exists, and owns everything that no other project owns. Stored data does not name it."""
-PROJECT_ID = re.compile(r"[a-z][a-z0-9]{0,23}")
+PROJECT_ID = re.compile(PROJECT_ID_PATTERN)
 PROJECT_FIELD = "Stage 5. Its project; needed only by callers who have several."
 
 

@@ -18,7 +18,7 @@ GUARDS = (
     *tested_by(
         "stage5/access/trust/test_holes_of_0_5.py",
         ("trust: a copy runs today's job", f"{JOBS}/resolver.py", "if run is None or revision is None:", "if True:"),
-        ("trust: a named job is protected", f"{JOBS}/protection.py", "and self._is_own(outer)", "and False"),
+        ("trust: a named job is protected", f"{JOBS}/protection.py", "and self._is_own(user, outer)", "and False"),
         ("trust: results are withheld", "common/store/needed.py", 'if not gives(wanted, trusted == "1"):', "if False:"),
         ("trust: no approval by an author", DECIDE, "has_caller(rule.writtenBy or {})", "false"),
     ),

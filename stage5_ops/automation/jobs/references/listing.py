@@ -6,14 +6,13 @@ from typing import Literal, NamedTuple
 from common.domain.notify import secrets_of_receivers
 from common.domain.schedules.schedule import Schedule, Timetable
 from common.domain.task import TaskSpec
-from common.domain.workflows.workflow import WorkflowTaskSpec
 from stage5_ops.automation.jobs.model import Job
 
 
 class Reference(NamedTuple):
-    """A name in a definition. That of a "task" is an id in `needs`, and that of a "limit" is a key of `limits`."""
+    """A name in a definition. That of a "limit" is a key of `limits`."""
 
-    kind: Literal["job", "secret", "calendar", "task", "limit"]
+    kind: Literal["job", "secret", "calendar", "limit"]
     name: str
 
 
@@ -39,7 +38,6 @@ def _of_part(part: object) -> Iterator[Reference]:
     if isinstance(part, TaskSpec):
         yield from (Reference("secret", name) for name in (*part.secrets.values(), *part.secret_files.values()))
         yield from (Reference("limit", key) for key in part.limits)
-        yield from (Reference("task", need) for need in part.needs if not isinstance(part, WorkflowTaskSpec))
     elif isinstance(part, Timetable) and part.calendar:
         yield Reference("calendar", part.calendar)
     elif isinstance(part, Job):

@@ -1,18 +1,23 @@
 """Work gets its project at the admission, and neither its ids nor its references cross the project's border."""
 
+import json
 import uuid
 from typing import Any
 
 import pytest
 from redis import Redis
 
+from common.clock import SystemClock
 from common.domain.errors import InvalidJob, InvalidSchedule, InvalidTask, InvalidWorkflow, NeedsProject, Rejected
+from common.domain.ids import IdGenerator
 from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.timestamps import from_seconds
 from common.domain.workflows.workflow import Workflow
+from common.messaging.redis.list import RedisListQueue
 from dts_client.status import Submitted
+from stage1_mvp.agent.intake import Intake, decode, encode
 from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.checks import problems_after
@@ -104,6 +109,18 @@ def test_a_workflow_of_an_admin_of_the_server_gets_the_project_of_its_jobs(teams
     assert (answers, teams.projects()) == ([Answer.OK, Answer.SAME], {"billing"})
     with pytest.raises(InvalidWorkflow, match="no job 'billing-job' in the project default"):
         submit_flow(teams.service, "w", {"job": "billing-job"}, project="default")
+
+
+def test_a_pushed_message_can_name_its_project(teams: Teams) -> None:
+    redis, keys, ids = teams.redis, teams.keys, IdGenerator(SystemClock())
+    queue = RedisListQueue(redis, keys, keys.tasks_queue, "leader", ids=ids, encode=encode, decode=decode)
+    for fields in ({"project": "nobody"}, {"taskId": "shop-x"}, {"project": "billing"}):
+        redis.lpush(keys.tasks_queue, json.dumps({"content": "true", **fields}))
+    Intake(queue, teams.store, "s1", ids).step()
+    assert teams.projects() == {"billing"}
+    dead = str(redis.lrange(keys.dead_letters(keys.tasks_queue), 0, -1))
+    assert "there is no project nobody" in dead
+    assert "prefix of another project" in dead
 
 
 def test_request_ids_count_within_a_project(teams: Teams) -> None:
