@@ -39,6 +39,7 @@
     projects:all               hash     project -> JSON with its receiver and quotas
     project:<id>:tasks:<index> zset     a project's part of tasks:<STATUS> or tasks:all; the project default has none
     project:<id>:workflows:all zset     the same for workflows:all
+    project:<id>:names         set      ids of a project's jobs and schedules
     projects:lanes             hash     project -> the number of its range of scores in queue:pending
     project:<id>:figures       hash     a project's part of figures, without the minutes in which it had no tasks
     project:<id>:audit         stream   the ids of a project's entries in the audit log

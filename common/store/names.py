@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 from functools import cached_property
-from typing import Any, Literal, NotRequired, TypedDict
+from typing import Literal, NotRequired, TypedDict
 
 from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
 from common.store.projects import Project, read_projects
@@ -38,20 +38,21 @@ class Names:
         return [name for name in names if self._scope is None or self.project(name) in self._scope]
 
     def listed(self, key: str, kind: Literal["set", "zset", "hash"]) -> list[str]:
-        """Return the members of an index that are in the scope, sorted. Redis leaves out those of other prefixes."""
-        redis = self._store.redis
-        found: Any
+        """Return the names in a key that are in the scope, sorted.
+
+        Unless the scope includes `default`, a set or zset must hold ids of jobs or schedules, which projects index.
+        """
+        redis, keys, found = self._store.redis, self._store.keys, set[object]()
         with redis_errors():
             if self._scope is None or DEFAULT_PROJECT in self._scope:
-                found = (
-                    redis.zrange(key, 0, -1)
-                    if kind == "zset"
-                    else (redis.smembers if kind == "set" else redis.hkeys)(key)
-                )
+                read = redis.smembers if kind == "set" else redis.hkeys
+                found.update(redis.zrange(key, 0, -1) if kind == "zset" else read(key))
             else:
-                scan: Any = {"set": redis.sscan_iter, "zset": redis.zscan_iter, "hash": redis.hscan_iter}[kind]
-                members = (member for project in self._scope for member in scan(key, f"{project}-*", SCANNED))
-                found = set(members) if kind == "set" else dict(members)
+                for project in self._scope:
+                    if kind == "hash":
+                        found.update(dict(redis.hscan_iter(key, f"{project}-*", SCANNED)))
+                    else:
+                        found.update(redis.zinter([key, keys.of_project(project, f"{keys.namespace}names")]))
         return sorted(self.among(map(str, found)))
 
     def saw(self, name: str, at: str) -> bool:

@@ -95,6 +95,7 @@ class KeySpace:
         }
         plugins = {name: kind for module in plugin_modules("keys") for name, (kind, _) in module.KEYS.items()}
         plugins |= dict.fromkeys(["project:<id>:tasks:<index>", "project:<id>:workflows:all"], "zset")
+        plugins["project:<id>:names"] = "set"
         plugins["project:<id>:figures"] = "hash"
         plugins["project:<id>:audit"] = "stream"
         # The longest first, so that note:<id> does not take the keys of note:<id>:tags.

@@ -63,7 +63,7 @@ class CalendarStore:
 
     def names(self, projects: frozenset[str] | None = None) -> list[str]:
         """Return the names of all calendars, or of those in some projects, sorted."""
-        return Names(self._store, projects).listed(self._keys.all, "zset")
+        return Names(self._store, projects).among(Names(self._store).listed(self._keys.all, "zset"))
 
     def read(self, names: Sequence[str]) -> list[StoredCalendar]:
         """Return those of the calendars that exist."""

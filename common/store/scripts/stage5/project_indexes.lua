@@ -131,6 +131,26 @@ local function remember_project(owner, task)
   end
 end
 
+-- Notes in project:<id>:names whether a job or a schedule has this name.
+local function index_name(name, used)
+  local project = string.match(name, '^(%w+)%-')
+  if project and project ~= 'default' and redis.call('HEXISTS', space .. 'projects:all', project) == 1 then
+    redis.call(used and 'SADD' or 'SREM', project_index(project, space .. 'names'), name)
+  end
+end
+
+-- Called in the script that has added a project.
+local function adopt_names(project)
+  local jobs, schedules = redis.call('SMEMBERS', space .. 'jobs:all'), redis.call('ZRANGE', space .. 'schedules:next', 0, -1)
+  for _, names in ipairs({ jobs, schedules }) do
+    for _, name in ipairs(names) do
+      if string.sub(name, 1, #project + 1) == project .. '-' then
+        index_name(name, true)
+      end
+    end
+  end
+end
+
 -- Called in the script that removes a project.
 local function drop_project_indexes(project)
   for _, key in ipairs({ space .. 'tasks:all', space .. 'workflows:all', unpack(KEYS, 1, 7) }) do
@@ -140,7 +160,7 @@ local function drop_project_indexes(project)
       redis.call('UNLINK', own)
     end
   end
-  redis.call('UNLINK', project_index(project, space .. 'figures'))
+  redis.call('UNLINK', project_index(project, space .. 'names'), project_index(project, space .. 'figures'))
   for status in pairs(final) do
     local archived = redis.call('HGET', space .. 'archive:projects', project .. ':' .. status)
     if archived then

@@ -33,6 +33,7 @@ end
 local function on_write_schedule(schedule, at, by_owner)
   local digest, old_calendar = unpack(fields(schedule, 'digest', 'calendar'), 1, 2)
   local id, spec, calendar = ARGV[at], ARGV[at + 2], ARGV[at + 10]
+  index_name(id, true)
   leave_calendar(old_calendar, id)
   if calendar ~= '' then
     redis.call('HSET', schedule, 'calendar', calendar, 'calendarRevision', ARGV[at + 11])
@@ -55,6 +56,7 @@ end
 local function release_schedule(schedule, id)
   local owned, calendar = unpack(fields(schedule, 'ownedByJob', 'calendar'), 1, 2)
   leave_calendar(not owned and calendar, id)
+  index_name(id, fields(space .. 'job:' .. id, 'revision')[1])
   return not owned
 end
 

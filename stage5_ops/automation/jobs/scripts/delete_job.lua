@@ -29,4 +29,5 @@ index_follower(id, summary)
 redis.call('UNLINK', KEYS[8], KEYS[9])
 redis.call('SREM', KEYS[10], id)
 drop_own_schedule(12, id)
+index_name(id, fields(KEYS[14], 'revision')[1])
 return 'OK'

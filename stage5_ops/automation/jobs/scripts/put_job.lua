@@ -44,6 +44,7 @@ local number = (tonumber(revision or redis.call('HGET', KEYS[11], id)) or 0) + 1
 if not revision then
   redis.call('HSET', job, 'jobId', id, 'createdAt', stamp)
   redis.call('SADD', KEYS[10], id)
+  index_name(id, true)
   redis.call('HDEL', KEYS[11], id)
 end
 if admin == '1' then

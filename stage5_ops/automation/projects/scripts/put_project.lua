@@ -24,6 +24,9 @@ elseif checked ~= '' and (has_new_run(KEYS[9], 'task:') or has_new_run(KEYS[10],
   return 'FENCED'
 elseif wanted ~= '' then
   redis.call('HSET', KEYS[8], id, wanted)
+  if stored == '' then
+    adopt_names(id)
+  end
   return 'OK'
 end
 if id ~= 'default' then

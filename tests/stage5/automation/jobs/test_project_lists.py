@@ -15,6 +15,7 @@ from stage5_ops.automation.calendars.operations import StoreCalendars, still_use
 from stage5_ops.automation.jobs.console.listing import StoreJobListing
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.system.projects.operations import StoreProjects
 from tests.stage4.api.conftest import ApiBackend
 from tests.stage5.projects import add_projects, member
 
@@ -104,3 +105,29 @@ def test_a_calendar_that_only_others_use_stays_and_does_not_name_them(service: T
     refused = StoreCalendars.on(member(service, default="operator")).delete_calendar("billing", "ann")
     assert (refused.answer, refused.document) == ("FENCED", {"schedules": []})
     assert "ask an admin of the server" in still_used([])
+
+
+def test_the_index_of_names_follows_the_adoption_and_each_change(backend: ApiBackend) -> None:
+    root, team, schedule = (
+        backend.service,
+        member(backend.service, web="admin"),
+        Schedule.of(TASK | DAILY | {"paused": True}),
+    )
+    jobs = StoreJobs.on(team)
+    StoreJobs.on(root).put_job("web-a", Job.of(TASK), "root")
+    root.put_schedule("web-b", schedule, "root")
+    StoreProjects.on(root).add_project("web", {}, "root")
+
+    def listed() -> tuple[list[str], list[str]]:
+        return ids(jobs.jobs(9)["jobs"]), ids(team.schedules(9)[0])
+
+    assert listed() == (["web-a"], ["web-b"])
+    for job_id, schedule_id in (("web-b", "web-a"), ("web-c", "web-d")):
+        jobs.put_job(job_id, Job.of(TASK), "ann")
+        team.put_schedule(schedule_id, schedule, "ann")
+    jobs.delete_job("web-a", "ann")
+    team.delete_schedule("web-b", "ann")
+    assert listed() == (["web-b", "web-c"], ["web-a", "web-d"])
+    jobs.delete_job("web-b", "ann")
+    team.delete_schedule("web-a", "ann")
+    assert backend.redis.smembers("project:web:names") == {"web-c", "web-d"}
