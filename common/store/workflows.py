@@ -214,6 +214,9 @@ class WorkflowOperations(TaskWriter):
         machines, project = self.ownerships(), workflow.project or DEFAULT_PROJECT
         joined = joined_agents(self._redis, self.keys) if any(step.require_all for step in steps) else []
         known = self._known_agents([name for name in self.agents() if machines[name].owner == project])
+        if not known and project != DEFAULT_PROJECT and any(step.on_each is True for step in steps):
+            english = "onEach reaches only a project's own machines, and {} has none; add one with `dts agent token`"
+            raise InvalidWorkflow(phrase("machine.none-own", english, project))
         return known, [agent for agent in joined if machines[agent.agent_id].owner == project]
 
     def _known_agents(self, names: Sequence[str]) -> list[Agent]:

@@ -6,7 +6,7 @@ import re
 import pytest
 
 from common.clock import SystemClock
-from common.domain.errors import NeedsAdmin, NeedsProject, Rejected
+from common.domain.errors import InvalidWorkflow, NeedsAdmin, NeedsProject, Rejected
 from common.domain.stage5.projects import Ownership
 from common.domain.task import TaskSpec
 from common.domain.term import Term
@@ -119,6 +119,8 @@ def test_on_each_and_parameters_see_only_the_projects_own_machines(teams: Teams)
     teams.machine("foreign", "default").ask("release")
     billing = teams.admin("billing")
     flow = Workflow.parse(json.dumps({"tasks": {"a": {"content": "true", "onEach": True, "requireAll": True}}}))
+    with pytest.raises(InvalidWorkflow, match="web has none; add one"):
+        teams.store.put_workflow("web-all", flow.in_project("web"), "test")
     teams.store.put_workflow("billing-all", flow.in_project("billing"), "test")
     (run,) = teams.store.workflows(["billing-all"])
     assert run
