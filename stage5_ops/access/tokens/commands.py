@@ -271,7 +271,7 @@ def _open(file: Path | None, redis_url: str | None, data: Path | None) -> Iterat
         raise Unreachable(f"{error}. `dts token list` shows what is stored now") from error
     except NotAllowed as error:
         raise Refused(
-            f"{error}. Log in with an admin token: `dts login URL`. If you have none, run this command on the server "
+            f"{error}. An admin of the server can log in with `dts login URL`, or run this command on the server "
             "with --data DIR, or with --redis-url URL"
         ) from error
 

@@ -138,6 +138,8 @@ def test_the_console_makes_and_links_tokens_of_a_project(api: ConsoleApp, admin:
     assert "needs the role admin in the project shop" in team.post("/tokens", name="x", role="admin", owner="shop").text
     assert "ci@billing" in team.post("/tokens", name="ci", role="admin").text
     assert 'data-key="till"' not in team.get("/tokens").text
+    chinese = {"Accept-Language": "zh-CN"}
+    assert "无法匹配" in team.post("/tokens", name="x", role="runner", jobs="export", headers=chinese).text
     colleague, deputy = api.browser(), create(api, lead, "deputy", "admin")
     assert colleague.post("/login/link", link=ask(api, deputy, "POST", f"{PATH}/ci/link").json["path"]).status == 303
     assert [colleague.get(page).status for page in ("/tokens", "/sessions")] == [200, 403]
