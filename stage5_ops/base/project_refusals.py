@@ -38,6 +38,12 @@ def foreign_name(name: str, project: str, role: Role, rights: Rights) -> NeedsAd
     return NeedsAdmin(phrase("project.name", english, prefixes, repr(f"{own[0]}-{name}"), repr(name)))
 
 
+def not_chosen(name: str, project: str, chosen: str) -> NeedsProject:
+    """Refuse to store something whose name belongs to another of the caller's projects than the chosen one."""
+    english = "the name {0} belongs to the project {1}, but you have chosen {2}; use {3}, or choose {1}"
+    return NeedsProject(phrase("manage.not-chosen", english, repr(name), project, chosen, repr(f"{chosen}-{name}")))
+
+
 def mixed_projects() -> NeedsProject:
     """Refuse a batch whose tasks belong to several projects."""
     return NeedsProject(phrase("project.mixed", "a batch belongs to one project; send a batch for each project"))

@@ -47,7 +47,7 @@ class ApplyRights:
         if rights.allows(Role.OPERATOR, project):
             raise Rejected(
                 f"it belongs to the project {project}, but you have chosen another one. "
-                "Leave out --project and DTS_PROJECT, or apply only the files of the chosen project"
+                "Give it that project's prefix, or leave out --project and DTS_PROJECT"
             )
         if step["kind"] == "project":
             raise lacks_role(Role.ADMIN, EVERYWHERE)

@@ -29,7 +29,6 @@ _REMEDIES = {
     "job": "Rename one of them, or start that job with a hook or a runner's token",
     "secret": "Store its value under a second name with `dts secret set`, and use that name",
     "calendar": "Give the calendar a name without a project's prefix; then all projects can use it",
-    "task": "Remove it from `needs`",
 }
 
 
@@ -178,8 +177,8 @@ def crossings(project: str, name: str, definition: Job | Schedule) -> Iterator[s
     """Describe each reference of a definition that would cross the border of a new project."""
     moves, what = name.startswith(f"{project}-"), "job" if isinstance(definition, Job) else "schedule"
     for kind, target in references_of(name, definition):
-        # Earlier tasks stay in default, and everybody may use its calendars.
-        follows = kind != "task" and target.startswith(f"{project}-")
+        # Everybody may use the calendars of default.
+        follows = target.startswith(f"{project}-")
         if kind in _REMEDIES and moves != follows and not (kind == "calendar" and moves):
             place = "would stay outside of" if moves else "would move into"
             yield f"the {what} {name} uses the {kind} {target}, which {place} {project}. {_REMEDIES[kind]}"

@@ -36,9 +36,11 @@ def names_with_prefix(store: TaskStore, project: str) -> dict[str, list[str]]:
 
 def why_not_empty(store: TaskStore, project: str) -> Iterator[str]:
     """Yield each reason why a project can't be removed, with the remedy. Raises Unavailable."""
+    pruning = f"If they come from files, replace them there by `projectId: {project}`, and run `dts apply --prune`"
     for kind, names in names_with_prefix(store, project).items():
         if names:
-            yield f"it has {kind}s: {some_of(names)}. Remove each: `dts {_REMOVING[kind]} {names[0]}`"
+            by_hand = f"it has {kind}s: {some_of(names)}. Remove each: `dts {_REMOVING[kind]} {names[0]}`"
+            yield by_hand if kind == "secret" else f"{by_hand}. {pruning}"
     if names := Machines(store).owned_by(project):
         yield f"it has machines: {some_of(names)}. Give each away with `dts agent give`, or use `dts agent revoke`"
     if count := count_unfinished(store, project):

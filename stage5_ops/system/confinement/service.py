@@ -10,6 +10,7 @@ from typing import Any
 
 from common.domain.rights import EVERYWHERE, Rights, Role
 from common.domain.stage5.job_patterns import matches
+from common.domain.stage5.projects import project_of_name
 from common.domain.stage5.scope import callers_project
 from common.domain.tracing import called_by, caller
 from common.service.operations import From, Operation
@@ -119,6 +120,10 @@ class ConfinedService(ServiceProxy):
         for name, project in zip(names, projects, strict=True):
             if not self._rights.allows(role, project):
                 raise refusals.foreign_name(name, project, role, self._rights)
+            if self._chosen and (owner := project_of_name(name, self._projects)) != self._chosen:
+                # This refuses a choice that is unknown or foreign.
+                self._narrowed(role, ())
+                raise refusals.not_chosen(name, owner, self._chosen)
         return projects
 
     def _narrowed(self, role: Role, named: Collection[str]) -> frozenset[str] | None:

@@ -9,6 +9,7 @@ from click.shell_completion import ShellComplete
 from click.testing import CliRunner
 
 from dts_client import Client
+from dts_client.http import Refused
 from dts_tools.cli.root import root
 from dts_tools.lab.until import until
 from tests.stage5.agents.joined.servers import Site
@@ -86,3 +87,13 @@ def test_all_three_servers_know_a_project_and_get_the_new_format(tmp_path: Path)
         others[1].stop()
         others[1].start()
         assert others[1].directory.state().format == 4
+
+
+def test_nothing_is_stored_outside_of_the_chosen_project(server: Server) -> None:
+    server.admin.add_project("billing")
+    billing = server.choosing("billing")
+
+    with pytest.raises(Refused, match="you have chosen billing; use 'billing-export'"):
+        billing.put_job("export", task={"content": "date"})
+
+    assert billing.put_job("billing-export", task={"content": "date"})["project"] == "billing"

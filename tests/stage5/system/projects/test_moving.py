@@ -87,6 +87,13 @@ def test_an_unfinished_run_must_end_first_and_then_stays_in_default(server: Serv
     assert server.member("admin", "billing").get(task) is None
 
 
+def test_a_job_without_a_machine_moves_once_its_schedule_is_paused(server: Server) -> None:
+    apply(server.admin, job("billing-a", "schedule: {every: 1d}"))
+    server.admin.pause_schedule("billing-a")
+
+    assert "runs of billing-a will wait" in server.admin.add_project("billing")["notes"][0]
+
+
 def test_a_run_that_starts_during_the_check_is_noticed(server: Server) -> None:
     apply(server.admin, job("billing-a"))
     began, projects = server.store.now(), ProjectStore(server.store)
@@ -183,11 +190,11 @@ def test_default_gets_quotas_only_beside_other_projects(server: Server) -> None:
 def test_only_an_empty_project_is_removed_and_its_successor_inherits_nothing(server: Server) -> None:
     server.admin.add_project("billing")
     lead = server.member("admin", "billing")
-    apply(lead, job("billing-a"))
+    apply(lead, job("billing-a"), "calendarId: billing-days")
     task = lead.submit("date")
-    with pytest.raises(Refused, match=r"`dts job remove billing-a`\nit has unfinished tasks \(1\)"):
+    with pytest.raises(Refused, match=r"`dts job remove billing-a`.*\n.*calendars.*\nit has unfinished tasks \(1\)"):
         server.admin.remove_project("billing")
-    lead.delete_job("billing-a")
+    apply(lead, "projectId: billing", prune=True)
     lead.cancel(task)
 
     assert server.admin.remove_project("billing")["revokedTokens"] == ["billing-admin"]
