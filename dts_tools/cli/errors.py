@@ -104,7 +104,7 @@ def report_error(error: BaseException) -> ExitCode:
         print_error(text, "This request only reads; `dts status` shows whether the server has a problem.")
         return ExitCode.UNREACHABLE
     for kind, (code, advice) in _OUTCOMES.items():
-        if isinstance(error, kind):
+        if isinstance(error, kind) or (kind is QueueFull and getattr(error, "api_code", "") == "QUEUE_FULL"):
             print_error(text, _ADVICE_AFTER.get(getattr(error, "api_code", ""), advice))
             return code
     click.echo(_without_secrets("".join(traceback.format_exception(error))), err=True, nl=False)
