@@ -20,6 +20,7 @@ from common.transports.redis.client import connect
 from dts_client import Client
 from dts_tools.doctor.history.archived import ArchiveRecords, archive_records
 from dts_tools.doctor.history.fault_periods import FaultPeriods
+from dts_tools.doctor.history.reader import TaskRecordsReader
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import LabError
 from dts_tools.lab.stages import MemberSpec, RoleCounts, stage
@@ -30,14 +31,17 @@ from tests.chaos.failing_service import FAILING_SERVICE, ServiceFaults
 from tests.chaos.faults import FaultInjector, FaultKind, FaultLoop, kinds
 from tests.chaos.flows.crashes import CRASHES, Crashes, crash_settings
 from tests.chaos.jobs import JobLoad, make_key_file
-from tests.chaos.joined import JOINED, JoinedFaults, Setting
+from tests.chaos.joined import AGENT_SETTINGS, JOINED, JoinedFaults, Setting
 from tests.chaos.leaks import Contents, archive_contents, file_contents, find_leaks, store_contents, topic_contents
 from tests.chaos.load import WAITING, Load, task_client
 from tests.chaos.messages.on_call import OnCall, receiver_settings, save_messages
+from tests.chaos.proxy import ReverseProxy
 from tests.chaos.teams.loads import SETTINGS as TEAM_SETTINGS
 from tests.chaos.teams.loads import TeamLoad
+from tests.chaos.teams.projects import ProjectLoad
 from tests.chaos.verdict import Verdict, check_run
 from tests.chaos.witnesses import check_witnesses
+from tests.stage5.agents.joined.servers import JoinedAgent
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
 from tests.support.journal import Journal
 from tests.support.queue_client import QueueClient
@@ -105,7 +109,7 @@ class Run:
             )
             jobs = JobLoad(admin, queue_client.store, journal, folder / "code" if records else None) if admin else None
             files = _archive_load(setting, load, cleanup) if records else None
-            team = _team_load(setting, load, jobs, cleanup) if jobs else None
+            team = _team_load(setting, load, jobs, records, cleanup) if jobs else None
             for one in filter(None, (jobs, load, files, team)):
                 one.start()
             try:
@@ -192,9 +196,23 @@ def _archive_load(setting: Setting, load: Load, cleanup: ExitStack) -> ArchiveLo
     return ArchiveLoad(client, api, setting.store, load, setting.journal)
 
 
-def _team_load(setting: Setting, load: Load, jobs: JobLoad, cleanup: ExitStack) -> TeamLoad:
+def _team_load(
+    setting: Setting, load: Load, jobs: JobLoad, archive: ArchiveRecords | None, cleanup: ExitStack
+) -> TeamLoad:
+    cluster, store = setting.cluster, setting.store
+    proxy = ReverseProxy([member.port or 0 for member in cluster.members() if member.role == "api"], random.Random(0))
+    cleanup.callback(proxy.close)
+
+    def join(name: str, token: str) -> None:
+        env = {key: cluster.environment.get(key, "") for key in AGENT_SETTINGS}
+        cleanup.enter_context(JoinedAgent(name, setting.folder / f"{JOINED}-{name}", env)).join(proxy.url, token)
+
+    reader = TaskRecordsReader(store.redis, store.keys, archive)
+    projects = ProjectLoad(
+        lambda token: cleanup.enter_context(_api_client(cluster, token)), join, store, reader, setting.journal
+    )
     # The webhook's secret has the same value as the job's, so one search covers both.
-    team = TeamLoad(partial(_api_client, setting.cluster), setting.store, load, setting.journal, jobs.value)
+    team = TeamLoad(partial(_api_client, cluster), store, load, setting.journal, jobs.value, projects=projects)
     return cleanup.enter_context(closing(team))
 
 

@@ -49,7 +49,7 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
     assert "0 lost, 0 violations" in shown.stdout
     assert "not checked" not in shown.stdout
     loads = ("jobs", "archive", "approvals", "late", "hooks", "calendar", "trust", "flows", "budgets", "messages")
-    assert all(f"{name}\t0 of " in shown.stdout for name in loads)
+    assert all(f"{name}\t0 of " in shown.stdout for name in (*loads, "projects"))
 
 
 @pytest.mark.long

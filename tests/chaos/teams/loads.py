@@ -1,4 +1,4 @@
-"""The load for the features for teams, in stage 5: approvals, late runs, a webhook, a calendar, trust and flows."""
+"""The load for the features for teams: approvals, late runs, a webhook, a calendar, trust, flows, projects."""
 
 import itertools
 from collections.abc import Callable
@@ -16,6 +16,7 @@ from tests.chaos.teams.approvals import ApprovalLoad
 from tests.chaos.teams.calendars import CalendarLoad
 from tests.chaos.teams.hooks import HookLoad
 from tests.chaos.teams.late_runs import LateLoad
+from tests.chaos.teams.projects import ProjectLoad
 from tests.chaos.teams.trust import TrustLoad
 from tests.chaos.verdict import FeatureVerdict
 from tests.stage5.automation.notifications.receiver import receiving
@@ -29,13 +30,21 @@ class TeamLoad:
     """`connect` returns a client with a token; the admin's for ''. `secret` is the value of all secrets."""
 
     def __init__(
-        self, connect: Callable[[str], Client], store: TaskStore, load: Load, journal: Journal, secret: str
+        self,
+        connect: Callable[[str], Client],
+        store: TaskStore,
+        load: Load,
+        journal: Journal,
+        secret: str,
+        *,
+        projects: ProjectLoad,
     ) -> None:
         self._cleanup = cleanup = ExitStack()
         admin = cleanup.enter_context(connect(""))
         ann, bob = (cleanup.enter_context(connect(_operator_token(admin, name))) for name in ("ann", "bob"))
         folder = Path(cleanup.enter_context(TemporaryDirectory(prefix="dts-flows-")))
         self._parts = (
+            projects,
             ApprovalLoad(admin, ann, bob, journal),
             LateLoad(admin, store, load, journal, cleanup.enter_context(receiving())),
             HookLoad(admin, journal, secret),
