@@ -64,6 +64,9 @@ class RedisCommands:
     def hstrlen(self, key: str, name: str) -> Any:
         return self._do(("HSTRLEN", key, name))
 
+    def sismember(self, key: str, member: str) -> Any:
+        return self._do(("SISMEMBER", key, member))
+
     def hexists(self, key: str, name: str) -> Any:
         return self._do(("HEXISTS", key, name))
 
