@@ -38,6 +38,7 @@ from tests.stage5.projects import add_projects, member, runner_service
 
 OWNERS = ("billing", "shop", "default")
 FAILED = Query((Status.FAILED,))
+RANDOM_ID = "7f3c1e9a-52b4-4d08-9c6e-1a2b3c4d5e6f"
 
 
 class Teams(ConsoleBackend):
@@ -153,7 +154,7 @@ def test_each_team_lists_and_counts_its_own_runs(redis: Redis) -> None:
         check_lists(teams, *projects)
     assert teams.of("unknown").count(Query()) == (0, True)
     until(lambda: teams.purge() == 0 and redis.zcard(teams.keys.all) == 3)
-    assert sorted(redis.keys("project:billing:*")) == ["project:billing:tasks:PENDING", "project:billing:tasks:all"]
+    assert sorted(redis.keys("project:billing:*:*")) == ["project:billing:tasks:PENDING", "project:billing:tasks:all"]
 
 
 @pytest.mark.long
@@ -244,9 +245,10 @@ def test_a_job_does_not_show_the_deleted_run_of_its_earlier_owner(redis: Redis) 
 def test_an_id_that_another_team_uses_again_shows_nothing_of_theirs(redis: Redis, local_archive: Archive) -> None:
     teams = Teams(redis, local_archive)
     add_projects(teams.store, "billing", "shop")
-    teams.fail(teams.add("same", "billing"))
+    teams.fail(teams.add(RANDOM_ID, "billing"))
     teams.moves.drop_stubs()
-    teams.fail(teams.add("same", "shop"))
+    # A client that writes to Redis directly does not look into the archive.
+    teams.fail(ConsoleBackend(redis).submit(RANDOM_ID))
     for _ in teams.places():
         billing = teams.of("billing")
         assert [task.project for task in billing.find(FAILED, 5).tasks] == ["billing"]

@@ -35,7 +35,7 @@ WITH_OUTPUT = ("large", "cut", "binary", "gbk", "twice", "again", "cancelled", "
 FOR_RUNNERS = re.compile(r"tasks\?(&|status|job|since|until).*|(tasks|workflows)/[^/?]+|jobs.*")
 NOT_ABOUT_RUNS = re.compile(
     r"/(agents|apply|join-tokens|joined-agents|notifications|openapi\.json|secrets|tokens)\b"
-    r"|/(approvals|bundles|calendars|deliveries|late-runs|problems|login|me|sessions)\b"
+    r"|/(approvals|bundles|calendars|deliveries|late-runs|problems|loans|projects|login|me|sessions)\b"
     r"|/(revisions|schema|year|artifacts)\b|:search"
 )
 """The last three exist only with an archive, and have their own tests."""
