@@ -166,7 +166,7 @@ GUARDS = (
     ),
     *tested_by(
         "stage5/agents/enrollment/test_join.py",
-        ("secret: not for a free name", "stage5_ops/access/secrets/operations.py", "if not taken:", "if False:"),
+        ("secret: not for a free name", "stage5_ops/access/secrets/operations.py", "(taken and ", "(True and "),
         ("secret: its name is not free", JOIN, "return { token.project and 'FOREIGN' or 'HAS_SECRET' }", ""),
     ),
 )
