@@ -2,21 +2,15 @@
 
 from collections.abc import Iterable
 from functools import cached_property
-from typing import Literal, NotRequired, TypedDict
+from typing import Literal
 
-from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
+from common.domain.stage5.projects import DEFAULT_PROJECT, InProject, project_of_name
 from common.store.projects import Project, read_projects
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 
 SCANNED = 5000
 """How many names Redis compares with a prefix in one command."""
-
-
-class InProject(TypedDict):
-    """A definition of `default` lacks the field, because older clients read it back and refuse unknown fields."""
-
-    project: NotRequired[str]
 
 
 class Names:

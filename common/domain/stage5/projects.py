@@ -3,6 +3,7 @@
 import re
 from collections.abc import Container
 from dataclasses import dataclass
+from typing import NotRequired, TypedDict
 
 from common.domain.phrases import phrase
 from common.domain.task_limits import PROJECT_ID_PATTERN
@@ -45,6 +46,12 @@ def stored_key(project: str, key: str) -> str:
 def written_limit(stored: str) -> str:
     """Return a key of `limits` without its project. The keys that people write have no "="."""
     return stored.rpartition("=")[2]
+
+
+class InProject(TypedDict):
+    """A definition of `default` lacks the field, because older clients read it back and refuse unknown fields."""
+
+    project: NotRequired[str]
 
 
 def project_of_name(name: str, projects: Container[str]) -> str:
