@@ -217,12 +217,13 @@ def run(ctx: click.Context, schedule_id: str, redis_url: str | None) -> None:
 
     with open_tasks(ctx, redis_url) as place:
         changed = place.tasks.run_schedule(schedule_id, BY, place.clock.time())
+        trouble = (changed.document or {}).get("waits") and (place.tasks.schedule(schedule_id) or {}).get("trouble")
     if changed.answer is Answer.CONFLICT:
         raise Refused(f"nothing was started: the previous run has not ended, and {schedule_id} has `overlap: skip`")
     started = _require_schedule(changed.document, schedule_id)
     print_line(started.get("taskId") or started["workflowId"])
     if started["waits"]:
-        print_note("It waits for the previous run to end.")
+        print_note(f"It waits: {trouble}." if trouble else "It waits for the previous run to end.")
 
 
 @schedule.command(short_help="Create the missing runs of a past period.")

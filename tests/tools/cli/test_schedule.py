@@ -5,6 +5,7 @@ import json
 import pytest
 
 from dts_tools.output.exit_codes import ExitCode
+from tests.stage5.projects import add_projects
 from tests.tools.cli.conftest import Dts
 
 FILE = """
@@ -116,3 +117,13 @@ def test_the_list_ends_with_the_last_result_and_the_command(dts: Dts) -> None:
     assert dts("schedule", "list").stdout.split("\t")[-2:] == ["-", "restic 'my files'\n"]
     dts("cancel", dts("schedule", "run", "backup").stdout.strip())
     assert dts("schedule", "list").stdout.split("\t")[-2] == "CANCELLED"
+
+
+def test_a_run_that_waits_for_a_quota_and_a_refused_retry_name_the_quota(dts: Dts) -> None:
+    dts("schedule", "apply", "-", stdin=FILE)
+    dts("cancel", old := dts("submit", "true").stdout.strip())
+    dts("submit", "true")
+    add_projects(dts.place.store, "default", maxWaiting=1)
+    assert "maxWaiting: 1" in dts("schedule", "run", "nightly").stderr
+    refused = dts("retry", old)
+    assert (refused.exit_code, "maxWaiting: 1" in refused.stderr) == (ExitCode.REFUSED, True)

@@ -10,7 +10,11 @@ from redis import Redis
 from stage4_api.api import app
 from tests.stage5.access.trust.office import PLAIN
 from tests.stage5.automation.jobs.flows.nesting import Nesting
+from tests.stage5.automation.jobs.rollouts import test_job_on_each
+from tests.stage5.console.conftest import BOOT
 from tests.stage5.projects import add_projects
+
+fleet = test_job_on_each.fleet
 
 
 @pytest.fixture
@@ -69,3 +73,18 @@ def test_one_team_cannot_take_all_places_for_streams(office: Nesting) -> None:
         with ExitStack() as streams:
             assert [follow("billing", streams) for _ in range(3)] == [200, 200, 503]
             assert [follow(who, streams) for who in ("shop", "shop", "root")] == [200, 503, 200]
+
+
+@pytest.mark.long
+def test_a_machine_is_added_to_a_run_only_if_the_quota_has_room(fleet: test_job_on_each.Fleet) -> None:
+    fleet.backend.leases.release("web3", BOOT)
+    run = fleet.release()
+    for number in range(2):
+        fleet.work(f"{fleet.child(f'{run}.go.{number}')}.a")
+    fleet.settle()
+    fleet.connect("web3")
+    filler = fleet.post("ann", "tasks", **PLAIN)
+    add_projects(fleet.store, "default", maxWaiting=1)
+    assert "maxWaiting: 1" in fleet.refused("ann", "POST", f"workflows/{run}/machines", machine="web3")
+    fleet.do("ann", "DELETE", f"tasks/{filler}")
+    fleet.post("ann", f"workflows/{run}/machines", machine="web3")

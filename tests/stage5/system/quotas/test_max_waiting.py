@@ -108,3 +108,17 @@ def test_the_run_of_a_schedule_waits_for_room_without_keeping_the_leader_busy(te
     (stored,) = team.store.schedules([name])
     assert stored
     assert (stored.trouble, len(stored.runs)) == ("", 1)
+
+
+def test_a_backfill_that_is_larger_than_the_quota_loses_no_run(team: Team) -> None:
+    team.set_quotas(maxWaiting=1)
+    name, daily = f"{team.project}-daily", {"cron": "0 1 * * *", "overlap": "allow", "task": {"content": "true"}}
+    team.service.put_schedule(name, Schedule.of(daily), ANN)
+    team.service.backfill_schedule(name, "2025-01-01T00:00:00Z", "2025-01-04T00:00:00Z", ANN)
+    scan = ScheduleScan(team.store, Term("leader", 1), SystemClock())
+    for day in (1, 2, 3):
+        team.redis.zadd(team.keys.schedules, {name: 0})
+        scan.step()
+        scan.step()
+        assert team.ready() == [f"{name}.2025010{day}T010000Z"]
+        team.finish_all()
