@@ -32,6 +32,7 @@ from stage4_api.api.problems import BAD_PATH, FORBIDDEN, NOT_FOUND, Problem
 from stage4_api.api.requests import chosen_project, parse_body, parse_path, parse_query, read_body
 from stage4_api.api.routes import (
     Context,
+    Reply,
     Request,
     Route,
     hides_urls,
@@ -199,26 +200,17 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
         # Raises unless the token has the role that this route needs.
         token = access.token_of(sent.headers, route.role, sent.remote_addr or "", endpoint) if route.role else None
         name, jobs = (token.name, token.jobs or None) if token else ("", None)
-        hides_urls.set(token is not None and not token.role.covers(Role.OPERATOR))
-        if token and token.grants:
-            _limit_to_projects(token, route, access)
+        admin = _set_caller(token, route, access)
         by = f"{settings.api}/{name}" if name else settings.api
         query = parse_query(route.query, sent.args) if route.reads_query else None
         project = chosen_project(sent.args) if route.role else ""
         raw = read_body(sent, largest, route.body)
-        admin = token.role is Role.ADMIN if token else access.open
-        caller.set(replace(caller.get(), admin=admin))
         # Raises if the body doesn't match the route's model, for example because of an unknown field.
         ids, body = parse_path(path, route.ids), parse_body(route.body, raw)
         request = Request(ids, query, body, sent.headers, by, name, jobs, admin, token.rights if token else None)
         # Health checks are answered even if the API is busy.
         with app.context.working if route.role else nullcontext():
-            try:
-                answer = route.handler(access.context_for(token, app.context, project), request)
-            except NeedsAdmin:
-                if token and token.grants:
-                    app.refusals.note(FORBIDDEN.code, name)
-                raise
+            answer = _handle(app, route, request, access.context_for(token, app.context, project))
         if not isinstance(answer, Response):
             return make_response(answer)
         return output.end_with_session(answer, access.logins, bearer_token(sent.headers))
@@ -226,6 +218,26 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
     # Only a parameter named `path` can have slashes.
     rule = re.sub(r"\{(\w+)\}", r"<\1>", route.path.replace("{path}", "<path:path>"))
     app.add_url_rule(rule, endpoint, view, methods=[route.method], provide_automatic_options=False)
+
+
+def _set_caller(token: Token | None, route: Route, access: AccessControl) -> bool:
+    """Tell the rest of this request what its caller may see and do. Returns whether the caller is an admin."""
+    hides_urls.set(token is not None and not token.role.covers(Role.OPERATOR))
+    if token and token.grants:
+        _limit_to_projects(token, route, access)
+    admin = token.role is Role.ADMIN if token else access.open
+    caller.set(replace(caller.get(), admin=admin))
+    return admin
+
+
+def _handle(app: Api, route: Route, request: Request, context: Context) -> Reply | Response:
+    """Call the route's handler. A refusal at the border of a project goes into the audit log."""
+    try:
+        return route.handler(context, request)
+    except NeedsAdmin:
+        if request.rights and request.rights.limited:
+            app.refusals.note(FORBIDDEN.code, request.token)
+        raise
 
 
 def _limit_to_projects(token: Token, route: Route, access: AccessControl) -> None:

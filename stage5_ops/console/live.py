@@ -6,7 +6,7 @@ from typing import Any
 from flask import Response, request, stream_with_context
 
 from common.domain.errors import DtsError
-from stage4_api.api.problems import Problem
+from stage4_api.api.problems import BAD_REQUEST, Problem
 from stage4_api.api.routes import Context, encode_json
 from stage5_ops.console.caching_service import Stale, reset_deadline, stale
 from stage5_ops.console.page_request import Console, PageRoute
@@ -67,8 +67,11 @@ class _OpenPage:
         visit.path, self._confined = self._path, None if visit.may_open("viewer", server=True) else visit.context
 
         def render() -> bytes:
-            with self._console.context.working:
-                return encode_json(self._page.handler(visit).get_data(as_text=True)) + b"\n"
+            with self._console.context.working, self._page.handler(visit) as response:
+                if response.is_streamed:
+                    # Reading it to its end could occupy a worker for ever.
+                    raise Problem(BAD_REQUEST, f"this is a download or a stream; leave out the header {SINCE}")
+                return encode_json(response.get_data(as_text=True)) + b"\n"
 
         # Pages show their own address in commands, so visitors who use different ones must not share them.
         name = (origin() + request.full_path, visit.words.language, visit.rights, visit.project)

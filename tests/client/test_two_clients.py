@@ -141,6 +141,11 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "end_sessions": lambda dts: dts.end_sessions("alice"),
     "joined_agents": lambda dts: dts.joined_agents(),
     "label_agent": lambda dts: dts.label_agent("none", {"role": "db"}),
+    "loans": lambda dts: dts.loans(),
+    "give_agent": lambda dts: dts.give_agent("none", "shop"),
+    "share_agent": lambda dts: dts.share_agent("none", "shop"),
+    "accept_agent": lambda dts: dts.accept_agent("none"),
+    "unshare_agent": lambda dts: dts.unshare_agent("none"),
     "revoke_agent": lambda dts: dts.revoke_agent("none"),
     "declare_agent_lost": lambda dts: dts.declare_agent_lost("none"),
 }

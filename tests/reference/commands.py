@@ -15,6 +15,7 @@ GUIDES = {
     "artifacts": "artifacts",
     "backup": "backup restore",
     "calendars": "calendar",
+    "projects": "project",
     "deployment": "service launcher",
     "jobs": "run job",
     "late-runs": "late",

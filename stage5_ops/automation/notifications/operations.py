@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from itertools import islice
 from urllib.parse import urlsplit
 
-from common.domain.errors import Rejected
+from common.domain.errors import InvalidProject, Rejected
 from common.domain.notify import MAIL, SECRET, check_notify, secret_of
 from common.domain.notify_headers import check_not_hidden
 from common.domain.notify_urls import hide_url
@@ -100,7 +100,7 @@ class StoreNotifications(Operations):
             targets = [(url, receiver.get("headers"))]
         elif not (targets := [(one.url, one.headers) for one in own]):
             text = "the project {0} has no receiver; give a URL, or its admin can run: dts project set {0} --notify URL"
-            raise Rejected(phrase("team.no-notify", text, project))
+            raise InvalidProject(phrase("team.no-notify", text, project))
         rights = {one.url: {StoredNotification.job_id.name: OF_PROJECT} for one in own if secret_of(one.url)}
         tests = {
             f"{notification_id}{number or ''}": {**notification(address, "", body, sent), **rights.get(address, {})}

@@ -38,22 +38,22 @@ def test_a_team_sees_what_the_servers_admin_changed_of_theirs(
 ) -> None:
     backend.redis.sadd(backend.keys.used_features, *STAGE_5_FEATURES)
     for project in ("billing", "shop", "default"):
-        ask(api, admin, "POST", "/api/v1/tasks", taskId=f"of{project}", content="true", project=project)
+        ask(api, admin, "POST", "/api/v1/tasks", taskId=f"{project}-1", content="true", project=project)
         ask(api, admin, "PUT", f"/api/v1/jobs/{project}-job", task={"content": "true"})
         create(api, admin, f"for{project}", projects=[project])
         ask(api, admin, "DELETE", f"{PATH}/for{project}")
     create(api, admin, "billing-both", projects=["billing", "shop"])
-    backend.service.cancel(["ofshop", "ofbilling", "ofdefault"], "cli")
+    backend.service.cancel(["shop-1", "billing-1", "default-1"], "cli")
     assert (
         read(api, lead)
         == read(api, admin, "project=billing")
         == [
-            *("token.create lead", "task.submit ofbilling", "job.put billing-job"),
-            *("token.create forbilling", "token.revoke forbilling", "task.cancel ofbilling"),
+            *("token.create lead", "task.submit billing-1", "job.put billing-job"),
+            *("token.create forbilling", "token.revoke forbilling", "task.cancel billing-1"),
         ]
     )
-    assert (read(api, lead, "id=ofshop"), len(read(api, admin, "verb=task.cancel"))) == ([], 3)
-    assert read(api, admin, "verb=task.cancel&project=default") == ["task.cancel ofdefault"]
+    assert (read(api, lead, "id=shop-1"), len(read(api, admin, "verb=task.cancel"))) == ([], 3)
+    assert read(api, admin, "verb=task.cancel&project=default") == ["task.cancel default-1"]
 
 
 def test_joins_loans_hooks_and_uses_of_secrets_have_their_project(

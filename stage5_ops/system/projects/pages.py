@@ -1,0 +1,72 @@
+"""The pages of projects: the list, and each project with its machines, tokens, quotas and receiver. Internal."""
+
+import re
+
+from flask import Response, request
+
+from common.domain.errors import InvalidProject
+from common.domain.phrases import phrase
+from common.domain.rights import Role
+from common.service.operations import role_of
+from common.service.tasks import TaskService
+from stage4_api.api.problems import NOT_FOUND, Problem
+from stage5_ops.access.members import members
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute, redirect_to
+from stage5_ops.system.projects.operations import StoreProjects
+
+QUOTAS = ("maxRunning", "maxWaiting")
+
+
+def list_projects(visit: PageRequest) -> Response:
+    """Show the visitor's projects, or go to the only one."""
+    projects = StoreProjects.on(_service(visit, "")).projects()
+    if len(projects) == 1 and visit.rights.limited:
+        return redirect_to(f"/projects/{projects[0]['projectId']}")
+    counts = {project["projectId"]: _service(visit, project["projectId"]).counts() for project in projects}
+    return visit.page("projects.html", projects=projects, counts=counts)
+
+
+def show_project(visit: PageRequest, wrong: str = "") -> Response:
+    """Show a project. `wrong` says why its form was refused."""
+    project_id = visit.path["project_id"]
+    project = StoreProjects.on(_service(visit, "")).project(project_id)
+    if project is None:
+        raise Problem(NOT_FOUND, phrase("project.no-page", "there is no project {}", repr(project_id[:100])))
+    service, is_admin = _service(visit, project_id), visit.may(Role.ADMIN, project_id)
+    return visit.page(
+        "project.html",
+        422 if wrong else 200,
+        project=project,
+        counts=service.counts(),
+        agents=service.agents(),
+        members=members(service, project_id, visit.console.access) if is_admin else None,
+        wrong=wrong,
+        typed=request.form,
+    )
+
+
+def change_project(visit: PageRequest) -> Response:
+    """Store the fields of the form. An empty field gets its default."""
+    project_id = visit.path["project_id"]
+    texts = {name: request.form[name].strip() for name in ("notify", *QUOTAS) if name in request.form}
+    numbers = {name: int(text) for name, text in texts.items() if name in QUOTAS and re.fullmatch("[0-9]{1,12}", text)}
+    fields = {name: numbers.get(name, text or None) for name, text in texts.items()}
+    try:
+        changed = StoreProjects.on(_service(visit, "")).set_project(project_id, fields, visit.by)
+    except InvalidProject as error:
+        return show_project(visit, str(error))
+    if not changed.answer.done:
+        return show_project(visit)
+    return visit.then(f"/projects/{project_id}", FlashMessage("projects.saved"))
+
+
+def _service(visit: PageRequest, project: str) -> TaskService:
+    """Return the visitor's service for one project, or with "" for all, whichever project the visitor has chosen."""
+    return visit.console.access.context_for(visit.token, visit.console.context, project).service
+
+
+PAGES = [
+    PageRoute("GET", "/projects", role_of(StoreProjects.projects), list_projects, menu="projects", menu_group="access"),
+    PageRoute("GET", "/projects/<project_id>", role_of(StoreProjects.project), show_project),
+    PageRoute("POST", "/projects/<project_id>", role_of(StoreProjects.set_project), change_project),
+]

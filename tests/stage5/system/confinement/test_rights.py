@@ -1,0 +1,68 @@
+"""Roles that differ by project, and the choice of a project."""
+
+from typing import Any
+
+import pytest
+
+from common.domain.errors import NeedsAdmin
+from common.domain.rights import Grant, Rights, Role
+from common.domain.task import Submission
+from common.service.operations import From, operation_of, reads
+from stage5_ops.system.confinement.service import ConfinedService
+from tests.stage5.projects import member
+from tests.stage5.system.confinement.conftest import Teams
+
+
+def test_our_operations_must_name_their_project_and_those_of_others_are_for_the_server() -> None:
+    def things(_: object) -> None: ...
+
+    assert operation_of(reads(Role.VIEWER)(things)).project is From.SERVER
+    things.__module__ = "stage5_ops.things"
+    with pytest.raises(TypeError, match="where its project comes from"):
+        reads(Role.VIEWER)(things)
+
+
+@pytest.mark.long
+def test_an_admin_of_one_project_is_no_admin_where_it_is_an_operator(teams: Teams) -> None:
+    person: Any = member(teams.service, billing="admin", zebra="operator", lender="viewer")
+    for project, trusted in (("billing", True), ("zebra", False)):
+        (submitted,) = person.submit_all([Submission.of(content="true", project=project)], "api/ann")
+        assert person.get(submitted.task_id).trusted is trusted
+    with pytest.raises(NeedsAdmin):
+        person.delete_job("zebra-release", "api/ann", admin=True)
+    with pytest.raises(NeedsAdmin, match="role operator in the project lender"):
+        person.submit_all([Submission.of(content="true", project="lender")], "api/ann")
+
+
+@pytest.mark.long
+def test_the_patterns_of_a_runner_hold_only_in_their_own_project(teams: Teams) -> None:
+    rights = Rights((Grant(Role.RUNNER, "billing", ("*",)), Grant(Role.RUNNER, "zebra", ("zebra-steps",))))
+    for chosen, listed in (("", ["billing-release", "billing-steps", "billing-thing"]), ("zebra", ["zebra-steps"])):
+        runner: Any = ConfinedService(teams.service, rights, chosen)
+        assert [job["jobId"] for job in runner.jobs(10)["jobs"]] == listed
+        assert (runner.job("zebra-thing"), runner.get("zebra-thing-run")) == (None, None)
+        assert runner.get("zebra-steps-run.a").spec.content == ""
+
+
+@pytest.mark.long
+def test_only_people_with_several_projects_choose_one_and_it_stays_in_the_address(teams: Teams) -> None:
+    root, came_from = teams.visitor("root"), {"Referer": "http://localhost/runs?project=billing"}
+    assert "All projects" not in teams.visitor("ann").page("/jobs").text
+    assert 'href="/jobs?project=billing"' in root.page("/jobs").text
+    assert root.page("/jobs?failing=1", **came_from).text.strip() == "/jobs?failing=1&project=billing"
+    text = root.page("/jobs?project=billing").text
+    assert ("billing-steps" in text, "zebra-steps" in text) == (True, False)
+    assert "zebra-steps" in root.page("/jobs?project=", **came_from).text
+    assert "there is no project biling" in root.call("/api/v1/jobs?project=biling").json["detail"]
+
+
+@pytest.mark.long
+def test_a_team_sets_its_receiver_on_its_page_and_the_servers_admin_its_quotas(teams: Teams) -> None:
+    ann, root, path = teams.visitor("ann"), teams.visitor("root"), "/projects/billing"
+    assert ann.page(path, "POST", {"notify": "secret:billing-thing"}).status == 303
+    assert ann.page(path, "POST", {"maxRunning": "99"}).status == 403
+    refused = root.page(path, "POST", {"maxRunning": "many"})
+    assert (refused.status, 'value="many"' in refused.text) == (422, True)
+    assert root.page(path, "POST", {"maxRunning": "7"}).status == 303
+    text = ann.page(path).text
+    assert all(part in text for part in ("2 / 7", "secret:billing-thing", "borrowed from lender", ">ann<"))
