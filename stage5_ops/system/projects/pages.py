@@ -5,6 +5,8 @@ import re
 from flask import Response, request
 
 from common.domain.errors import InvalidProject
+from common.domain.notify import list_receivers
+from common.domain.notify_urls import hide_url
 from common.domain.phrases import phrase
 from common.domain.rights import Role
 from common.service.operations import role_of
@@ -12,7 +14,7 @@ from common.service.tasks import TaskService
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.access.members import members
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute, redirect_to
-from stage5_ops.system.projects.operations import StoreProjects
+from stage5_ops.system.projects.operations import ProjectShown, StoreProjects
 
 QUOTAS = ("maxRunning", "maxWaiting")
 
@@ -60,11 +62,18 @@ def change_project(visit: PageRequest) -> Response:
     return visit.then(f"/projects/{project_id}", FlashMessage("projects.saved"))
 
 
+def receivers_of(visit: PageRequest, project: ProjectShown) -> list[str]:
+    """Return the addresses of a project's receivers. Viewers don't see the parts that may be secret."""
+    urls = [receiver["url"] for receiver in list_receivers(project["notify"])]
+    return urls if visit.may(Role.OPERATOR, project["projectId"]) else list(map(hide_url, urls))
+
+
 def _service(visit: PageRequest, project: str) -> TaskService:
     """Return the visitor's service for one project, or with "" for all, whichever project the visitor has chosen."""
     return visit.console.access.context_for(visit.token, visit.console.context, project).service
 
 
+TEMPLATE_GLOBALS = {"receivers_of": receivers_of}
 PAGES = [
     PageRoute("GET", "/projects", role_of(StoreProjects.projects), list_projects, menu="projects", menu_group="access"),
     PageRoute("GET", "/projects/<project_id>", role_of(StoreProjects.project), show_project),

@@ -112,7 +112,7 @@ class Teams(System):
         agent.write(agent.running(tasks[1]), 0, f"{team}-output")
         self._lent.write(self._lent.running(tasks[2]), 0, f"{team}-output")
         agent.write(attempt := agent.running(f"{name}.a"), 0, f"{team}-output")
-        agent.end(attempt)
+        agent.end(attempt, outputBytes=len(f"{team}-output"))
         machine = Machine(self, agent)
         machine.ran(f"{name}-run", files(report=team.encode()), fails=True)
         machine.upload()

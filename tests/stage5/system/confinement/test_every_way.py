@@ -82,7 +82,8 @@ def calls(operation: Operation, ids: dict[str, list[str]]) -> Iterator[tuple[Any
     parameters = operation.signature.parameters.values()
     unknown = [one.name for one in parameters if one.default is Parameter.empty and one.name not in known]
     assert not unknown, f"add values for these parameters of {operation.name} to `arguments`"
-    return product(*(known.get(one.name, [one.default]) for one in parameters))
+    defaults = {one.name: [one.default] for one in parameters if one.default is not Parameter.empty}
+    return product(*(known.get(one.name, []) + defaults.get(one.name, []) for one in parameters))
 
 
 def answer(service: Any, operation: Operation, values: tuple[Any, ...]) -> str:

@@ -65,4 +65,8 @@ def test_a_team_sets_its_receiver_on_its_page_and_the_servers_admin_its_quotas(t
     assert (refused.status, 'value="many"' in refused.text) == (422, True)
     assert root.page(path, "POST", {"maxRunning": "7"}).status == 303
     text = ann.page(path).text
-    assert all(part in text for part in ("2 / 7", "secret:billing-thing", "borrowed from lender", ">ann<"))
+    assert all(part in text for part in ("2 / 7", 'value="secret:billing-thing"', "borrowed from lender", ">ann<"))
+    assert ann.page(path, "POST", {"notify": "https://example.com/private-key"}).status == 303
+    teams.token("vera", "viewer")
+    for shown in (teams.visitor("vera").page(page).text for page in (path, "/projects")):
+        assert ("example.com" in shown, "private-key" in shown) == (True, False)
