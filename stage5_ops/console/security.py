@@ -61,7 +61,7 @@ def authorize_request(console: Console, page: PageRoute) -> PageRequest:
     visit.messages = _messages(console)
     g.visit, g.new_session = visit, kept is None
     _check_session(visit, page)
-    visit.project = _chosen_project(visit) if page.role else ""
+    visit.project = _chosen_project(visit) if page.role and not page.server else ""
     caller.set(replace(caller.get(), admin=visit.role is Role.ADMIN))
     if request.method == "POST":
         _check_post(visit, page)

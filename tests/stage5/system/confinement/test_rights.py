@@ -53,6 +53,7 @@ def test_only_people_with_several_projects_choose_one_and_it_stays_in_the_addres
     text = root.page("/jobs?project=billing").text
     assert ("billing-steps" in text, "zebra-steps" in text) == (True, False)
     assert "zebra-steps" in root.page("/jobs?project=", **came_from).text
+    assert "Redis" in root.page("/system", **came_from).text
     assert "there is no project biling" in root.call("/api/v1/jobs?project=biling").json["detail"]
 
 
