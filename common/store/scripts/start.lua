@@ -15,11 +15,14 @@ local projects = redis.call('HGET', space .. 'agents:projects', agent)
 local answers = {}
 local k, any_started = 10, false
 
+local function is_guest(project)
+  return (projects or project) and stage5.owner_in(projects) ~= (project or 'default')
+end
+
 local function start(task, history, id, attempt)
   local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'startedAt', 'expiresAt', 'onAgentLost', 'watches',
     'unapproved', 'workflow', 'job', 'project')
   local status, its_attempt, its_agent, its_boot = found[1], found[2], found[3], found[4]
-  local guest = (projects or found[12]) and stage5.owner_in(projects) ~= (found[12] or 'default')
   if not status then
     return 'NOT_FOUND'
   elseif final[status] then
@@ -31,18 +34,18 @@ local function start(task, history, id, attempt)
   elseif room and room <= 0 then
     return 'FULL'
   elseif status == 'RUNNING' then
-    return 'SAME', found[7], found[10], guest
+    return 'SAME', found[7], found[10], is_guest(found[12])
   elseif stopped or found[9] or status ~= 'SCHEDULED' and status ~= 'DISPATCHED' then
     return 'STALE_STATE'
   elseif too_late(found[5], found[6]) then
     let_go(KEYS[9], id)
     expire(id, task, history, status, attempt, found[6])
     return 'TERMINAL'
-  elseif guest and not stage5.machine_role(projects, KEYS[8], found[12]) then
+  end
+  if is_guest(found[12]) and not stage5.machine_role(projects, KEYS[8], found[12]) then
     stage5.take_back_from_lender(id, KEYS[9])
     return 'STALE_STATE'
-  end
-  if found[11] and stage5.uses_approvals() and stage5.take_back_for_approval(id, KEYS[9]) then
+  elseif found[11] and stage5.uses_approvals() and stage5.take_back_for_approval(id, KEYS[9]) then
     return 'STALE_STATE'
   end
   if tonumber(attempt) > 1 then
@@ -53,7 +56,7 @@ local function start(task, history, id, attempt)
   if found[8] then
     wake(id, task, found[8])
   end
-  return 'OK', found[7], found[10], guest
+  return 'OK', found[7], found[10], is_guest(found[12])
 end
 
 for at = 6, #ARGV, 2 do

@@ -2,13 +2,13 @@
 
 from collections.abc import Iterator
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
 from redis import Redis
 
 from common.domain.result import Reason, failure
+from common.process.settings import Settings
 from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
 from stage5_ops.automation.jobs.flows.services import create_kinds
@@ -51,7 +51,8 @@ class Nesting(Office):
         return self.get(f"tasks/{task_id}")
 
     def problems(self) -> list[str]:
-        return [problem.summary for problem in stuck(cast(Survey, SimpleNamespace(store=self.store)))]
+        survey = Survey(self.store, Settings.load({}), cast(Any, dict), self.store.now(), {})
+        return [problem.summary for problem in stuck(survey)]
 
 
 @pytest.fixture
