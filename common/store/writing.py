@@ -93,14 +93,16 @@ class TaskWriter(TaskReader):
         if self._observer:
             self._observer(name, items)
 
-    def submit(self, submissions: Iterable[Submission], by: str, ids: IdGenerator) -> list[Submitted]:
+    def submit(
+        self, submissions: Iterable[Submission], by: str, ids: IdGenerator, *, quotas: bool = True
+    ) -> list[Submitted]:
         """Create tasks. A submission without a task_id gets an id from `ids`.
 
         If `submissions` is an iterator, the next batch is taken from it while Redis stores the previous batch.
 
         SAME means that a task with this task_id or request_id exists, with the same fields. CONFLICT means that it
         exists with other fields, or with another request_id. FULL means that too many tasks wait. To repeat a call
-        safely after Unanswered, set a task_id or a request_id.
+        safely after Unanswered, set a task_id or a request_id. Without `quotas`, a project's maxWaiting is ignored.
         """
         keys = self.keys
 
@@ -119,7 +121,7 @@ class TaskWriter(TaskReader):
                     yield item(submission, submission.task_id or next(new))
 
         shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring]
-        answers = self._batch("submit", by, shared, [self._limits.pending], items())
+        answers = self._batch("submit", by, shared, [self._limits.pending, int(quotas)], items())
         return [
             Submitted(task_id, Answer(answer), quota_reason(*why) if why else "") for answer, task_id, *why in answers
         ]

@@ -42,7 +42,7 @@ class Intake(Service):
     def __init__(self, queue: Queue[Submission], store: TaskStore, agent: str, ids: IdGenerator) -> None:
         self._queue, self._store, self._agent, self._ids = queue, store, agent, ids
         self._waiting: Sequence[Message[Submission]] = []
-        self._full, self._why = False, ""
+        self._full = False
         self.interrupt = interrupt_of(queue)
 
     def step(self) -> float:
@@ -63,7 +63,8 @@ class Intake(Service):
         messages = [message for message in messages if self._admitted(message)]
         submissions = [_with_id(message) for message in messages]
         failpoint("push-received")
-        answers = self._store.submit(submissions, f"{self._agent}/intake", self._ids)
+        # A message that waited for its project's quota would hold up the messages of all other projects.
+        answers = self._store.submit(submissions, f"{self._agent}/intake", self._ids, quotas=False)
         failpoint("push-stored")
         log_by_outcome(log, "submitted from queue:tasks", [(one.answer, one.task_id, 0) for one in answers])
         full = []
@@ -75,7 +76,6 @@ class Intake(Service):
                 self._queue.reject(message, f"it needs the task {submitted.task_id!r}, which does not exist")
             elif submitted.answer is Answer.FULL:
                 full.append(message)
-                self._why = submitted.reason or "the task queue is full"
         return full
 
     def _admitted(self, message: Message[Submission]) -> bool:
@@ -93,7 +93,7 @@ class Intake(Service):
     def _log_if_full_changed(self) -> None:
         if bool(self._waiting) != self._full:
             self._full = not self._full
-            log.warning(f"pushed tasks wait: {self._why}" if self._full else "the task queue has room again")
+            log.warning("pushed tasks wait: the task queue is full" if self._full else "the task queue has room again")
 
 
 def pushed_tasks(resources: Resources, redis: Redis, consumer: str) -> Queue[Submission]:

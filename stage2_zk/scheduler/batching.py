@@ -118,7 +118,8 @@ class ReadyBatches:
             self._mark_early()
             self._empty_until = now + READ_ANYWAY
             return 0
-        answers = assign(self._store.in_detail(ready) if self._choices.mixed else ready)
+        front = self._store.in_detail(ready) if self._choices.mixed else ready
+        answers = assign(self._overtaking.for_lent_agents(front) if len(ready) == most else front)
         blocked = len(answers) < len(ready) == most and self._choices.room
         if blocked and (behind := self._overtaking.next_tasks(ready)):
             answers = [*answers, *assign(behind)]

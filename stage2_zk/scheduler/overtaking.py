@@ -32,6 +32,19 @@ class Overtaking:
         projects = filter(self._choices.has_room_in, dict.fromkeys(task.project for task in front))
         return [task for project in projects for task in self._lines_of(project).next_tasks(len(front))]
 
+    def for_lent_agents(self, front: Sequence[Task]) -> Sequence[Task]:
+        """Return `front`, where a project whose first tasks all wait for full agents has later tasks in their places.
+
+        Otherwise the backlog of another project would take each free slot of an agent that both may use.
+        """
+        choices, projects = self._choices, {task.project for task in front}
+        for project in sorted(projects & choices.sharing_room()) if len(projects) > 1 else ():
+            own = [task for task in front if task.project == project]
+            if not any(map(choices.has_room, choices.requirements(own).values())):
+                later = (task for task in self._lines_of(project).next_tasks(len(own)) if task not in own)
+                front = [next(later, task) if task.project == project else task for task in front]
+        return front
+
     def forget(self) -> None:
         """Drop the lines, because the queue is short again."""
         self._lines_of.cache_clear()

@@ -163,6 +163,11 @@ class Placement:
         """Return whether any agent that a project may use can take a task."""
         return any(agent.room > 0 and agent.ownership.serves(project) for agent in self._pool)
 
+    def sharing_room(self) -> set[str]:
+        """Return the owners and guests of the lent agents that can take a task."""
+        lent = [agent.ownership for agent in self._pool if agent.ownership.guests and agent.room > 0]
+        return {project for ownership in lent for project in (ownership.owner, *ownership.guests)}
+
     def _window(self, one: Candidate, held: int, now: float) -> int:
         if now < self._slots_only.get(one.agent, now):
             self._credits.forget(one)

@@ -208,9 +208,10 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
         # Raises if the body doesn't match the route's model, for example because of an unknown field.
         ids, body = parse_path(path, route.ids), parse_body(route.body, raw)
         request = Request(ids, query, body, sent.headers, by, name, jobs, admin, token.rights if token else None)
+        context = access.context_for(token, app.context, project)
         # Health checks are answered even if the API is busy.
-        with app.context.working if route.role else nullcontext():
-            answer = _handle(app, route, request, access.context_for(token, app.context, project))
+        with context.working if route.role else nullcontext():
+            answer = _handle(app, route, request, context)
         if not isinstance(answer, Response):
             return make_response(answer)
         return output.end_with_session(answer, access.logins, bearer_token(sent.headers))

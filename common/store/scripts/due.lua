@@ -22,7 +22,7 @@ local function goes_on(runs)
   end
 end
 
-for _, id in ipairs(redis.call('ZRANGEBYSCORE', KEYS[8], '-inf', now, 'LIMIT', 0, tonumber(ARGV[3]))) do
+for _, id in ipairs(stage5.due_in_turns(KEYS[8], now, tonumber(ARGV[3]))) do
   local schedule = KEYS[9] .. id
   local known = fields(schedule, 'revision', 'next', 'last', 'waiting', 'runs', 'overlap', 'looksAt', 'waitsSince',
     'replacing', 'calendarRevision', 'trusted', 'digest', 'writtenBy')

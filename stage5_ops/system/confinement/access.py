@@ -8,6 +8,7 @@ from stage4_api.api.access import RunnerRules
 from stage4_api.api.routes import Context
 from stage5_ops.system.confinement.service import ConfinedService
 from stage5_ops.system.confinement.streams import ProjectStreams
+from stage5_ops.system.confinement.workers import ProjectWorkers
 from stage5_ops.system.runners.rules import PAGES, ROUTES
 
 
@@ -21,5 +22,6 @@ class Rules(RunnerRules):
         rights = token.rights if token else Rights((Grant(Role.ADMIN),))
         if rights.limited:
             projects = {grant.project for grant in rights.grants if grant.project}
-            context = replace(context, streams=ProjectStreams(context.streams, projects))
+            working, streams = ProjectWorkers(context.working, projects), ProjectStreams(context.streams, projects)
+            context = replace(context, working=working, streams=streams)
         return replace(context, service=ConfinedService(context.service, rights, project, token.name if token else ""))

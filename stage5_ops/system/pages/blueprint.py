@@ -39,7 +39,7 @@ from stage5_ops.automation.late_runs.overview import NAMED
 from stage5_ops.base.runs import Run, RunRef, shown_state
 from stage5_ops.console import assets
 from stage5_ops.console.alarms import Alarm, is_lost, late
-from stage5_ops.console.caching_service import CachingService
+from stage5_ops.console.caching_service import CachingService, reset_deadline
 from stage5_ops.console.catalogue import LANGUAGES
 from stage5_ops.console.cron_words import cron_words
 from stage5_ops.console.formats import (
@@ -165,6 +165,11 @@ def _add(blueprint: Blueprint, page: PageRoute, console: Console) -> None:
                 query = urlencode([*request.args.items(multi=True), ("project", visit.project)])
                 return redirect_to(f"{quote(request.path)}?{query}")
             visit.path = path
+            if not (page.role and visit.rights.limited):
+                return page.handler(visit)
+        # A team waits for its share of the workers. That wait does not count against the time limit of the page.
+        with visit.context.working:
+            reset_deadline()
             return page.handler(visit)
 
     name = f"{page.method} {page.path}".replace(".", "_")

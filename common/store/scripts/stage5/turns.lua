@@ -1,7 +1,8 @@
 -- Projects and outermost runs (budget.lua) take turns, so that a large one slows only itself.
 
 -- Returns the score with which a step joins steps:due: one round after the last due step of its run, or else in the
--- present round. A round counts as 2 ms from the time when the queue was last empty.
+-- present round. A round counts as 2 ms from the time when the queue was last empty. In each round, only 16 runs of a
+-- project join, so that its many small runs delay no other project.
 local function turn_of_step(id)
   local due, nesting = space .. 'steps:due', nesting_of(id)
   local last = nesting and fields(nesting.key, 'lastDue')[1]
@@ -9,7 +10,42 @@ local function turn_of_step(id)
   if nesting then
     redis.call('HSET', nesting.key, 'lastDue', id)
   end
-  return own and own + 2 or (redis.call('ZRANGE', due, 0, 0, 'WITHSCORES')[2] or now) + 1
+  if own then
+    return own + 2
+  end
+  local turn, project = (redis.call('ZRANGE', due, 0, 0, 'WITHSCORES')[2] or now) + 1, project_of_task(id)
+  if project then
+    local before, at = string.match(fields(space .. 'steps:turns', project)[1] or '', '^(%S+) (%d+%.%d+)$')
+    if before and tonumber(redis.call('ZSCORE', due, before) or -1) == tonumber(at) then
+      turn = math.max(turn, at + 2 / 16)
+    end
+    redis.call('HSET', space .. 'steps:turns', project, string.format('%s %.3f', id, turn))
+  end
+  return turn
+end
+
+-- Returns up to `limit` members of a sorted set that are due at the time `at`. Each begins with the name of a job or
+-- schedule. If more are due, the projects among the first 20,000 take turns.
+local function due_in_turns(key, at, limit)
+  local due = redis.call('ZRANGEBYSCORE', key, '-inf', at, 'LIMIT', 0, limit)
+  if #due < limit or not has_project_indexes() then
+    return due
+  end
+  local projects, line_of, lines, chosen = {}, {}, {}, {}
+  for _, name in ipairs(redis.call('ZRANGEBYSCORE', key, '-inf', at, 'LIMIT', 0, 20000)) do
+    local prefix = string.match(name, '^%w+%-') or ''
+    local project = projects[prefix] or project_by_prefix(prefix)
+    projects[prefix] = project
+    if not line_of[project] then
+      line_of[project] = {}
+      lines[#lines + 1] = line_of[project]
+    end
+    table.insert(line_of[project], name)
+  end
+  for place = 0, limit * #lines - 1 do
+    chosen[#chosen + 1] = #chosen < limit and lines[place % #lines + 1][math.floor(place / #lines) + 1] or nil
+  end
+  return chosen
 end
 
 -- A run is large if it has more than LARGE tasks, or if they share a large value. Its ready tasks wait in

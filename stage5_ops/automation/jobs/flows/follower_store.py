@@ -1,7 +1,6 @@
 """FollowerStore: the starts of jobs with `after` that are due. Internal."""
 
 import json
-from typing import Any
 
 from common.domain.phrases import encode_phrases
 from common.store.scripts import Scripts
@@ -26,8 +25,8 @@ class FollowerStore:
     def due(self, now: float, limit: int) -> list[tuple[str, str]]:
         """Return the members of after:due whose time has come, each with its value in after:ends."""
         keys = self._keys
+        due = self._scripts.call("due_followers", self._by, [keys.after_due], [int(now * 1000) + 1, limit])
         with redis_errors():
-            due: Any = self._redis.zrange(keys.after_due, 0, int(now * 1000) + 1, byscore=True, offset=0, num=limit)
             notes = self._redis.hmget(keys.after_ends, due) if due else []
         return list(zip(due, map(str, notes), strict=True))
 

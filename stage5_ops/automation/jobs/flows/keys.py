@@ -3,6 +3,7 @@
 DUE, TAKEN, BELL = "steps:due", "steps:taken", "bell:steps"
 KEYS = {
     DUE: ("zset", "steps of workflows that a task-manager has to resolve, in turns by outermost run"),
+    "steps:turns": ("hash", "project -> the step and the score with which its last run joined steps:due"),
     TAKEN: ("string", "when a task-manager last took such a step (ms); expires"),
     "run:<id>:full": ("zset", "steps of an outermost run whose child runs wait for room, by their depth; expires"),
     BELL: ("list", "at most one element, which wakes a task-manager that resolves steps"),

@@ -78,14 +78,18 @@ class ReadingStore(TaskStore):
         self._workflow_reads = WorkflowReads(live, source)
         self._taken_ids = TakenIds(live, source)
 
-    def submit(self, submissions: Iterable[Submission], by: str, ids: IdGenerator) -> list[Submitted]:
+    def submit(
+        self, submissions: Iterable[Submission], by: str, ids: IdGenerator, *, quotas: bool = True
+    ) -> list[Submitted]:
         if not isinstance(submissions, Sequence):
             # Only commands that work on Redis itself send a stream.
-            return super().submit(submissions, by, ids)
+            return super().submit(submissions, by, ids, quotas=quotas)
         chosen = {task.task_id: task.project for task in submissions if task.task_id and not task.job_run}
         if not (taken := self._taken_ids.foreign(chosen)):
-            return super().submit(submissions, by, ids)
-        stored = iter(super().submit([task for task in submissions if task.task_id not in taken], by, ids))
+            return super().submit(submissions, by, ids, quotas=quotas)
+        stored = iter(
+            super().submit([task for task in submissions if task.task_id not in taken], by, ids, quotas=quotas)
+        )
         return [
             Submitted(str(task.task_id), Answer.CONFLICT) if task.task_id in taken else next(stored)
             for task in submissions

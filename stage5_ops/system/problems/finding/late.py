@@ -51,7 +51,7 @@ def late_runs(survey: Survey) -> Iterator[Problem]:
 
 def _projects(survey: Survey) -> dict[str, str]:
     """Return the project of each late run, by its name."""
-    names = SurveyStore(survey.store).late_names(10 * MOST + 1)
+    names = SurveyStore(survey.store).late_names(10 * MOST + 1, list(survey.projects))
     found = {name: survey.project_of(name.partition(":")[2]) for name in names}
     for kind in KINDS if len(survey.projects) > 1 else ():
         ids = [name.partition(":")[2] for name in names if name.startswith(f"{kind}:")]

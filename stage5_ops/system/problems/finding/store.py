@@ -192,10 +192,14 @@ class SurveyStore:
             troubles = self._redis.hgetall(JobKeys(self._keys).after_troubles)
         return {str(member): str(why) for member, why in troubles.items()}
 
-    def late_names(self, limit: int) -> list[str]:
-        """Return the names of up to `limit` late runs that have not ended."""
+    def late_names(self, limit: int, projects: Sequence[str]) -> list[str]:
+        """Return the names of up to `limit` late runs that have not ended, and of as many in each project."""
+        key = LateKeys(self._keys).open
         with redis_errors():
-            return list(map(str, self._redis.zrange(LateKeys(self._keys).open, 0, limit - 1)))
+            names = list(map(str, self._redis.zrange(key, 0, limit - 1)))
+            for project in projects if len(names) == limit else ():
+                names += map(str, self._redis.zrange(self._keys.of_project(project, key), 0, limit - 1))
+        return list(dict.fromkeys(names))
 
     def notification_ids(self, count: int) -> set[str]:
         """Return the ids of the newest `count` notifications, and of as many in each queue."""

@@ -1,17 +1,27 @@
 """What teams meet in the API when they use too much."""
 
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
+from dataclasses import replace
+from http.client import HTTPConnection
 from pathlib import Path
+from threading import BoundedSemaphore, Event, get_ident
 
 import pytest
 from redis import Redis
 
+from common.process.tokens import Token
+from dts_tools.lab.until import until
 from stage4_api.api import app
+from stage4_api.api.routes import Context
+from stage5_ops.console import caching_service
+from stage5_ops.console.live import SINCE
 from tests.stage5.access.trust.office import PLAIN
 from tests.stage5.automation.jobs.flows.nesting import Nesting
 from tests.stage5.automation.jobs.rollouts import test_job_on_each
 from tests.stage5.console.conftest import BOOT
+from tests.stage5.console.login import log_in
 from tests.stage5.projects import add_projects
 
 fleet = test_job_on_each.fleet
@@ -73,6 +83,51 @@ def test_one_team_cannot_take_all_places_for_streams(office: Nesting) -> None:
         with ExitStack() as streams:
             assert [follow("billing", streams) for _ in range(3)] == [200, 200, 503]
             assert [follow(who, streams) for who in ("shop", "shop", "root")] == [200, 503, 200]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("path", "live"), [("/api/v1/tasks", False), ("/tasks", False), ("/tasks", True)])
+def test_slow_requests_of_one_team_leave_workers_for_the_others(
+    office: Nesting, monkeypatch: pytest.MonkeyPatch, path: str, *, live: bool
+) -> None:
+    address, workers = office.api.serve().removeprefix("http://"), office.api.settings.api_threads
+    cookies = {who: log_in(address, office.secrets[who]) for who in ("billing", "shop", "root")}
+    arrived, go_on, context_for = set[int](), Event(), office.api.app.access.context_for
+
+    def slow_for_billing(token: Token | None, context: Context, project: str = "") -> Context:
+        confined = context_for(token, context, project)
+        if token and "billing" in token.name:
+            arrived.add(get_ident())
+            find = confined.service.find
+            vars(confined.service)["find"] = lambda *given, **named: go_on.wait() and find(*given, **named)
+        return confined
+
+    def ask(who: str, number: int = 0) -> int:
+        headers = {"Authorization": f"Bearer {office.secrets[who]}", "Cookie": cookies[who]}
+        with closing(HTTPConnection(address, timeout=30)) as connection:
+            connection.request("GET", f"{path}?name=n{number}", headers=headers | ({SINCE: "0"} if live else {}))
+            return connection.getresponse().status
+
+    monkeypatch.setattr(office.api.app.access, "context_for", slow_for_billing)
+    monkeypatch.setattr(caching_service, "WITHIN", 20)
+    with ThreadPoolExecutor(workers) as script, ExitStack() as cleanup:
+        cleanup.callback(go_on.set)
+        slow = [script.submit(ask, "billing", number) for number in range(workers)]
+        until(lambda: len(arrived) == workers, within=20)
+        assert [ask("shop"), ask("root")] == [200, 200]
+        assert not any(request.done() for request in slow)
+    assert {request.result() for request in slow} == {200}
+
+
+def test_a_request_that_waits_leaves_its_worker_to_its_team(office: Nesting) -> None:
+    access, shared = office.api.app.access, replace(office.api.app.context, working=BoundedSemaphore(2))
+    first, second = (access.context_for(access.proved(office.secrets["shop"]), shared) for _ in range(2))
+    with first.working:
+        with first.resting():
+            assert second.working.acquire(blocking=False)
+            second.working.release()
+        assert not second.working.acquire(blocking=False)
+    assert shared.working._value == 2
 
 
 @pytest.mark.long

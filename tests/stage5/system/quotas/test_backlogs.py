@@ -1,9 +1,17 @@
 """The leader searches a project's backlog only when that can help the project."""
 
+from collections.abc import Sequence
+
 import pytest
 
 from common.clock import SystemClock
+from common.domain.status import Answer
+from common.domain.task import Task
+from common.domain.term import Term
+from stage2_zk.scheduler.batching import ReadyBatches
+from stage2_zk.scheduler.idle import Activity
 from stage2_zk.scheduler.overtaking import Overtaking
+from stage2_zk.scheduler.placement import PrefetchCredits
 from tests.stage5.agents.ownership import conftest
 from tests.stage5.agents.ownership.conftest import Teams
 
@@ -32,3 +40,29 @@ def test_a_task_overtakes_its_own_backlog_and_foreign_backlogs_are_not_read(
     found = Overtaking(teams.store, teams._placement, SystemClock()).next_tasks(teams.store.ready(3))
     assert [task.task_id for task in found] == ["last"]
     assert read == [*(f"{project}-{number}" for number in range(5)), "last"]
+
+
+@pytest.mark.parametrize("for_elsewhere", [0, 20])
+def test_the_owner_of_a_lent_machine_does_not_wait_for_its_guests_backlog(teams: Teams, for_elsewhere: int) -> None:
+    teams.machine("build1", "billing", "shop", slots=1)
+    teams.submit("hangs", "billing")
+    teams.assign("hangs", teams.machine("busy", "billing", slots=1))
+    for number in range(30):
+        teams.submit(f"shop-{number}", "shop", priority=9)
+    for number in range(for_elsewhere):
+        teams.submit(f"billing-{number}", "billing", priority=9, labels={"dts.agent": "busy"})
+    teams.submit("own", "billing")
+    store, placement, chosen = teams.store, teams._placement, list[str]()
+
+    def choose(ready: Sequence[Task]) -> list[Answer]:
+        chosen.extend(assignment.task_id for assignment in placement.choose(ready)[0])
+        return []
+
+    # Nothing is stored, so each round draws anew which project gets the one free slot.
+    batches = ReadyBatches(
+        store, Term("leader", 1), placement, bell=bool, clock=SystemClock(), activity=Activity(store)
+    )
+    for _ in range(30):
+        placement._credits = PrefetchCredits()
+        batches.offer_next(choose, interruptible=False)
+    assert set(chosen) == {"own", "shop-0"}

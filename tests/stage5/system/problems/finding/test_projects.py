@@ -16,7 +16,7 @@ from common.service.store_service import StoreService
 from common.store.attempts import Assignment
 from stage5_ops.access.tokens.store import Bounds, TokenStore
 from stage5_ops.base.problems import Problem, ProblemList
-from stage5_ops.system.problems.finding import waiting
+from stage5_ops.system.problems.finding import late, waiting
 from stage5_ops.system.problems.finding.holders import slot_holders
 from stage5_ops.system.problems.operations import StoreProblems
 from stage5_ops.system.problems.store import ProblemStore
@@ -93,6 +93,16 @@ def test_late_runs_and_missing_secrets_are_grouped_by_project(system: Watched) -
         "billing/secret-unusable:billing-db",
         "shop/secret-unusable:shop-db",
     }
+
+
+def test_many_late_runs_hide_none_of_another_project(system: Watched, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(late, "MOST", 1)
+    lend(system, "shop")
+    for name in (*(f"billing-{number}" for number in range(12)), "shop-a"):
+        submit(system, name)
+        mark_late(system, name)
+        system.redis.zadd(f"project:{name.partition('-')[0]}:late:open", {f"task:{name}": 1})
+    assert "shop/run-late" in found(system)
 
 
 def test_a_missing_leader_is_one_problem_of_the_server(system: Watched) -> None:
