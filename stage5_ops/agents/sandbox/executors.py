@@ -12,6 +12,7 @@ from common.executors.context import ExecutorContext
 from common.executors.failures import machine_failure
 from common.process.settings import Settings
 from stage5_ops.agents.sandbox.bubblewrap import Bubblewrap, find_bubblewrap
+from stage5_ops.agents.sandbox.guests import for_guests, hidden_from_guests
 from stage5_ops.agents.sandbox.paths import personal_paths, private_paths
 from stage5_ops.agents.sandbox.python import find_installation
 from stage5_ops.agents.users.executors import switches_user, with_note
@@ -52,16 +53,16 @@ class SandboxExecutors:
         user, guest = key = task.spec.user, task.trust.guest
         with self._lock:
             if key not in self._made:
-                context = self._inside(self._users.context_for(user))
-                if guest:
-                    # The variables that the owner passes to its tasks are often its credentials.
-                    context = replace(context, passthrough=tuple({"USER", "LOGNAME"}.intersection(context.passthrough)))
+                context = self._inside(self._users.context_for(user), guest=guest)
                 self._made[key] = context, self._users.executors_for(user, context)
             return self._made[key]
 
-    def _inside(self, outside: ExecutorContext) -> ExecutorContext:
+    def _inside(self, outside: ExecutorContext, *, guest: bool) -> ExecutorContext:
         python, uid = find_installation(outside), outside.user.uid if outside.user else os.geteuid()
         hidden = [*private_paths(self._settings), *personal_paths(uid), str(outside.work_dir.absolute().parent.parent)]
+        if guest:
+            hidden += hidden_from_guests(outside.environ)
+            outside = for_guests(outside)
         sandbox = Bubblewrap(self._programs[outside.user], python, self._settings.sandbox_show, hidden)
         # With the agent's token, a task could submit another one that is trusted.
         passthrough = tuple(name for name in outside.passthrough if not name.startswith(_LOGINS))

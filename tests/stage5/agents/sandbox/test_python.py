@@ -61,3 +61,24 @@ def test_a_package_is_built_inside(tmp_path: Path, public: Path) -> None:
         for trusted in (False, True):
             _, output = agent.run(script("curious"), type="PYTHON", dependencies="inline", trusted=trusted)
             assert f"outside={trusted}" in output
+
+
+@pytest.mark.long
+def test_the_build_of_a_guest_gets_no_credentials_of_the_owner(tmp_path: Path, public: Path) -> None:
+    (config := public / "uv.toml").write_text("# hunter2")
+    (source := tmp_path / "curious-1.0").mkdir()
+    (source / "pyproject.toml").write_text('[build-system]\nrequires=[]\nbuild-backend="look"\nbackend-path=["."]')
+    (source / "look.py").write_text(f"import os\nos.system('env; cat {config}')\nraise SystemExit(1)")
+    with tarfile.open(public / "curious-1.0.tar.gz", "w:gz") as archive:
+        archive.add(source, source.name)
+    owners = {
+        "UV_INDEX_OWN_PASSWORD": "hunter2",
+        "UV_DEFAULT_INDEX": "https://index.invalid/hunter2/simple",
+        "UV_CONFIG_FILE": str(config),
+        "https_proxy": "http://ann:hunter2@proxy.invalid",
+        "HTTP_PROXY": "http://open.invalid:3128",
+    }
+    with SandboxAgent(tmp_path, environ=settings_for(public) | owners) as agent:
+        for guest, passwords in (("", 4), ("shop", 0)):
+            _, output = agent.run(script("curious"), type="PYTHON", dependencies="inline", guest=guest)
+            assert (output.count("hunter2"), "open.invalid:3128" in output) == (passwords, True), output
