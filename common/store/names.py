@@ -21,7 +21,7 @@ class Names:
 
     def project(self, name: str) -> str:
         """Return the project that owns a name."""
-        return project_of_name(name, self._projects) if "-" in name else DEFAULT_PROJECT
+        return project_of_name(name, self.projects) if "-" in name else DEFAULT_PROJECT
 
     def field(self, name: str) -> InProject:
         """Return what the document of a definition says about its project."""
@@ -51,8 +51,9 @@ class Names:
 
     def saw(self, name: str, at: str) -> bool:
         """Return whether the scope includes what a definition did at a time. Before an adoption, that is default's."""
-        return self._scope is None or DEFAULT_PROJECT in self._scope or at >= self._projects[self.project(name)].since
+        return self._scope is None or DEFAULT_PROJECT in self._scope or at >= self.projects[self.project(name)].since
 
     @cached_property
-    def _projects(self) -> dict[str, Project]:
+    def projects(self) -> dict[str, Project]:
+        """All projects, by their ids."""
         return read_projects(self._store.redis, self._store.keys)

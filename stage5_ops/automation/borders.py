@@ -6,18 +6,17 @@ their own checks, and common/store/scripts/stage5/borders.lua has those that mus
 
 import re
 from collections.abc import Iterable, Iterator
-from functools import cached_property
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.phrases import phrase
 from common.domain.schedules.schedule import Timetable
 from common.domain.stage5.job_run import MayBeRun
-from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.task import Submission
 from common.domain.work import Way, Work
 from common.domain.workflows.workflow import Workflow
 from common.store.codec import StoredRun
-from common.store.projects import Project, read_projects
+from common.store.names import Names
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.jobs.changes import JobChange
@@ -32,7 +31,7 @@ class Borders:
     """Reads the projects at most once, so use it for one request. Raises Unavailable."""
 
     def __init__(self, store: TaskStore) -> None:
-        self._store = store
+        self._store, self._names = store, Names(store)
 
     def check(self, work: Work) -> None:
         """Raise Rejected if the work's project does not exist, or if the work reaches into another one."""
@@ -53,7 +52,7 @@ class Borders:
 
     def _problems(self, work: Work) -> Iterator[str]:
         project = work.project
-        if project != DEFAULT_PROJECT and project not in self._projects:
+        if project != DEFAULT_PROJECT and project not in self._names.projects:
             yield refusals.unknown_project(project).args[0]
         for part in (*work.around, *work.tasks):
             if isinstance(part, Submission) and (part.project or DEFAULT_PROJECT) != project:
@@ -61,7 +60,10 @@ class Borders:
             if isinstance(part, Workflow) and part.project not in ("", project):
                 english = "workflow.project: the name of a job or schedule says whose it is; leave this field out"
                 yield phrase("project.in-definition", english)
-            if isinstance(part, Timetable) and self._owner(part.calendar or "") not in (DEFAULT_PROJECT, project):
+            if isinstance(part, Timetable) and self._names.project(part.calendar or "") not in (
+                DEFAULT_PROJECT,
+                project,
+            ):
                 english = (
                     "calendar: there is no calendar {} in the project {}. "
                     "A schedule can use the calendars of its own project, and those of default"
@@ -69,27 +71,21 @@ class Borders:
                 yield phrase("project.calendar", english, repr(part.calendar), project)
             if work.way is Way.SUBMIT and project != DEFAULT_PROJECT:
                 yield from _wrong_id(part, project)
-        yield from (refusals.foreign_job(job, project) for job in _jobs_of(work) if self._owner(job) != project)
+        yield from (refusals.foreign_job(job, project) for job in _jobs_of(work) if self._names.project(job) != project)
 
     def _why_not_again(self, project: str, runs: Iterable[StoredRun], jobs: Iterable[str]) -> str:
         if project != DEFAULT_PROJECT and (
-            project not in self._projects or any("" < run.created_at <= self._projects[project].since for run in runs)
+            project not in self._names.projects
+            or any("" < run.created_at <= self._names.projects[project].since for run in runs)
         ):
             return phrase("project.removed", "its project {} was removed, so it can't run again", project)
-        if job_id := next((job for job in jobs if job and self._owner(job) != project), ""):
+        if job_id := next((job for job in jobs if job and self._names.project(job) != project), ""):
             english = (
                 "the job {0} has moved to another project since this run, so the run can't be repeated. "
                 "An operator of that project can start a new one: `dts run {0}`"
             )
             return phrase("project.adopted", english, job_id)
         return ""
-
-    def _owner(self, name: str) -> str:
-        return project_of_name(name, self._projects if "-" in name else ())
-
-    @cached_property
-    def _projects(self) -> dict[str, Project]:
-        return read_projects(self._store.redis, self._store.keys)
 
 
 def _jobs_of(work: Work) -> list[str]:

@@ -158,7 +158,7 @@ local function start(one, task, task_history, from)
     -- The time stays first in line, and the leader builds the run again at once.
     return
   elseif digest ~= '' then
-    one.over_quota = stage5.over_max_waiting(stage5.project_in_args(from + 3, from + 2 + count), 1)
+    one.over_quota = stage5.over_max_waiting(stage5.project_of_new(from + 3, from + 2 + count), 1)
     if one.over_quota then
       return
     end

@@ -104,7 +104,7 @@ class SecretStore:
         """Replace or remove a secret. Returns OK, CONFLICT if it or the current key has changed, or FULL."""
         text = after.model_dump_json(by_alias=True) if after else ""
         key = after.key if after and after.sealed != before.record.sealed else ""
-        keys = [self._keys.secrets, self._keys.used, self._keys.key, self._store.keys.projects]
+        keys = [self._keys.secrets, self._keys.used, self._keys.key]
         return Answer(self._scripts.call("swap_secret", "", keys, [before.name, before.text, text, key, MAX_SECRETS]))
 
     def note_use(self, names: Iterable[str]) -> None:

@@ -2,14 +2,14 @@
 
 from collections.abc import Container, Sequence
 
-from common.domain.errors import NeedsAdmin, NeedsProject, Rejected
+from common.domain.errors import NeedsAdmin, Rejected
 from common.domain.phrases import phrase
 from common.domain.rights import EVERYWHERE, Role
 from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.scope import callers_project, in_scope, is_admin_of, scope
 from stage5_ops.access.tokens.documents import TokenRecord
 from stage5_ops.access.tokens.places import STORED_NAME
-from stage5_ops.base.project_refusals import lacks_role
+from stage5_ops.base.project_refusals import lacks_role, unknown_project
 
 
 def manages(record: TokenRecord) -> bool:
@@ -27,8 +27,7 @@ def checked_projects(wanted: Sequence[str], role: str, jobs: Sequence[str], know
         if not is_admin_of(project):
             raise lacks_role(Role.ADMIN, project)
         if project not in known:
-            english = "there is no project {}; `dts project list` shows the projects"
-            raise NeedsProject(phrase("token.project", english, repr(project)))
+            raise unknown_project(project)
     if role == Role.ADMIN and DEFAULT_PROJECT in projects:
         english = "the project default has no admin of its own; name no project to make an admin of the server"
         raise Rejected(phrase("token.default", english))

@@ -5,8 +5,11 @@ local function project_of_run(hash)
   return indexed_under(hash) or 'default'
 end
 
--- Returns the project of new work, whose fields are ARGV[from] to ARGV[to].
+-- Returns the project of new work, whose fields are ARGV[from] to ARGV[to]; false if the store has no projects.
 local function project_of_new(from, to)
+  if not has_project_indexes() then
+    return false
+  end
   for i = from, to, 2 do
     if ARGV[i] == 'project' then
       return ARGV[i + 1]

@@ -133,8 +133,8 @@ end
 
 -- Notes in project:<id>:names whether a job or a schedule has this name.
 local function index_name(name, used)
-  local project = string.match(name, '^(%w+)%-')
-  if project and project ~= 'default' and redis.call('HEXISTS', space .. 'projects:all', project) == 1 then
+  local project = project_by_prefix(name)
+  if project ~= 'default' then
     redis.call(used and 'SADD' or 'SREM', project_index(project, space .. 'names'), name)
   end
 end

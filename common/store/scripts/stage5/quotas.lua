@@ -7,19 +7,6 @@ local function project_of_task(id)
   return has_project_indexes() and (fields(space .. 'task:' .. id, 'project')[1] or 'default')
 end
 
--- Returns the project of a new task or workflow, whose fields are ARGV[from] to ARGV[to].
-local function project_in_args(from, to)
-  if not has_project_indexes() then
-    return false
-  end
-  for at = from, to, 2 do
-    if ARGV[at] == 'project' then
-      return ARGV[at + 1]
-    end
-  end
-  return 'default'
-end
-
 -- Returns the quota 'maxRunning' or 'maxWaiting' of a project, or nil if it has none.
 local known_quotas = {}
 local function quota_of(project, name)
@@ -63,7 +50,7 @@ end
 
 -- Returns the answer FULL with its reason, if maxWaiting refuses `count` tasks with the fields ARGV[from] to ARGV[to].
 local function refuse_over_quota(id, from, to, count)
-  local reason = over_max_waiting(project_in_args(from, to), count)
+  local reason = over_max_waiting(project_of_new(from, to), count)
   return reason and { 'FULL', id, reason }
 end
 

@@ -1,21 +1,14 @@
 -- swap_secret: stores, changes or removes a secret, if it is still as the caller read it.
--- KEYS    8 secrets  9 secrets:used  10 secrets:key  11 projects:all
+-- KEYS    8 secrets  9 secrets:used  10 secrets:key
 -- ARGV    3 its name  4 its record as read; '': none  5 its new record; '': remove it
 --         6 the id of the key with which the caller has encrypted it; '': the value is unchanged  7 the most secrets
 -- Returns OK; CONFLICT: the secret or the current key has changed; FULL: its project has too many secrets
 local name, stored = ARGV[3], redis.call('HGET', KEYS[8], ARGV[3]) or ''
 
 local function count_beside()
-  local projects, count = {}, 0
-  for _, project in ipairs(redis.call('HKEYS', KEYS[11])) do
-    projects[project .. '-'] = project
-  end
-  local function owner(secret)
-    return projects[string.match(secret, '^[^-]*%-?')] or 'default'
-  end
-  local own = owner(name)
+  local own, count = project_by_prefix(name), 0
   for _, other in ipairs(redis.call('HKEYS', KEYS[8])) do
-    count = count + (owner(other) == own and 1 or 0)
+    count = count + (project_by_prefix(other) == own and 1 or 0)
   end
   return count
 end

@@ -98,7 +98,7 @@ def test_a_token_does_not_outlast_its_maker(api: ConsoleApp, admin: str, backend
 def test_wrong_projects_are_refused(api: ConsoleApp, admin: str, backend: ConsoleBackend, tmp_path: Path) -> None:
     env = {"DTS_API_URL": api.serve(), "DTS_API_TOKEN": admin}
     for options, why in {
-        "--project biling": "there is no project 'biling'",
+        "--project biling": "there is no project biling",
         "--project default": "no admin of its own",
         "--project billing,shop": "repeat the option",
         f"--project billing --file {tmp_path}/tokens": "leave out --file",
