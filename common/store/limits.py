@@ -24,6 +24,7 @@ def limits_of(settings: Settings) -> Limits:
         audit_entries=settings.audit_entries,
         archived=bool(settings.archive_url),
         run_budget=settings.run_budget,
+        signs_webhooks=bool(settings.notify_secret),
         notify_secrets=tuple(filter(None, map(secret_of, settings.notify_url.replace(",", " ").split()))),
     )
 

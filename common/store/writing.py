@@ -63,6 +63,7 @@ class Limits:
     """How many tasks an outermost run may have, with its items, shards and child runs."""
     notify_secrets: tuple[str, ...] = ()
     """The secrets of stage 5 that are default receivers."""
+    signs_webhooks: bool = False
 
 
 class TaskWriter(TaskReader):
@@ -173,6 +174,11 @@ class TaskWriter(TaskReader):
     def notify_secrets(self) -> tuple[str, ...]:
         """The names of the secrets in DTS_NOTIFY_URL. Internal."""
         return self._limits.notify_secrets
+
+    @property
+    def signs_webhooks(self) -> bool:
+        """Whether DTS_NOTIFY_SECRET is set. Internal."""
+        return self._limits.signs_webhooks
 
     def in_detail(self, tasks: Sequence[Task]) -> list[Task]:
         """Return these ready tasks with all their fields, shortened as in lists. Unreadable tasks stay as they are."""

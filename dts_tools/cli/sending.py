@@ -65,12 +65,14 @@ def _to_api(api: "Http", fields: Fields, ids: Ids) -> tuple[Submitted, str]:
 
 
 def _to_store(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitted, str]:
+    from common.domain.stage5.projects import DEFAULT_PROJECT
     from common.service.documents import PlacementCheck
 
     store, submission = place.service, validated(fields)
     (submitted,) = submit_with_retries(lambda: store.submit_all([submission], BY), ids)
     if submitted.answer.done:
+        project = submission.project or DEFAULT_PROJECT
         # The task is stored, so this advice must not fail the command.
         with suppress(DtsError):
-            return submitted, PlacementCheck(store.agents, place.clock).warning(submission)
+            return submitted, PlacementCheck(store.agents, place.clock).warning(submission, project)
     return submitted, ""

@@ -1,9 +1,10 @@
 """Routes that submit, cancel or retry many tasks in one request. Each task gets its own answer."""
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any
 
-from common.domain.errors import InvalidTask, Unanswered
+from common.domain.errors import DtsError, InvalidTask, Unanswered
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import acting_as
@@ -73,6 +74,7 @@ def cancel_tasks(context: Context, request: Request) -> Reply:
 
 def retry_tasks(context: Context, request: Request) -> Reply:
     """Run many tasks again, by their ids or by a filter. 200: it waits to run again; 409: refused; 429: no room."""
+    ended = set[str]()
 
     def retry(ids: Sequence[str]) -> Sequence[Answer]:
         # Only a request with task ids counts as an admin's. A filter names no run, even if it matches only one
@@ -82,9 +84,20 @@ def retry_tasks(context: Context, request: Request) -> Reply:
             named = [*ids, *ids] if len(ids) == 1 and request.body.cursor else ids
             answers = context.service.retry(named, request.by)[: len(ids)]
         log_outcomes("retried", request, zip(answers, ids, strict=True))
+        if refused := [task_id for task_id, answer in zip(ids, answers, strict=True) if answer is Answer.STALE_STATE]:
+            # The other retries are stored, so this must not fail the request.
+            with suppress(DtsError):
+                found = zip(refused, context.service.progress(refused), strict=True)
+                ended.update(task_id for task_id, progress in found if progress and progress.status.final)
         return answers
 
-    return _each(context, request, retry, _retried)
+    def result(task_id: str, answer: Answer) -> Document:
+        if answer is not Answer.STALE_STATE or task_id not in ended:
+            return _retried(task_id, answer)
+        why = "it has ended, but a task that needs it has not, or it can't run again; retry it alone to see which"
+        return _failed(REFUSED["retry", answer].problem(why), task_id)
+
+    return _each(context, request, retry, result)
 
 
 def _each(

@@ -155,7 +155,8 @@ REFUSED: Mapping[tuple[str, Answer], StoreProblem] = {
     ),
     ("retry", Answer.FULL): StoreProblem(
         QUEUE_FULL,
-        "the task queue has no room for it or its workflow; retry it later, or retry it or its workflow alone",
+        "the task queue has no room for it or its workflow, by its bound or by the quota maxWaiting; "
+        "retry it later, or retry it or its workflow alone",
     ),
     ("retry", Answer.TERMINAL): StoreProblem(SUCCEEDED, "it succeeded; submit it again to repeat it"),
 }

@@ -29,6 +29,7 @@ from common.domain.errors import DtsError, Unanswered
 from common.domain.ids import IdGenerator
 from common.domain.notify_urls import hide_urls, receiver_urls
 from common.domain.rights import Rights
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.task import TaskSpec
 from common.process.tokens import Role
 from common.service import stage5
@@ -70,6 +71,8 @@ class Context:
     leaving: threading.Event = field(default_factory=threading.Event)
     """Set when the process will stop soon. Clients should then use another task-api."""
     stopping: threading.Event = field(default_factory=threading.Event)
+    project: str = ""
+    """Internal. The project that the request has chosen, or the only one in which its caller can submit."""
     placing: PlacementCheck = field(init=False)
 
     def __post_init__(self) -> None:
@@ -84,8 +87,12 @@ class Context:
 
     def warning(self, task: TaskSpec) -> str | None:
         """Return why no agent can run the task now; None if an agent can, or if that is unknown."""
+        project = vars(task).get("project") or self.project or DEFAULT_PROJECT
+        if self.project not in ("", project):
+            # The service lists only the machines of the chosen project.
+            return None
         try:
-            return self.placing.warning(task) or None
+            return self.placing.warning(task, project) or None
         except DtsError:
             # The task is stored already, so the request succeeds without the warning.
             return None

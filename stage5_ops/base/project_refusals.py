@@ -41,7 +41,9 @@ def foreign_name(name: str, project: str, role: Role, rights: Rights) -> NeedsAd
 def not_chosen(name: str, project: str, chosen: str) -> NeedsProject:
     """Refuse to store something whose name belongs to another of the caller's projects than the chosen one."""
     english = "the name {0} belongs to the project {1}, but you have chosen {2}; use {3}, or choose {1}"
-    return NeedsProject(phrase("manage.not-chosen", english, repr(name), project, chosen, repr(f"{chosen}-{name}")))
+    bare = name.removeprefix(f"{project}-")
+    better = bare if chosen == DEFAULT_PROJECT else f"{chosen}-{bare}"
+    return NeedsProject(phrase("manage.not-chosen", english, repr(name), project, chosen, repr(better)))
 
 
 def mixed_projects() -> NeedsProject:

@@ -279,7 +279,7 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
     def ask(place: "TaskConnection") -> Sequence["Answer"]:
         answers = place.tasks.retry(task_ids, BY)
         early = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer == "STALE_STATE"]
-        reasons.update(_held_back(place, early))
+        reasons.update(_held_back(place, early, alone=len(task_ids) == 1))
         retried = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer.done]
         _note_rest(place, retried)
         for note in (*revision_notes(place, task_ids=retried), *retry_warnings(place, task_ids=retried)):
@@ -312,10 +312,11 @@ def _invoke(ctx: click.Context, command: click.Command, **values: object) -> Non
         command.callback(**defaults | values, redis_url=ctx.params["redis_url"])
 
 
-def _held_back(place: "TaskConnection", task_ids: Sequence[str]) -> dict[str, str]:
+def _held_back(place: "TaskConnection", task_ids: Sequence[str], *, alone: bool) -> dict[str, str]:
     """Return the reason for those of these refused tasks that have ended themselves."""
     from common.domain.stage5.approval import why_retry_waits
 
+    advice = ". Retry after its end" if alone else ", or it can't run again at all; retry it alone to see which"
     reasons, workflow = {}, cache(place.tasks.workflow)
     with suppress(DtsError):
         for task_id in task_ids:
@@ -323,7 +324,7 @@ def _held_back(place: "TaskConnection", task_ids: Sequence[str]) -> dict[str, st
             if task and task.status.final:
                 show = f": `dts workflow show {task.workflow}`" if task.workflow else ""
                 why = task.workflow and why_retry_waits(workflow(task.workflow))
-                why = why or "a task that depends on it is ready or running. Retry after its end"
+                why = why or f"a task that depends on it is ready or running{advice}"
                 reasons[task_id] = f"refused: {why}{show}"
     return reasons
 
@@ -404,9 +405,9 @@ def _each(
         print_table(("task id", "answer"), rows)
     if left := sum(answer == "FULL" for answer in answers):
         print_note(
-            f"Not retried: {left} of {len(answers)} tasks, because too many would wait (DTS_PENDING_BOUND). Repeat "
-            "this for them when fewer wait. A workflow above three quarters of the bound never fits; "
-            "`dts workflow retry ID` retries it."
+            f"Not retried: {left} of {len(answers)} tasks, because too many would wait (DTS_PENDING_BOUND, or the "
+            "quota maxWaiting). Repeat this for them when fewer wait. A workflow above three quarters of the bound "
+            "never fits; `dts workflow retry ID` retries it."
         )
         ctx.exit(ExitCode.FAILED)
     ctx.exit(max(meanings[answer][0] for answer in answers))

@@ -171,6 +171,8 @@ def remove(name: str, force: bool, redis_url: str | None, as_json: bool) -> None
     for kind in ("jobs", "schedules"):
         if removed[kind]:
             print_note(f"These {kind} still use it, and fail from now on: {', '.join(removed[kind])}")
+    for project in removed.get("projects", ()):
+        print_note(f"Messages of the project {project} can't be sent to it from now on.")
 
 
 @secret.command("rotate-key", short_help="Encrypt all secrets with a new key.")
@@ -267,6 +269,8 @@ def _print_stored(stored: Mapping[str, Any], *, as_json: bool, intended: str = "
     elif stored["anyTask"] or stored["jobs"]:
         where = f", on agents with {agents(stored)}" if stored["labels"] else ""
         print_line(f"{name} (version {stored['version']}) may be used by {users(stored)}{where}.")
+    elif projects := stored.get("projects"):
+        print_line(f"{name} (version {stored['version']}) is the receiver of the project {projects[0]}.")
     else:
         print_line(f"{name} (version {stored['version']}) is stored, but no job or task may use it.")
         print_note(f"To allow that: dts secret allow {name} --job JOB")

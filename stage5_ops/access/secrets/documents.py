@@ -34,6 +34,8 @@ class StoredSecret(SecretFields):
     created: bool
     masked: bool | None
     """Whether the new value is long enough to be masked in output; null if the value was not changed."""
+    projects: NotRequired[list[str]]
+    """Its project, if the `notify` of that project names it."""
     warnings: NotRequired[list[SecretWarning]]
     warning: NotRequired[str]
     """On which agents an operator can read secrets or become admin."""
@@ -59,6 +61,8 @@ class RemovedSecret(TypedDict):
     name: str
     jobs: list[str]
     schedules: list[str]
+    projects: NotRequired[list[str]]
+    """Its project, if the `notify` of that project names it."""
 
 
 class RotationState(TypedDict):

@@ -24,7 +24,7 @@ from stage5_ops.access.secrets.keyring import keyring_of
 from stage5_ops.access.secrets.models import SecretChange, check_name, secret_document
 from stage5_ops.access.secrets.rotation import Rotation
 from stage5_ops.access.secrets.store import SecretError, SecretStore
-from stage5_ops.access.secrets.users import foreign_jobs, losses, users_of
+from stage5_ops.access.secrets.users import foreign_jobs, losses, notified_projects, users_of
 from stage5_ops.access.secrets.vault import Vault
 from stage5_ops.base.store.leases import has_joined
 
@@ -87,7 +87,7 @@ class StoreSecrets(Operations):
     def put_secret(self, name: str, secret_change: SecretChange, by: str) -> StoredSecret | None:
         """Create or change a secret. Returns it without its value; None if it does not exist and gets no value."""
         names = Names(self._store)
-        project = names.field(name)
+        project, notified = names.field(name), notified_projects(self._store, name)
         warnings = [*flaws_of(name, secret_change.value or ""), *foreign_jobs(names, name, secret_change.jobs or ())]
         # Before the change, so that an outage here does not hide that it was stored.
         if old := SecretStore(self._store).read([name]).get(name):
@@ -99,6 +99,8 @@ class StoreSecrets(Operations):
         document = cast(
             StoredSecret, {**secret_document(name, stored[0]), **project, "created": stored[1], "masked": masked}
         )
+        if notified:
+            document["projects"] = notified
         if warnings:
             document["warnings"] = [{"kind": kind, "message": message} for kind, message in warnings]
         return document
@@ -111,12 +113,14 @@ class StoreSecrets(Operations):
         repeatable=False,
     )
     def remove_secret(self, name: str, force: bool, by: str) -> SecretRemoval | None:
-        """Remove a secret, unless `jobs` or `schedules` name it and `force` is false. None if it does not exist."""
+        """Remove a secret, unless something names it and `force` is false. None if it does not exist."""
         secrets, users = SecretStore(self._store), users_of(self._store, name)
+        if notified := notified_projects(self._store, name):
+            users["projects"] = notified
         removed = force or not any(users.values())
         while found := secrets.read([name]).get(name):
             if not removed or secrets.swap(found, None) is Answer.OK:
-                return {"name": name, "removed": removed, "jobs": users["jobs"], "schedules": users["schedules"]}
+                return cast(SecretRemoval, {"name": name, "removed": removed, **users})
         return None
 
     @changes(

@@ -49,7 +49,7 @@ def put_secret(visit: PageRequest) -> Response:
     messages = [FlashMessage("secrets.stored", values={"name": name, "version": stored["version"]})]
     if stored["masked"] is False:
         messages.append(FlashMessage("secrets.short", "note", {"least": SHORTEST_MASKED}))
-    if not (stored["jobs"] or stored["anyTask"]):
+    if not (stored["jobs"] or stored["anyTask"] or stored.get("projects")):
         messages.append(FlashMessage("secrets.unusable", "note"))
     for warning in stored.get("warnings", ()):
         text = quote_code(translated(warning["message"], visit.words))

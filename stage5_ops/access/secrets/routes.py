@@ -70,7 +70,7 @@ def remove_secret(context: Context, request: Request) -> Reply:
         result = StoreSecrets.on(context.service).remove_secret(name, request.query.force == "true", request.by)
     if result is None:
         raise Problem(NOT_FOUND, f"there is no secret {name!r}")
-    users: dict[str, Any] = {"jobs": result["jobs"], "schedules": result["schedules"]}
+    users: dict[str, Any] = {kind: ids for kind, ids in result.items() if kind in ("jobs", "schedules", "projects")}
     if not result["removed"]:
         listed = " and ".join(f"these {kind}: {', '.join(ids)}" for kind, ids in users.items() if ids)
         raise Problem(SECRET_IN_USE, f"the secret {name} was not removed, because it is used by {listed}", **users)

@@ -5,9 +5,12 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
 from common.domain.batches import batches
+from common.domain.notify import secrets_of_receivers
 from common.domain.phrases import phrase
 from common.domain.stage5.job_patterns import matches
+from common.domain.stage5.projects import project_of_name
 from common.store.names import Names
+from common.store.projects import read_projects
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.checks import job_options
 from stage5_ops.access.secrets.store import Record
@@ -28,6 +31,13 @@ def users_of(store: TaskStore, name: str) -> dict[str, list[str]]:
         found = zip(batch, store.schedules(batch), strict=True)
         schedules += [key for key, stored in found if stored and _names(stored.spec_json, name)]
     return {"jobs": jobs, "schedules": sorted(schedules)}
+
+
+def notified_projects(store: TaskStore, name: str) -> list[str]:
+    """Return the secret's project if it is a receiver of that project. Raises Unavailable."""
+    projects = read_projects(store.redis, store.keys)
+    own = projects[project_of_name(name, projects)]
+    return [own.id] if own.notify and name in secrets_of_receivers(own.notify) else []
 
 
 def foreign_jobs(names: Names, name: str, patterns: Iterable[str]) -> Iterator[tuple[str, str]]:

@@ -9,6 +9,8 @@ from pydantic import Field
 from typing_extensions import TypedDict
 
 from common.domain.errors import Rejected
+from common.domain.notify_options import detect_format
+from common.domain.notify_urls import receiver_urls
 from common.domain.schedules.schedule import Schedule
 from common.domain.stage5.job_patterns import matches
 from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
@@ -66,7 +68,8 @@ class Adoption:
             *self._stranded_schedules(),
             *self._unfinished_runs(),
         ]
-        return {"adopted": adopted, "obstacles": obstacles, "notes": [*self._stranded_jobs(), *self._wide_secrets()]}
+        notes = [*self._stranded_jobs(), *self._wide_secrets(), *self._unsigned_webhooks()]
+        return {"adopted": adopted, "obstacles": obstacles, "notes": notes}
 
     def _read_definitions(self) -> None:
         """Damaged definitions are left out, because they can't run anyway."""
@@ -159,6 +162,20 @@ class Adoption:
             yield (
                 f"unfinished runs use what it would adopt: {some_of(runs)}. Wait for their end, or cancel them. "
                 "`dts schedule pause` keeps new ones from starting"
+            )
+
+    def _unsigned_webhooks(self) -> Iterator[str]:
+        names = {
+            name
+            for name, definition in self._definitions
+            if self._store.signs_webhooks and name.startswith(self._prefix)
+            for url in receiver_urls(definition.document())
+            if url.lower().startswith(("http", "secret:")) and not detect_format(url)[0]
+        }
+        if names:
+            yield (
+                f"the webhooks of {some_of(sorted(names))} will no longer be signed with DTS_NOTIFY_SECRET. If a "
+                "receiver checks that, put its URL and a signing key of its own into a secret: `dts docs notifications`"
             )
 
     def _wide_secrets(self) -> Iterator[str]:

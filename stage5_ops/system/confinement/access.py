@@ -24,4 +24,6 @@ class Rules(RunnerRules):
             projects = {grant.project for grant in rights.grants if grant.project}
             working, streams = ProjectWorkers(context.working, projects), ProjectStreams(context.streams, projects)
             context = replace(context, working=working, streams=streams)
-        return replace(context, service=ConfinedService(context.service, rights, project, token.name if token else ""))
+        own = rights.projects(Role.OPERATOR) or frozenset()
+        service = ConfinedService(context.service, rights, project, token.name if token else "")
+        return replace(context, service=service, project=project or (min(own) if len(own) == 1 else ""))

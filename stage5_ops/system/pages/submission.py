@@ -5,13 +5,14 @@ from collections.abc import Mapping
 from flask import Response, request
 
 from common.domain.errors import DtsError, Unavailable
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Answer
 from common.domain.workflows.mistakes import warnings_about
 from common.service.documents import task_document
 from common.service.operations import role_of
 from common.service.store_service import StoreService
 from stage4_api.api.problems import REFUSED, task_not_found
-from stage4_api.api.requests import parse_path
+from stage4_api.api.requests import chosen_project, parse_path
 from stage4_api.api.routes import retry_once
 from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
@@ -30,13 +31,14 @@ def form(visit: PageRequest) -> Response:
         task = visit.context.service.get(task_id)
         if task is None:
             raise task_not_found(task_id)
-        given = form_values(task_document(task)) | given
+        given = form_values(task_document(task)) | given | {"project": task.project}
     return _form(visit, given, f"console-{visit.context.ids.new()}", {})
 
 
 def submit(visit: PageRequest) -> Response:
     """Submit the task, or show the form again with the errors beside the fields."""
     given = {one.name: request.form[one.name] for one in FIELDS if request.form.get(one.name)}
+    visit.project = chosen_project(request.form) or visit.project
     request_id = request.form.get("requestId", "")
     submission, wrong = submission_of(given, request_id)
     if submission is None:
@@ -81,6 +83,7 @@ def _form(
         "submit.html",
         status,
         given=given,
+        project=given.get("project") or visit.project or DEFAULT_PROJECT,
         requestId=request_id,
         wrong=wrong,
         focus=next((one.name for one in FIELDS if one.name in wrong), "content"),

@@ -8,7 +8,15 @@ import pytest
 from redis import Redis
 
 from common.clock import SystemClock
-from common.domain.errors import InvalidJob, InvalidSchedule, InvalidTask, InvalidWorkflow, NeedsProject, Rejected
+from common.domain.errors import (
+    InvalidJob,
+    InvalidSchedule,
+    InvalidTask,
+    InvalidWorkflow,
+    NeedsAdmin,
+    NeedsProject,
+    Rejected,
+)
 from common.domain.ids import IdGenerator
 from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
@@ -19,10 +27,12 @@ from common.messaging.redis.list import RedisListQueue
 from dts_client.status import Submitted
 from stage1_mvp.agent.intake import Intake, decode, encode
 from stage5_ops.automation.jobs.flows.followers import Followers
+from stage5_ops.automation.jobs.flows.operations import LeftOutMachines
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.checks import problems_after
 from stage5_ops.automation.jobs.references.listing import references_of
 from tests.stage5.automation.jobs.flows.stepped import ANN, Flows, workflow
+from tests.stage5.console.conftest import BOOT
 from tests.stage5.projects import add_projects, member
 
 TASK: dict[str, Any] = {"task": {"content": "true"}}
@@ -121,6 +131,57 @@ def test_a_pushed_message_can_name_its_project(teams: Teams) -> None:
     dead = str(redis.lrange(keys.dead_letters(keys.tasks_queue), 0, -1))
     assert "there is no project nobody" in dead
     assert "prefix of another project" in dead
+
+
+def test_a_replayed_message_keeps_its_project(teams: Teams) -> None:
+    redis, keys, ids = teams.redis, teams.keys, IdGenerator(SystemClock())
+    queue = RedisListQueue(redis, keys, keys.tasks_queue, "leader", ids=ids, encode=encode, decode=decode)
+    intake = Intake(queue, teams.store, "s1", ids)
+    redis.lpush(keys.tasks_queue, json.dumps({"content": "true", "project": "ops"}))
+    intake.step()
+    add_projects(teams.store, "ops")
+    with pytest.raises(NeedsAdmin, match="whole server"):
+        teams.admin_of("ops").replay_letters(None, ANN)
+    assert teams.service.replay_letters(None, ANN)["done"] == 1
+    intake.step()
+    assert teams.projects() == {"ops"}
+
+
+@KINDS
+def test_a_backfill_runs_in_the_project_of_its_schedule(teams: Teams, kind: Any) -> None:
+    teams.billing.put_schedule("billing-close", Schedule.of(YEARLY | kind), ANN)
+    request = ("billing-close", "2020-01-01T00:00:00Z", "2021-01-01T00:00:00Z", ANN)
+    assert teams.shop.backfill_schedule(*request).answer is Answer.NOT_FOUND
+    assert teams.service.backfill_schedule(*request).answer is Answer.OK
+    assert teams.projects() == {"billing"}
+
+
+def test_a_late_machine_must_serve_the_project_of_the_run(teams: Teams) -> None:
+    teams.put_flow("billing-release", {"install": {"onEach": True}})
+    for name in ("billing1", "shop1"):
+        teams.backend.agent(name)
+        teams.redis.hset(teams.keys.agent_projects, name, '{"owner": "billing"}')
+        teams.redis.hset(teams.keys.agent(name), "joined", "1")
+        teams.backend.leases.release(name, BOOT)
+    run = teams.run("billing-release")
+    teams.finish_all()
+    for name in ("billing1", "shop1"):
+        teams.backend.agent(name)
+        teams.redis.hset(teams.keys.agent(name), "joined", "1")
+    teams.redis.hset(teams.keys.agent_projects, "shop1", '{"owner": "shop"}')
+    with pytest.raises(InvalidWorkflow, match="shop1"):
+        LeftOutMachines.on(teams.service).retry_on_machine(run, "shop1", ANN)
+    assert teams.shop.retry_on_machine(run, "shop1", ANN) is None
+    teams.billing.retry_on_machine(run, "billing1", ANN)
+    assert (teams.ready(), teams.projects()) == ([f"{run}.install.1"], {"billing"})
+
+
+@pytest.mark.parametrize(("chosen", "advice"), [("default", "x"), ("shop", "shop-x")])
+def test_a_name_outside_of_the_chosen_project_gets_advice_that_works(teams: Teams, chosen: str, advice: str) -> None:
+    person: Any = member(teams.service, chosen, default="operator", billing="operator", shop="operator")
+    with pytest.raises(NeedsProject, match=f"use '{advice}', or choose billing"):
+        person.put_job("billing-x", Job.of(TASK), ANN)
+    assert person.put_job(advice, Job.of(TASK), ANN).answer is Answer.OK
 
 
 def test_request_ids_count_within_a_project(teams: Teams) -> None:

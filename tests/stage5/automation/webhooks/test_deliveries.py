@@ -40,6 +40,7 @@ from tests.stage5.automation.webhooks.conftest import (
     runs,
 )
 from tests.stage5.history.archive.moving.world import STUB_LEAVES, World
+from tests.stage5.projects import add_projects
 
 BODY = json.dumps(PUSH).encode()
 WORKFLOW = {"params": BUILD["params"], "hook": HOOK, "workflow": {"tasks": {"make": {"content": "make"}}}}
@@ -249,3 +250,11 @@ def test_deliveries_are_counted_by_outcome(backend: Manager, make_api: MakeApi) 
         0,
     ]
     assert verbs == ["submit"]
+
+
+def test_a_hook_starts_its_run_in_the_project_of_its_job(api: ApiClient, backend: Manager) -> None:
+    add_projects(backend.store, "billing", "shop")
+    backend.put("billing-hook", SECRET, jobs=["*"])
+    put(api, "billing-build", BUILD | {"hook": HOOK | {"secret": "billing-hook"}})
+    push(api, job="billing-build")
+    assert [task["project"] for task in api("GET", "/api/v1/tasks").json["tasks"]] == ["billing"]

@@ -14,6 +14,7 @@ from dts_tools.cli.root import root
 from dts_tools.lab.until import until
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.hosting.server.members import new_members, settled
+from tests.stage5.projects import add_projects
 from tests.stage5.system.projects.conftest import Server
 
 
@@ -97,3 +98,29 @@ def test_nothing_is_stored_outside_of_the_chosen_project(server: Server) -> None
         billing.put_job("export", task={"content": "date"})
 
     assert billing.put_job("billing-export", task={"content": "date"})["project"] == "billing"
+
+
+def run_dts(server: Server, *words: str) -> str:
+    return CliRunner().invoke(root, words, env={"DTS_API_URL": server.url, "DTS_API_TOKEN": server.token}).output
+
+
+def test_the_secret_of_a_receiver_is_in_use(server: Server) -> None:
+    server.secret("billing-chat")
+    add_projects(server.store, "billing", notify={"url": "secret:billing-chat"})
+    assert "is the receiver of the project billing" in run_dts(server, "secret", "allow", "billing-chat", "--nothing")
+    assert "used by these projects: billing" in run_dts(server, "secret", "remove", "billing-chat")
+    assert "project billing can't be sent" in run_dts(server, "secret", "remove", "billing-chat", "--force")
+
+
+def test_a_bulk_retry_leads_to_the_reason_of_a_refusal(server: Server) -> None:
+    add_projects(server.store, "shop")
+    ids = [server.choosing("shop").submit("true").task_id for _ in range(2)]
+    server.service.cancel(ids, "test")
+    add_projects(server.store, "shop", maxWaiting=1)
+    assert "maxWaiting" in run_dts(server, "retry", *ids)
+    server.service.cancel(ids, "test")
+    server.admin.remove_project("shop")
+    assert "retry it alone" in run_dts(server, "retry", *ids)
+    results = server.admin._http.ask("POST", "/api/v1/tasks:retry", {"taskIds": ids})
+    assert "it has ended, but" in str(results)
+    assert "its project shop was removed" in run_dts(server, "retry", ids[0])

@@ -204,3 +204,12 @@ def test_only_an_empty_project_is_removed_and_its_successor_inherits_nothing(ser
     assert (successor.get(task), list(successor.tasks())) == (None, [])
     with pytest.raises(NotAllowed):
         lead.projects()
+
+
+@pytest.mark.parametrize("key", ["", "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"])
+def test_a_note_names_the_webhooks_that_lose_the_signature(server: Server, key: str) -> None:
+    receivers = {"billing-a": HOOK, "billing-chat": f"slack+{HOOK}", "dump": HOOK}
+    apply(server.admin, job("billing-b"), *(job(name, task=f"notify: '{url}'") for name, url in receivers.items()))
+    store = TaskStore(server.store.redis, server.store.keys, limits_of(Settings.load(notify_secret=key)))
+    notes = [note for note in Adoption(store, "billing").report()["notes"] if "DTS_NOTIFY_SECRET" in note]
+    assert [note.partition(" will")[0] for note in notes] == (["the webhooks of billing-a"] if key else [])
