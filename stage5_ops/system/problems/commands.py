@@ -144,7 +144,10 @@ def _ask(api: "Http") -> Any:
 
 def _details(problem: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell | str]]:
     from dts_tools.cli.views.times import ago
+    from stage5_ops.base.problems import split_id
 
+    if project := split_id(problem["problemId"])[0]:
+        yield "project", project
     yield "problem", Cell(problem["summary"], "yellow" if problem["silencedUntil"] else "bold red")
     yield "what to do", problem["advice"]
     if problem["since"]:

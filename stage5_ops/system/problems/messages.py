@@ -7,6 +7,7 @@ from typing import Any
 
 from common.domain.errors import CorruptTask, InvalidSchedule
 from common.domain.notify import Notify, secret_of
+from common.domain.phrases import phrase
 from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.timestamps import from_seconds, to_seconds_or_zero
 from common.store.tasks import TaskStore
@@ -161,6 +162,8 @@ def _part(problem: Problem, subjects: Sequence[Subject]) -> Problem:
 
 
 def _message(to: Recipient, problem: Problem, event: str, at: str, *, reminder: bool = False) -> Message:
+    if not to.url and problem.project not in ("", DEFAULT_PROJECT):
+        problem = replace(problem, summary=phrase("team.whose", "Project {}: {}", problem.project, problem.summary))
     body = problem_body(without_details(problem) if to.project else problem, event, at, reminder=reminder)
     body["data"] |= {"project": to.project} if to.project else {}
     fields = notification(to.url, body["data"]["problemId"], body, to.headers, to.default)

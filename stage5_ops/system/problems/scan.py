@@ -26,6 +26,7 @@ from stage5_ops.automation.notifications.delivery.sender import default_receiver
 from stage5_ops.base.failing_services import describe
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.problems import Problem, ProblemKind, ProblemList, split_id
+from stage5_ops.system.problems.grouping import MOST, MOST_WITHOUT_PROJECTS, grouped
 from stage5_ops.system.problems.messages import Message, ProblemMessages
 from stage5_ops.system.problems.store import Entry, ProblemStore, Scan
 
@@ -120,21 +121,28 @@ class ProblemScan(Service):
         return replace(scan, silences={**scan.silences, **ended})
 
     def _search(self, before: Scan, max_age: float) -> Sequence[Problem]:
+        if self._clock.monotonic() - self._found_at < max_age:
+            # A reader need not wait for a scan that is under way.
+            return self._found
         if not self._lock.acquire(timeout=HANGS_AFTER):
             return [self._failed(phrase("scan.hangs", "the check takes too long"))]
         try:
             if self._clock.monotonic() - self._found_at >= max_age:
                 began = thread_time()
-                self._found = self._found_or_failure([entry.problem for entry in before.entries if not entry.ended_at])
+                self._found = self._found_or_failure(before)
                 self._found_at = self._clock.monotonic()
                 self._costs = (self._costs[1], thread_time() - began)
             return self._found
         finally:
             self._lock.release()
 
-    def _found_or_failure(self, known: Sequence[Problem]) -> Sequence[Problem]:
+    def _found_or_failure(self, before: Scan) -> Sequence[Problem]:
         try:
-            return self._find(known)
+            found = self._find([entry.problem for entry in before.entries if not entry.ended_at])
+            if len(found) <= MOST:
+                return found
+            has_projects = len(read_projects(self._store.redis, self._store.keys)) > 1
+            return list(grouped(found, before, MOST if has_projects else MOST_WITHOUT_PROJECTS))
         except Exception as error:
             # Whatever the error is, people must learn that the list is incomplete.
             failed = [self._failed(describe(error))]

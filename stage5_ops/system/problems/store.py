@@ -4,6 +4,7 @@ import json
 import logging
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
+from functools import lru_cache
 from itertools import chain
 from typing import Any, Literal, Self
 
@@ -88,7 +89,7 @@ class Scan:
     def silenced_until(self, problem_id: str) -> str:
         """Return the end of a problem's silence; '' if it has none."""
         until = max(self.silences.get(name, "") for name in silencing_ids(problem_id))
-        return until if until > from_seconds(self.at) else ""
+        return until if until and until > from_seconds(self.at) else ""
 
     def listed(self) -> ProblemList:
         """Return the problems that have not ended, causes first."""
@@ -121,10 +122,7 @@ class ProblemStore:
         if "scan" not in fields:
             return empty
         try:
-            stored = json.loads(fields["scan"])
-            documents = with_phrases(stored["entries"], decode_phrases(stored["phrases"]))
-            entries = [Entry.of(entry) for entry in documents if entry["problem"]["kind"] in KINDS]
-            return replace(empty, at=float(stored["at"]), entries=entries, has_receiver=stored["hasReceiver"])
+            return replace(_decoded(fields["scan"]), version=empty.version, silences=silences)
         except (ValueError, KeyError, TypeError):
             log.warning("the stored list of problems is damaged, so open problems are reported again")
             return empty
@@ -154,6 +152,15 @@ class ProblemStore:
     def scan_requested(self) -> bool:
         with redis_errors():
             return bool(self._redis.exists(self._keys.wanted))
+
+
+@lru_cache(1)
+def _decoded(text: str) -> Scan:
+    """Decode a stored scan once, and not for each request that lists jobs or shows a page."""
+    stored = json.loads(text)
+    documents = with_phrases(stored["entries"], decode_phrases(stored["phrases"]))
+    entries = [Entry.of(entry) for entry in documents if entry["problem"]["kind"] in KINDS]
+    return Scan("", {}, float(stored["at"]), entries, stored["hasReceiver"])
 
 
 def silencing_ids(problem_id: str) -> list[str]:

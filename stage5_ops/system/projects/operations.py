@@ -8,11 +8,12 @@ from typing_extensions import TypedDict
 from common.domain.errors import InvalidProject, Rejected
 from common.domain.notify_headers import hide_headers, restore_headers
 from common.domain.notify_urls import hide_urls
+from common.domain.phrases import phrase
 from common.domain.responses import ChangeResult
 from common.domain.rights import Role
 from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.scope import in_scope
-from common.domain.status import Answer
+from common.domain.status import Answer, Status
 from common.domain.tracing import caller
 from common.service.audit import audit_entry
 from common.service.codecs import CHANGED
@@ -141,8 +142,18 @@ class StoreProjects(Operations):
             "notify": shown.get("notify"),
             "maxRunning": settings.max_running,
             "maxWaiting": project.max_waiting,
-            "warnings": receiver_warnings(self._store, project),
+            "warnings": [*receiver_warnings(self._store, project), *self._quota_warnings(project)],
         }
+
+    def _quota_warnings(self, project: StoredProject) -> list[str]:
+        most = project.max_waiting
+        if not most or self._store.counts([project.id])[Status.PENDING] < most:
+            return []
+        english = (
+            "its waiting tasks have reached the quota (maxWaiting: {}), so new runs are refused. "
+            "Cancel some, or ask an admin of the server to raise it"
+        )
+        return [phrase("team.at-quota", english, most)]
 
 
 OPERATIONS = [StoreProjects]

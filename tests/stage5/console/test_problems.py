@@ -21,6 +21,7 @@ from stage5_ops.system.problems.metrics import ProblemMetrics
 from stage5_ops.system.problems.scan import ProblemScan
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 from tests.stage5.console.test_alarms import banner
+from tests.stage5.projects import add_projects
 
 
 @pytest.fixture(autouse=True)
@@ -179,3 +180,14 @@ def test_a_machine_with_a_problem_is_not_green(backend: ConsoleBackend, browser:
     well, full = browser.get("/agents").text.split("<tr data-key")[1:]
     assert ("badge a-live" in well, "badge a-live" in full, "Its disk is full." in full) == (True, False, True)
     assert "badge a-live" not in browser.get("/agents/web2").text
+
+
+@pytest.mark.parametrize("path", ["/tasks", "/problems"])
+@pytest.mark.parametrize("project", ["hr", "default"])
+def test_a_problem_names_its_project_only_if_there_are_several(
+    backend: ConsoleBackend, browser: Browser, path: str, project: str
+) -> None:
+    if project == "hr":
+        add_projects(backend.store, project)
+    finds(backend, Problem(ProblemKind.NO_AGENT_FITS, "a=b", "No agent is running.", "", project=project))
+    assert (f"Project {project}: No agent is running." in browser.get(path).text) == (project == "hr")

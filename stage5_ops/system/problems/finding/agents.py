@@ -13,7 +13,7 @@ from stage5_ops.agents.presence.store import STALLED
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.finding.fleet import LOSES_LEASE, QUARANTINED, Agent, Fleet, FleetReader, State
-from stage5_ops.system.problems.finding.survey import API_DOWN, Survey, listed, minute, sentences
+from stage5_ops.system.problems.finding.survey import API_DOWN, Survey, in_project, listed, minute, sentences
 from stage5_ops.system.problems.finding.waiting import Waiting, WaitingReader, cancel_command, holding_up
 
 AT_FAULT = {State.LOST: Kind.AGENT_LOST, State.UNREADY: Kind.AGENT_UNREADY}
@@ -86,7 +86,8 @@ class AgentCheck:
         elif other := nearest_of(self.fleet.with_labels(labels)):
             _, why = rejection_reason(oldest.task, other.abilities)
             summary = phrase("found.unfit", "No agent fits ({}: {}).", other.name, why)
-            advice = phrase("found.unfit-do", "Change that agent, or add one that fits: `dts agent token`.")
+            command = in_project("dts agent token", oldest.task.project)
+            advice = phrase("found.unfit-do", "Change that agent, or add one that fits: `{}`.", command)
         else:
             pairs = [f"{label}={value}" for label, value in labels]
             if pairs:
@@ -132,7 +133,11 @@ def _api_down(survey: Survey, agents: Sequence[str], by_agent: Mapping[str, Sequ
 def _add_agent(waiting: Waiting) -> str:
     labels = [f"{label}={value}" for label, value in waiting.requirements[1] if label != AGENT_LABEL]
     command = "dts agent token" + "".join(f" --label {shlex.quote(label)}" for label in labels)
-    add = phrase("found.add-agent", "Add such a machine; `{}` prints the command for it.", command)
+    add = phrase(
+        "found.add-agent",
+        "Add such a machine; `{}` prints the command for it.",
+        in_project(command, waiting.task.project),
+    )
     text = "If the label is mistyped, correct it in the job or schedule instead, and give up the runs that wait."
     return sentences(add, phrase("found.mistyped", text)) if labels else add
 

@@ -13,7 +13,7 @@ from stage5_ops.automation.notifications.operations import redact_url
 from stage5_ops.automation.notifications.streaks import TEST
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.problems.finding.store import Delivery, SurveyStore
-from stage5_ops.system.problems.finding.survey import DAY, Survey
+from stage5_ops.system.problems.finding.survey import DAY, Survey, in_project
 
 NEWEST = 500
 """How many notifications a round looks at, beside those that wait."""
@@ -60,7 +60,8 @@ class NotificationCheck:
             if created > max(receiver.accepted_at, receiver.explained_at):
                 summary = phrase("found.notify", "Notifications to {} are not delivered: {}.", receiver.name, error)
                 text = "Repair the receiver, then run `{}`. For an old address, this ends a day after the last try."
-                advice = phrase("found.notify-do", text, "dts notify test URL" if url else "dts notify test")
+                command = in_project("dts notify test URL" if url else "dts notify test", project)
+                advice = phrase("found.notify-do", text, command)
                 yield Problem(ProblemKind.NOTIFICATIONS_FAILING, receiver.name, summary, advice, page="/notifications")
 
     def _read(self) -> None:

@@ -6,7 +6,7 @@ from common.domain.phrases import phrase
 from common.domain.stage5.projects import DEFAULT_PROJECT
 from stage5_ops.base.problems import AGENT_KINDS, Problem
 from stage5_ops.base.problems import ProblemKind as Kind
-from stage5_ops.system.problems.finding.survey import Survey
+from stage5_ops.system.problems.finding.survey import Survey, in_project
 
 _OF_WORK = frozenset({
     *AGENT_KINDS, Kind.QUEUE_STALLED, Kind.SCHEDULE_BROKEN, Kind.SCHEDULE_STUCK, Kind.FOLLOWER_STUCK, Kind.RUN_LATE,
@@ -49,8 +49,9 @@ def for_project(survey: Survey, problem: Problem) -> Problem | None:
             return None
         # A machine that is full of the project's own tasks has the page of such a task.
         if problem.kind is not Kind.AGENT_FULL or not problem.page:
-            text = "The machine is lent by the project {}. Ask its admin, or add your own machine: `dts agent token`."
-            advice, problem = phrase("team.lent-do", text, machine.owner), replace(problem, page="/agents")
+            text = "The machine is lent by the project {}. Ask its admin, or add your own machine: `{}`."
+            advice = phrase("team.lent-do", text, machine.owner, in_project("dts agent token", survey.project))
+            problem = replace(problem, page="/agents")
     elif survey.project != DEFAULT_PROJECT:
         advice = _ADVICE.get(problem.id, advice)
         if problem.kind is Kind.SERVICE_FAILING:

@@ -75,10 +75,7 @@ class ScheduleCheck:
         run, limit = RunRef.parse(suspect.run), suspect.waits_for.partition("limit:")[2]
         if suspect.at_limit:
             # A reported problem stays while new runs replace ended ones, so that it is not sent again for each.
-            fills_agent = any(
-                found.kind is Kind.AGENT_FULL and found.page == run.page for found in survey.found.values()
-            )
-            if (suspect.at_limit != "now" or fills_agent) and not reported:
+            if (suspect.at_limit != "now" or run.page in survey.pages_of_holders) and not reported:
                 return
             summary, advice = _at_own_limit(suspect, run)
         elif limit and (holders := stalled(limit)) and all(held.run != run for held in holders.tasks):

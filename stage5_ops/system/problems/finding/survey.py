@@ -88,6 +88,11 @@ class Survey:
         return next((found for found in self.found.values() if found.kind in kinds and found.id != API_DOWN), None)
 
     @cached_property
+    def pages_of_holders(self) -> set[str]:
+        """The pages of the runs that fill an agent. Only for the checks after that of stalls."""
+        return {found.page for found in self.found.values() if found.kind is ProblemKind.AGENT_FULL}
+
+    @cached_property
     def local_agents(self) -> frozenset[str]:
         """The names of the servers' own agents."""
         identities = Identities(self.store.redis, self.store.keys).all()
@@ -123,6 +128,11 @@ def listed(names: Sequence[str]) -> str:
 def sentences(first: str, second: str) -> str:
     """Join two sentences, and keep their ids."""
     return phrase("found.sentences", "{} {}", first, second)
+
+
+def in_project(command: str, project: str) -> str:
+    """Return a command so that it also works for people who have several projects."""
+    return command if project == DEFAULT_PROJECT else f"{command} --project {project}"
 
 
 def minute(stamp: str) -> str:

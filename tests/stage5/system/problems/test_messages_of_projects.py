@@ -9,7 +9,7 @@ from common.domain.timestamps import from_seconds
 from stage5_ops.automation.notifications.operations import StoreNotifications
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.runs import RunRef
-from stage5_ops.system.problems.store import ProblemStore
+from stage5_ops.system.problems.store import ProblemStore, stuck_ids
 from tests.stage5.projects import add_projects, member
 from tests.stage5.system.problems import test_messages
 from tests.stage5.system.problems.test_messages import DISK, LOST, System
@@ -67,3 +67,64 @@ def test_the_silences_of_a_removed_project_end(system: System) -> None:
         store.silence(name, 3600, "test")
     system.scans(30)
     assert set(store.read().silences) == {"no-leader", "billing/run-late"}
+
+
+def unfit(count: int, first: int = 0, project: str = "billing") -> list[Problem]:
+    subjects = (f"host={number}" for number in range(first, first + count))
+    return [Problem(ProblemKind.NO_AGENT_FITS, subject, "No agent.", "", project=project) for subject in subjects]
+
+
+@pytest.mark.usefixtures("chat")
+def test_a_flood_of_problems_is_one_message_although_each_scan_sees_others(system: System) -> None:
+    system.has(*unfit(1))
+    others = [*unfit(1), *unfit(1, project="shop"), replace(LOST, project="billing")]
+    for scan in range(1, 13):
+        system.has(*unfit(30, 100 * scan), *others, lasting=30)
+    expected = sorted(["billing/no-agent-fits:+more", *(problem.id for problem in others)])
+    assert sorted(system.shown()) == sorted(sent["about"] for sent in system.sent()) == expected
+    system.has(*others)
+    assert [(sent["event"], sent["about"]) for sent in system.sent()[4:]] == [("system.resolved", expected[1])]
+
+
+def test_a_grouped_problem_still_reaches_the_receiver_of_its_job(system: System, chat: str) -> None:
+    system.life.submit("own", project="billing", notify=f"{chat}&own")
+    *flood, last = unfit(60)
+    system.has(*flood, replace(last, runs=[RunRef("task", "own")], jobs=["billing-a"]))
+    assert system.told() == [("problem", chat), ("problem", f"{chat}&own")]
+    assert list(stuck_ids(system.store, "jobs")) == ["billing-a"]
+
+
+@pytest.mark.usefixtures("chat")
+def test_silenced_problems_are_not_sent_as_a_group(system: System) -> None:
+    for problem in unfit(30):
+        ProblemStore(system.store).silence(problem.id, 3600, "test")
+    system.has(*unfit(30))
+    assert system.told() == []
+
+
+@pytest.mark.parametrize(("count", "shown"), [(200, 200), (201, 1)])
+def test_a_server_without_projects_lists_more_problems(system: System, count: int, shown: int) -> None:
+    system.found = unfit(count, project="default")
+    assert len(system.shown()) == shown
+
+
+def test_readers_share_a_decoded_scan_and_do_not_wait_for_the_next(system: System) -> None:
+    shown: list[list[str]] = []
+
+    def find(known: object) -> list[Problem]:
+        if known:
+            shown.append(system.shown())
+        return [DISK]
+
+    manager = system.manager("manager-2", find)
+    manager.scan()
+    manager.scan()
+    assert shown == [[DISK.id]]
+    assert ProblemStore(system.store).read().entries is ProblemStore(system.store).read().entries
+
+
+@pytest.mark.usefixtures("chat")
+def test_the_servers_receiver_learns_whose_problem_it_gets(system: System) -> None:
+    system.has(*(replace(LOST, project=project) for project in ("billing", "shop", "default")))
+    summaries = [json.loads(sent["body"])["data"]["summary"] for sent in system.sent()]
+    assert summaries == [LOST.summary, f"Project shop: {LOST.summary}", LOST.summary]

@@ -12,7 +12,7 @@ from stage5_ops.access.secrets.store import Record, SecretStore
 from stage5_ops.automation.notifications.delivery.sender import default_receivers
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.problems.finding.definitions.outlines import Outline, SecretUse
-from stage5_ops.system.problems.finding.survey import Survey, listed, sentences
+from stage5_ops.system.problems.finding.survey import Survey, in_project, listed, sentences
 from stage5_ops.system.problems.finding.waiting import MOST_RUNS
 
 
@@ -79,10 +79,9 @@ def unusable_receivers(survey: Survey) -> Iterator[Problem]:
             summary, command = phrase("team.secret", text, name, survey.project), f"dts secret allow {name} --any-agent"
         else:
             continue
-        text = "As an admin, run `{}`, then `dts notify test`. The secret's value is the URL of the receiver."
-        yield Problem(
-            ProblemKind.SECRET_UNUSABLE, name, summary, phrase("team.secret-do", text, command), page="/secrets"
-        )
+        text = "As an admin, run `{}`, then `{}`. The secret's value is the URL of the receiver."
+        advice = phrase("team.secret-do", text, command, in_project("dts notify test", survey.project))
+        yield Problem(ProblemKind.SECRET_UNUSABLE, name, summary, advice, page="/secrets")
 
 
 def _users(survey: Survey, outlines: Sequence[Outline]) -> Iterator[_User]:

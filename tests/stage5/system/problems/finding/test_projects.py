@@ -20,6 +20,7 @@ from stage5_ops.system.problems.finding import late, waiting
 from stage5_ops.system.problems.finding.holders import slot_holders
 from stage5_ops.system.problems.operations import StoreProblems
 from stage5_ops.system.problems.store import ProblemStore
+from stage5_ops.system.projects.operations import StoreProjects
 from tests.stage2.conftest import EPOCH
 from tests.stage5.projects import add_projects, member
 from tests.stage5.system.problems.finding.conftest import Watched
@@ -57,6 +58,8 @@ def test_a_foreign_machine_neither_fits_nor_is_named(system: Watched) -> None:
     problems = found(system)
     assert set(problems) == {"no-agent-fits:has=tape", "shop/no-agent-fits:has=tape"}
     assert "nas" not in str(problems)
+    assert "`dts agent token --label has=tape --project shop`" in problems["shop/no-agent-fits:has=tape"].advice
+    assert "--project" not in problems["no-agent-fits:has=tape"].advice
 
 
 def test_a_lost_machine_is_a_guests_problem_only_while_its_work_waits(system: Watched) -> None:
@@ -164,3 +167,10 @@ def test_a_team_is_not_told_to_read_the_servers_log(system: Watched) -> None:
     assert not found(system)
     system.ahead = 400
     assert system.only("billing/queue-stalled").advice.endswith("ask an admin of the server.")
+
+
+def test_a_project_warns_while_it_is_at_max_waiting(system: Watched) -> None:
+    add_projects(system.store, "billing", "shop", maxWaiting=2)
+    submit(system, "billing-a", "shop-a", "shop-b")
+    projects = StoreProjects(system.store).projects()
+    assert [project["projectId"] for project in projects if "maxWaiting: 2" in str(project["warnings"])] == ["shop"]
