@@ -22,6 +22,7 @@ from stage5_ops.access.tokens.operations import issue as issue_token
 from stage5_ops.agents.enrollment.models import NewJoinToken
 from stage5_ops.agents.enrollment.operations import issue
 from stage5_ops.agents.enrollment.token_format import JoinToken
+from stage5_ops.agents.gateway.endpoints import Endpoints
 from stage5_ops.agents.ownership.store import Machines
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.base.agent_api.protocol import credential_hash
@@ -56,6 +57,8 @@ class Teams(System):
         finder = ProblemFinder(self.store, self.settings, lambda: cluster)
         scan = ProblemScan(self.store, finder.find, self.settings, CLOCK, "manager-1")
         self.service = StoreService(self.store, self.ids, groups=[partial(StoreProblems, current=scan.current)])
+        # The leases must outlast a slow test.
+        self.endpoints = Endpoints(self.service, 3600)
         add_projects(self.store, "billing", "lender", *{theirs} - {"default"})
         self.theirs, self.secrets = theirs, dict[str, str]()
         self.token("root", "admin")
