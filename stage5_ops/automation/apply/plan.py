@@ -110,14 +110,20 @@ def make_plan(
     return plan
 
 
-def _in_projects_of_files(plan: Plan, gone: list[Stored], wanted: Collection[Key]) -> list[Stored]:
+def _in_projects_of_files(plan: Plan, gone: list[Stored], wanted: Mapping[Key, Definition]) -> list[Stored]:
     """Leave out the objects of the projects that the files don't mention. Their teams have probably taken the files."""
-    known = {name.partition("-")[0] for kind, name in wanted if "-" in name or kind == "project"} | {""}
+    known = {name.partition("-")[0] for _, name in wanted if "-" in name} | {""}
+    # A project with settings does not count, because its quotas stay behind when its team takes the files.
+    known |= {
+        name
+        for (kind, name), file in wanted.items()
+        if kind == "project" and file.model and file.model.model_fields_set <= {"project_id"}
+    }
     for project in sorted({old.get("project", "") for old in gone} - known):
         names = some_of([f"{old['kind']} {old['id']}" for old in gone if old.get("project") == project])
         plan.warnings.append(
-            f"the files have nothing of the project {project}, so --prune keeps {names}. Its team can apply its own "
-            f"files with --take-over. To prune there too, add a file with `projectId: {project}`"
+            f"the files have no definition of the project {project}, so --prune keeps {names}. Its team can apply "
+            f"its own files with --take-over. To prune there too, apply a file with only `projectId: {project}`"
         )
     return [old for old in gone if old.get("project", "") in known]
 

@@ -40,6 +40,8 @@ def test_the_servers_admin_prunes_only_in_projects_that_the_files_mention(teams:
 
     assert done(result) == ["create job shop-b", "delete job dump", "delete job shop-a"]
     assert "so --prune keeps job billing-a" in result["warnings"][0]
+    with_quota = apply(teams.admin, job("shop-b"), "projectId: billing\nmaxRunning: 3", prune=True)
+    assert done(with_quota) == ["change project billing"]
     assert done(apply(teams.admin, job("shop-b"), "projectId: billing", prune=True)) == ["delete job billing-a"]
     assert len(teams.admin.projects()) == 3
 
