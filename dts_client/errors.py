@@ -23,6 +23,8 @@ class DtsError(Exception):
     may_have_happened = False
     api_code = ""
     """The `code` of the API's answer, like FORBIDDEN; empty if the error has another source."""
+    advised = False
+    """Internal. Whether the API has marked the text as one that says what to do."""
 
 
 class Rejected(DtsError):

@@ -241,6 +241,7 @@ def _read(answer: Response, base: str) -> Document:
         ours = isinstance(document, dict) and ("code" in document or "detail" in document)
         error = _refusal(status, document) if ours else _foreign(status, headers, base)
         error.api_code = str(document.get("code", "")) if ours else ""
+        error.advised = ours and document.get("advised") is True
         if isinstance(error, Unavailable) and (rest := _retry_after(headers)) is not None:
             error.rest = rest  # type: ignore[attr-defined]  # read by `rest_of`
         raise error

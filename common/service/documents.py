@@ -16,11 +16,12 @@ from common.domain.errors import Unanswered
 from common.domain.formatting import json_object
 from common.domain.notify_headers import hide_headers
 from common.domain.overview import Agent
-from common.domain.phrases import phrase, values_of, with_phrases
+from common.domain.phrases import id_of, phrase, values_of, with_phrases
 from common.domain.result import Reason, Result
 from common.domain.stage5.approval import approval_decision, expired_text
 from common.domain.stage5.job_run import JobRun, MayBeRun
 from common.domain.stage5.projects import DEFAULT_PROJECT, no_machine
+from common.domain.stage5.scope import in_scope
 from common.domain.stage5.trust import REFUSE, RUN, TRUSTED, UNTRUSTED, callers_trust
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
@@ -246,7 +247,18 @@ class PlacementCheck:
             agents = [
                 one for one in self._agents if project in ("", one.get("project", project), *one.get("guests", ()))
             ]
-        return no_machine(project) if of_team and not agents else placement_warning(task, agents)
+            listed = self._agents
+        warning = no_machine(project) if of_team and not agents else placement_warning(task, agents)
+        if id_of(warning) == "warning.labels" and any(
+            agent not in agents
+            and in_scope(agent["project"])
+            and agent["labels"] is not None
+            and _has_labels(task, agent)
+            for agent in listed
+        ):
+            english = "{}; only the machines of the project {} count, and those that it has borrowed"
+            return phrase("project.own-machines", english, warning, project)
+        return warning
 
 
 def placement_warning(task: TaskSpec, agents: Agents) -> str:

@@ -105,7 +105,8 @@ def report_error(error: BaseException) -> ExitCode:
         return ExitCode.UNREACHABLE
     for kind, (code, advice) in _OUTCOMES.items():
         if isinstance(error, kind) or (kind is QueueFull and getattr(error, "api_code", "") == "QUEUE_FULL"):
-            print_error(text, _ADVICE_AFTER.get(getattr(error, "api_code", ""), advice))
+            usual = _ADVICE_AFTER.get(getattr(error, "api_code", ""), advice)
+            print_error(text, "" if getattr(error, "advised", False) else usual)
             return code
     click.echo(_without_secrets("".join(traceback.format_exception(error))), err=True, nl=False)
     print_error("this is a bug in dts", "Please report it with the lines above.")

@@ -19,7 +19,7 @@ from common.domain.errors import (
     Unanswered,
     Unavailable,
 )
-from common.domain.phrases import phrase
+from common.domain.phrases import id_of, phrase
 from common.domain.status import Answer
 from dts_client.bundle_format import InvalidBundle
 
@@ -201,6 +201,9 @@ def document(problem: Problem, request_id: str) -> dict[str, Any]:
     kind = problem.kind
     known = {"type": kind.type, "title": kind.title, "status": kind.status, "code": kind.code}
     instance = {"instance": f"urn:dts:request:{request_id}"} if request_id else {}
+    if kind is FORBIDDEN and id_of(problem.detail).startswith(("project.", "manage.")):
+        # The refusals of projects say what to do, so that clients need not add advice.
+        known["advised"] = True
     return known | {"detail": _brief(problem.detail, 2000)} | instance | problem.more
 
 

@@ -35,7 +35,9 @@ def foreign_name(name: str, project: str, role: Role, rights: Rights) -> NeedsAd
         return NeedsAdmin(phrase("project.prefix", english, repr(name)))
     english = "a name says whose it is, so yours must begin with {}; use {} instead of {}"
     prefixes = ", ".join(f"{project}-" for project in own)
-    return NeedsAdmin(phrase("project.name", english, prefixes, repr(f"{own[0]}-{name}"), repr(name)))
+    first, dash, rest = name.partition("-")
+    better = f"{first.lower()}-{rest}" if dash and first.lower() in own else f"{own[0]}-{name}"
+    return NeedsAdmin(phrase("project.name", english, prefixes, repr(better), repr(name)))
 
 
 def not_chosen(name: str, project: str, chosen: str) -> NeedsProject:
@@ -57,4 +59,8 @@ def foreign_job(job_id: str, project: str) -> str:
         "there is no job {} in the project {}. Steps, schedules and `after` stay within their project; "
         "to start another team's job, ask that team for a runner's token or a hook"
     )
-    return phrase("project.foreign-job", english, repr(job_id), project)
+    why = phrase("project.foreign-job", english, repr(job_id), project)
+    if project == DEFAULT_PROJECT:
+        return why
+    english = "{}. If you mean a job of your own, write its whole name: {}"
+    return phrase("project.prefixed-job", english, why, repr(f"{project}-{job_id}"))

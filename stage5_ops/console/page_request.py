@@ -10,6 +10,7 @@ from jinja2 import Environment
 
 from common.domain.errors import DtsError
 from common.domain.rights import EVERYWHERE, Grant, Rights
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.process.settings import Settings
 from common.process.tokens import Role, Token
 from common.service.tasks import TaskService
@@ -105,6 +106,16 @@ class PageRequest:
     def several(self) -> bool:
         """Whether the user has several projects. Only then do pages mention them."""
         return len(self.projects) > 1
+
+    @property
+    def prefix(self) -> str:
+        """How the examples of names in forms begin."""
+        own = (
+            [self.project]
+            if self.project and self.may(Role.OPERATOR, self.project)
+            else self.rights.projects(Role.OPERATOR)
+        )
+        return f"{min(own)}-" if own and DEFAULT_PROJECT not in own else ""
 
     @cached_property
     def _subject(self) -> str:

@@ -1,10 +1,11 @@
 """Projects let several teams share one server (docs/projects.md). These are their types. Internal."""
 
 import re
-from collections.abc import Container
+from collections.abc import Collection, Container
 from dataclasses import dataclass
 from typing import NotRequired, TypedDict
 
+from common.domain.errors import NeedsProject
 from common.domain.phrases import phrase
 from common.domain.task_limits import PROJECT_ID_PATTERN
 
@@ -58,6 +59,14 @@ def project_of_name(name: str, projects: Container[str]) -> str:
     """Return which of these projects owns the job, schedule, secret or calendar with this name."""
     prefix, dash, _ = name.partition("-")
     return prefix if dash and prefix in projects else DEFAULT_PROJECT
+
+
+def only_project(projects: Collection[str]) -> str:
+    """Return the only one of a caller's projects. Raises NeedsProject if there are several."""
+    if len(projects) != 1:
+        english = "you have several projects ({}); choose one with --project, or with the parameter `project`"
+        raise NeedsProject(phrase("project.choose", english, ", ".join(sorted(projects))))
+    return min(projects)
 
 
 def no_machine(project: str) -> str:

@@ -1,9 +1,7 @@
 """What an operation with `project=From.SCOPE` asks about the current call. Internal."""
 
-from common.domain.errors import NeedsProject
-from common.domain.phrases import phrase
 from common.domain.rights import Role
-from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.stage5.projects import DEFAULT_PROJECT, only_project
 from common.domain.tracing import caller
 
 
@@ -23,10 +21,7 @@ def callers_project() -> str:
     projects = scope()
     if projects is None or DEFAULT_PROJECT in projects:
         return DEFAULT_PROJECT
-    if len(projects) != 1:
-        english = "you have several projects ({}); choose one with --project, or with the parameter `project`"
-        raise NeedsProject(phrase("project.choose", english, ", ".join(sorted(projects))))
-    return min(projects)
+    return only_project(projects)
 
 
 def is_admin_of(project: str) -> bool:

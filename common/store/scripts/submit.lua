@@ -17,10 +17,11 @@ local function existing(task, request, digest, id, request_id, from, to)
     local known = redis.call('GET', request)
     if known then
       local known_id, known_digest = string.match(known, '^(%S+) (%S+)$')
-      if stage5.is_foreign(space .. 'task:' .. known_id, from, to) then
+      if not stage5.is_foreign(space .. 'task:' .. known_id, from, to) then
+        return { known_digest == digest and 'SAME' or 'CONFLICT', known_id }
+      elseif not stage5.free_request(space .. 'task:' .. known_id, request) then
         return { 'CONFLICT', id }
       end
-      return { known_digest == digest and 'SAME' or 'CONFLICT', known_id }
     end
   end
   if redis.call('EXISTS', task) == 1 then

@@ -2,6 +2,8 @@
 
 import re
 from collections.abc import Sequence
+from contextlib import nullcontext
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -22,6 +24,7 @@ from dts_tools.cli.commands.schedule_storing import (
     warn_of_machines,
 )
 from dts_tools.cli.commands.schedule_users import for_agents, note_users, put_lines, user_of
+from dts_tools.cli.context_keys import PROJECT
 from dts_tools.cli.options import json_option, tasks_option
 from dts_tools.output.console import print_json, print_note
 from dts_tools.output.exit_codes import ExitCode
@@ -98,6 +101,8 @@ def import_crontab(
     \b
     Exit codes: 0 all lines converted · 2 some were not, or there is none; standard error says why · 5 no server
     """
+    from common.domain.stage5.projects import DEFAULT_PROJECT
+    from dts_tools.cli.commands.schedule_projects import ProjectLines, writable_projects
     from dts_tools.cli.connection import open_connection
     from dts_tools.cli.problem_notes import warn_without_receiver
     from dts_tools.crontab.passwords import Passwords
@@ -108,30 +113,25 @@ def import_crontab(
     options = _options(given)
     zone = given["timezone"] or _local_zone()
     entries = _entries(crontab, zone, system=given["system"])
-    passwords = Passwords(entries, options.source or options.prefix, given["secrets"])
-    entries = with_secrets(entries, passwords, given["secrets"])
     warn_of_days(entry.schedule for entry in entries if entry.schedule)
-    if dry_run:
-        stored = stored_or_none(ctx, redis_url)
-        if stored is not None:
-            with open_connection(ctx, redis_url) as place:
-                options = for_agents(options, place.tasks.agents())
-        plan = plan_import(entries, stored or [], options)
+    stored = stored_or_none(ctx, redis_url) if dry_run else []
+    with nullcontext() if stored is None else open_connection(ctx, redis_url) as place:
+        stored, projects = stored or [], [ctx.meta.get(PROJECT) or DEFAULT_PROJECT]
+        if place:
+            stored = stored if dry_run else all_schedules(place.tasks)
+            options = for_agents(options, place.tasks.agents(), storing=not dry_run)
+            projects = writable_projects(place, stored)
+        lines = ProjectLines(entries, options.prefix, projects).named()
+        passwords = Passwords(entries, lines.secret_prefix(options.source), given["secrets"])
+        entries = with_secrets(lines.entries, passwords, given["secrets"])
+        plan = plan_import(entries, lines.own(stored), replace(options, prefix=lines.prefix))
         _note_lines(entries, plan)
-        _preview(
-            printable(plan, passwords, given["secrets"]),
-            as_json=as_json,
-            as_jobs=given["jobs"],
-            compared=stored is not None,
-        )
-    else:
-        with open_connection(ctx, redis_url) as place:
-            stored = all_schedules(place.tasks)
-            options = for_agents(options, place.tasks.agents(), storing=True)
-            plan = plan_import(entries, stored, options)
-            _note_lines(entries, plan)
+        if place and not dry_run:
             _apply(place.tasks, plan, {one["scheduleId"]: one for one in stored}, as_json=as_json)
             warn_without_receiver(place)
+        else:
+            shown = printable(plan, passwords, given["secrets"])
+            _preview(shown, as_json=as_json, as_jobs=given["jobs"], compared=place is not None)
     _note_leftovers(plan, options)
     _note_limit(plan, options)
     note_users(entries, plan)

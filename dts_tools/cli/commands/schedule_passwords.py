@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from dts_tools.cli.context_keys import PROJECT
 from dts_tools.output.console import on_terminal, print_note
 
 if TYPE_CHECKING:
@@ -73,6 +74,7 @@ def _command(ctx: click.Context) -> list[str]:
     words = ["dts", "schedule", "import", SAVED if name == "<stdin>" else name]
     for option in ("timezone", "prefix", "source"):
         words += [f"--{option}", given[option]] if given[option] else []
+    words += ["--project", ctx.meta[PROJECT]] if ctx.meta.get(PROJECT) else []
     for key, value in dict(given["labels"]).items():
         words += ["--label", f"{key}={value}"]
     words += {True: ["--system"], False: ["--user"]}.get(given["system"], [])

@@ -8,6 +8,7 @@ import flask
 from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.errors import Rejected
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.syntax.json_reader import load_json
 from common.domain.syntax.values import BadSyntax, DuplicateKey
 from stage4_api.api.operation_routes import route_for
@@ -58,8 +59,8 @@ def put_secret(context: Context, request: Request) -> Reply:
         stored = StoreSecrets.on(context.service).put_secret(name, request.body, request.by)
     if stored is None:
         raise Problem(NOT_FOUND, f"there is no secret {name!r}; a new one needs a value")
-    access = current_api().access
-    warning = {} if access.open else exposure_warning(context.service, access.configured_grants().values())
+    access, own = current_api().access, [stored.get("project") or DEFAULT_PROJECT]
+    warning = {} if access.open else exposure_warning(context.service, access.configured_grants().values(), own)
     return Reply({**stored, **warning}, 201 if stored["created"] else 200)
 
 

@@ -5,6 +5,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from common.domain.errors import NeedsAdmin, NeedsProject, Rejected
+from common.domain.rights import Role
 from common.domain.stage5.projects import PROJECT_ID
 from common.process.tokens import NAME, jobs_of_role
 from stage4_api.api.operation_routes import plain_route, route_for
@@ -101,6 +102,8 @@ def create_token(context: Context, request: Request) -> Reply:
         jobs = jobs_of_role(wanted.role, wanted.jobs or ())
     except ValueError as error:
         raise Problem(INVALID_BODY, f"jobs: {error}") from None
+    # The token gets the only project of its admin anyway. Naming it keeps the warning to that project.
+    own = sorted(request.rights.projects(Role.ADMIN) or ()) if request.rights else []
     try:
         created = issue(
             context.service,
@@ -109,7 +112,7 @@ def create_token(context: Context, request: Request) -> Reply:
             wanted.days,
             request.by,
             jobs=jobs,
-            projects=wanted.projects or (),
+            projects=wanted.projects or (own if len(own) == 1 else ()),
         )
     except (NeedsAdmin, NeedsProject):
         raise

@@ -1,15 +1,17 @@
 """Joined agents in the console: add a machine, change its labels, and revoke join tokens and agents."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 from flask import Response, request
 from pydantic import ValidationError
 
+from common.domain.errors import Rejected
 from common.domain.phrases import phrase
 from common.domain.status import Answer
 from common.service.operations import retry_once, role_of
 from stage4_api.api.problems import LABELS_REFUSED, NOT_FOUND, Problem
-from stage4_api.api.requests import parse_path
+from stage4_api.api.requests import chosen_project, parse_path
 from stage5_ops.agents.enrollment.join_command import choose_url, join_command, url_problem
 from stage5_ops.agents.enrollment.models import MAX_USES, LabelChange, NewJoinToken
 from stage5_ops.agents.enrollment.operations import Enrollment, LabelsRefused, TooManyTokens, issue, relabel
@@ -30,13 +32,16 @@ def show_form(visit: PageRequest) -> Response:
 def create_token(visit: PageRequest) -> Response:
     """Show the join command. Its secret is only in this response: never in a redirect, a cookie or a cache."""
     form = {field: request.form.get(field, "").strip() for field in _EMPTY}
+    form["project"] = chosen_project(request.form) or visit.project
     asked = _read(form)
     if isinstance(asked, str):
         return _page(visit, 422, form, f"join.bad.{asked}")
     try:
-        created = issue(visit.context.service, asked, visit.by)
+        created = issue(replace(visit, project=form["project"]).context.service, asked, visit.by)
     except TooManyTokens:
         return _page(visit, 409, form, "join.full")
+    except Rejected as error:
+        return _page(visit, 422, form | {"refusal": str(error)}, "")
     url = choose_url(origin(), created["url"] or "")
     command = join_command(url, created["token"], created["reuse"])
     return visit.page("join-command.html", 201, live=False, created=created, command=command, problem=url_problem(url))

@@ -10,7 +10,7 @@ import click
 
 from dts_client.errors import Rejected, Unanswered
 from dts_tools.cli.errors import Unreachable
-from dts_tools.cli.options import json_option
+from dts_tools.cli.options import api_option, json_option
 from dts_tools.output.console import print_json, print_note
 from dts_tools.output.exit_codes import ExitCode
 
@@ -39,6 +39,7 @@ def _print_schema(ctx: click.Context, _: click.Parameter, wanted: bool) -> None:
 @click.option(
     "--schema", is_flag=True, expose_value=False, callback=_print_schema, help="Print the JSON Schema for editors."
 )
+@api_option
 @json_option
 @click.pass_context
 def apply(ctx: click.Context, /, paths: Sequence[str], source: str | None, as_json: bool, **given: bool) -> None:

@@ -5,7 +5,7 @@ from datetime import date
 
 from flask import Response, request
 
-from common.domain.errors import InvalidCalendar
+from common.domain.errors import InvalidCalendar, Rejected
 from common.domain.phrases import find_phrase, phrase
 from common.domain.status import Answer
 from common.domain.text import trimmed
@@ -28,8 +28,8 @@ FORM = ("first", "last", "mark", "name", "validUntil", "revision")
 def list_calendars(visit: PageRequest, wrong: str = "") -> Response:
     """Show all calendars."""
     found = StoreCalendars.on(visit.context.service).calendars()
-    name = request.form.get("name", "")
-    return visit.page("calendars.html", 422 if wrong else 200, calendars=found, wrong=wrong, name=name)
+    name, weekend = request.form.get("name", ""), request.form.getlist("weekend") if wrong else ["SAT", "SUN"]
+    return visit.page("calendars.html", 422 if wrong else 200, calendars=found, wrong=wrong, name=name, weekend=weekend)
 
 
 def create(visit: PageRequest) -> Response:
@@ -40,7 +40,7 @@ def create(visit: PageRequest) -> Response:
         done = retry_once(lambda: StoreCalendars.on(visit.context.service).put_calendar(name, fields, visit.by, "0"))
         if not done.answer.done:
             raise InvalidCalendar(phrase("calendar.exists", "a calendar {} already exists", repr(name)))
-    except InvalidCalendar as error:
+    except Rejected as error:
         return list_calendars(visit, str(error))
     return visit.then(f"/calendars/{name}", FlashMessage("calendars.saved"))
 

@@ -12,7 +12,7 @@ from common.domain.errors import DtsError, InvalidJob, QueueFull, Rejected, Unav
 from common.domain.ids import IdGenerator
 from common.domain.phrases import phrase
 from common.domain.schedules.runs import PendingRun
-from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
 from common.domain.stage5.scope import in_scope, scope
 from common.domain.status import Answer
 from common.domain.task import Submission
@@ -22,7 +22,7 @@ from common.service.admission import admit
 from common.service.documents import PlacementCheck, agent_documents
 from common.store.codec import StoredRun
 from common.store.names import Names
-from common.store.projects import read_project_of
+from common.store.projects import Project, read_project_of, read_projects
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.agent_values import agent_problems
 from stage5_ops.automation.jobs.documents import Started, started_document
@@ -100,18 +100,20 @@ class JobStarter:
     def start(self, start: Start) -> Started:
         """Start a run; see StoreJobs.run_job."""
         run_id = start.run_id or self._ids.new()
-        request = RunRequest(run_id, start.by, self._clock.time(), start.params, digest=start.digest)
-        if start.request_id:
-            # Of the values as they were given: `today` is still the same request after midnight.
-            digest = _digest(json.dumps(start.params, sort_keys=True))
-            request = replace(request, run_id=self._run_id(start.job_id, start.request_id), digest=digest)
+        # Of the values as they were given: `today` is still the same request after midnight.
+        digest = _digest(json.dumps(start.params, sort_keys=True)) if start.request_id else start.digest
+        request = RunRequest(run_id, start.by, self._clock.time(), start.params, digest=digest)
         for _ in range(TRIES):
-            stored = current_job(self._store, start.job_id)
+            stored, project = current_job(self._store, start.job_id), self._project(start.job_id)
+            if start.request_id:
+                request = replace(request, run_id=self._requested_id(start, project))
             if start.revision and stored and stored.revision != start.revision:
                 return {"answer": Answer.STALE_STATE}
             # Whatever refuses the run now: a repeated request is answered with the run that it started before.
             try:
-                outcome: Started = self._create(stored.current, request) if stored else {"answer": Answer.NOT_FOUND}
+                outcome: Started = (
+                    self._create(stored.current, request, project.id) if stored else {"answer": Answer.NOT_FOUND}
+                )
             except Rejected:
                 if earlier := self._earlier(start.job_id, request):
                     return earlier
@@ -128,7 +130,7 @@ class JobStarter:
         OK; FULL; STALE_STATE if a job was changed meanwhile; CONFLICT if the cause is used up or withdrawn.
         Raises QueueFull if it has to wait for the quota of its project.
         """
-        self._check_project(start.job_id, cause)
+        project = self._checked_project(start.job_id, cause)
         revision = find(self._jobs(cause), start.job_id)
         if start.revision not in (0, revision.number):
             return Answer.STALE_STATE
@@ -149,18 +151,34 @@ class JobStarter:
         # With the time, nobody can block the run by taking its id first.
         run_id = self._run_id(start.job_id, f"{cause.fields} {self._store.now()}")
         request = RunRequest(run_id, start.by, cause.time, start.params, cause.timezone, start.digest)
-        started = self._create(revision, request, cause)
+        started = self._create(revision, request, project, cause)
         if started["answer"] == INVALID:
             raise InvalidJob(phrase("trouble.job", "job {}: {}", repr(start.job_id), message_of(started["problems"])))
         if "quota" in started:
             raise QueueFull(started["quota"])
         return Answer(started["answer"])
 
-    def _check_project(self, job_id: str, cause: Cause) -> None:
+    def _checked_project(self, job_id: str, cause: Cause) -> str:
         """A new project may have adopted the job since its cause was stored."""
         names = Names(self._store)
         if (project := cause.project or names.project(cause.jobs[-1])) != names.project(job_id):
             raise InvalidJob(foreign_job(job_id, project))
+        return project
+
+    def _project(self, job_id: str) -> Project:
+        projects = read_projects(self._store.redis, self._store.keys) if "-" in job_id else {}
+        return projects.get(project_of_name(job_id, projects), Project(DEFAULT_PROJECT))
+
+    def _requested_id(self, start: Start, project: Project) -> str:
+        """Return the id of the run for a requestId. It differs from that in a removed project with the same id."""
+        run_id = self._run_id(start.job_id, start.request_id)
+        if project.id == DEFAULT_PROJECT:
+            return run_id
+        refs = [RunRef(kind, run_id) for kind in KINDS]
+        earlier = read_runs(self._store, refs, StoredRun.job_id, StoredRun.project_text)
+        # A request from before the job's adoption must not run a second time.
+        adopted = any(run.job_id and run.project == DEFAULT_PROJECT for run in earlier)
+        return run_id if adopted else run_id_of(start.job_id, project.since + start.request_id)
 
     def _run_id(self, job_id: str, request_id: str) -> str:
         """A job named billing belongs to `default`, so the ids of its new runs avoid the prefix billing-."""
@@ -173,14 +191,13 @@ class JobStarter:
     def _jobs(self, cause: Cause | None) -> Lookup:
         return cause.machine.jobs(self._store) if cause and cause.machine else stored_jobs(self._store)
 
-    def _create(self, revision: Revision, request: RunRequest, cause: Cause | None = None) -> Started:
+    def _create(self, revision: Revision, request: RunRequest, project: str, cause: Cause | None = None) -> Started:
         request = replace(request, params=read_params(revision.job.params, request.params))
         try:
             run = with_receivers(build_run(revision, request), revision.job)
         except InvalidParams as error:
             return {"answer": INVALID, "problems": error.problems}
-        project = cause and cause.project
-        run = run.in_project(project or read_project_of(self._store.redis, self._store.keys, revision.job_id))
+        run = run.in_project(project)
         # The admission would refuse it too, but a form shows each problem at its field.
         if problems := agent_problems(self._store, run.job_run, run.project):
             return {"answer": INVALID, "problems": problems}

@@ -4,7 +4,9 @@ from contextlib import suppress
 
 from common.domain.errors import DtsError
 from common.domain.rights import Role
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.service.operations import From
+from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest
 from stage5_ops.system.confinement.operations import StoreOwners
 
@@ -36,3 +38,14 @@ def subject(visit: PageRequest) -> str:
             (owner,) = StoreOwners.on(visit.console.context.service).owners(source, [thing])
             return owner.project if owner.project in visit.projects else ""
     return ""
+
+
+def is_left_behind(visit: PageRequest, run: Run, project: str) -> bool:
+    """Return whether a run of `project` can't run again, because that was removed, or another one has its job."""
+    if run.status.final and (project != DEFAULT_PROJECT or visit.several or visit.rights.limited):
+        with suppress(DtsError):
+            owners = StoreOwners.on(visit.console.context.service).owners
+            found = owners(From.TASK if run.ref.kind == "task" else From.WORKFLOW, [run.ref.id])
+            of_job = owners(From.NAME, [run.job_id]) if run.job_id else []
+            return any(owner.project != project for owner in (*found, *of_job))
+    return False

@@ -23,6 +23,8 @@ from stage5_ops.system.runners.service import RunnerService
 NOTHING = "-"
 """An id that nothing can have. It replaces each foreign id, so that the operation answers as for a missing thing."""
 _BY_ID = (From.TASK, From.WORKFLOW, From.NAME, From.AGENT)
+_STARTS = ("run_job", "run_schedule", "backfill_schedule")
+"""The operations by id that start new work, which must be in the chosen project."""
 
 
 class ConfinedService(ServiceProxy):
@@ -49,6 +51,7 @@ class ConfinedService(ServiceProxy):
         as_runner = False
         if source in _BY_ID:
             touched = self._hide_foreign(source, role, arguments, for_runners=for_runners)
+            self._check_start(operation, next(iter(arguments.values())))
             if as_runner := not all(rights.allows(role, project) for project in touched):
                 scope = frozenset(touched) if rights.limited else None
         elif for_runners and self._patterns and not has_role:
@@ -120,11 +123,18 @@ class ConfinedService(ServiceProxy):
         for name, project in zip(names, projects, strict=True):
             if not self._rights.allows(role, project):
                 raise refusals.foreign_name(name, project, role, self._rights)
-            if self._chosen and (owner := project_of_name(name, self._projects)) != self._chosen:
-                # This refuses a choice that is unknown or foreign.
-                self._narrowed(role, ())
-                raise refusals.not_chosen(name, owner, self._chosen)
+            self._check_choice(role, name)
         return projects
+
+    def _check_start(self, operation: Operation, name: str) -> None:
+        if operation.name in _STARTS and name != NOTHING:
+            self._check_choice(Role.RUNNER, name)
+
+    def _check_choice(self, role: Role, name: str) -> None:
+        if self._chosen and (owner := project_of_name(name, self._projects)) != self._chosen:
+            # This refuses a choice that is unknown or foreign.
+            self._narrowed(role, ())
+            raise refusals.not_chosen(name, owner, self._chosen)
 
     def _narrowed(self, role: Role, named: Collection[str]) -> frozenset[str] | None:
         """Return the scope of a call. `named` has the project of each new task or workflow, or "" if it names none."""

@@ -29,8 +29,9 @@ def show_audit(visit: PageRequest) -> Response:
         raise Problem(BAD_QUERY, str(error)) from error
     given = {name: value for name, value in asked.items() if value}
     following = f"/audit?{urlencode({**given, 'cursor': cursor})}" if cursor else ""
+    verbs = [verb for verb in VERBS if visit.several or visit.rights.limited or not verb.startswith("project.")]
     return visit.page(
-        "audit.html", live=False, entries=found, asked=asked, filtered=bool(given), verbs=VERBS, following=following
+        "audit.html", live=False, entries=found, asked=asked, filtered=bool(given), verbs=verbs, following=following
     )
 
 

@@ -10,6 +10,7 @@ from werkzeug.datastructures import MultiDict
 
 from common.domain.errors import CorruptTask, Unavailable, UnknownMethod
 from common.domain.stage5.approval import decisions_in
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.workflows.expansion import name_of
 from common.domain.workflows.steps import (
     PREVIEW,
@@ -32,6 +33,7 @@ from stage5_ops.automation.jobs.console.last_success import since_last_success
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest
 from stage5_ops.history.runs.cause import FailureCause, find_cause
+from stage5_ops.system.confinement.console import is_left_behind
 from stage5_ops.system.pages.charts import step_bar
 from stage5_ops.system.pages.graph import HEIGHT, WIDTH, layout_graph
 from stage5_ops.system.pages.grid import read_grids
@@ -83,6 +85,7 @@ def _page(visit: PageRequest, document: Document, task: Document | None, unread:
         run=document,
         summary=run,
         unread=unread,
+        left_behind=is_left_behind(visit, run, document.get("project", DEFAULT_PROJECT)),
         decisions=_decisions(visit, document, task),
         requests_inside=_requests_inside(visit, document),
         **(task_details(visit, shown) if shown else {}),

@@ -7,7 +7,7 @@ from zoneinfo import available_timezones
 
 from flask import Response, request
 
-from common.domain.errors import DtsError, InvalidSchedule, InvalidTask
+from common.domain.errors import DtsError, InvalidSchedule, NeedsAdmin, Rejected
 from common.domain.phrases import phrase
 from common.domain.schedules.files import schedule_from_document
 from common.domain.schedules.schedule import Schedule, Timetable, check_id
@@ -66,8 +66,8 @@ def save(visit: PageRequest) -> Response:
         schedule = _schedule(given, schedule_from_document(found).document() if found else {})
         put = visit.context.service.put_schedule
         changed = retry_once(lambda: put(schedule_id, schedule, visit.by, given["revision"]))
-    except (InvalidSchedule, InvalidTask) as error:
-        return _form(visit, given, 422, str(error), stored=found)
+    except Rejected as error:
+        return _form(visit, given, 403 if isinstance(error, NeedsAdmin) else 422, str(error), stored=found)
     kind = "good" if changed.answer.done else "note"
     notes = visit.warnings(warnings_about(schedule.task or schedule.workflow))
     return visit.then(f"/schedules/{schedule_id}", FlashMessage(f"save.{changed.answer}", kind), *notes)

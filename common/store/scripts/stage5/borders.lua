@@ -34,6 +34,16 @@ local function is_foreign(hash, from, to)
   return has_project_indexes() and project_of_run(hash) ~= project_of_new(from, to)
 end
 
+-- Takes its requestId from a task whose project was removed, so that a later project can use it. Returns if it did.
+local function free_request(task, request)
+  if project_of_run(task) ~= '-' then
+    return false
+  end
+  redis.call('HSET', task, 'requestId', '')
+  redis.call('UNLINK', request)
+  return true
+end
+
 -- Returns whether new work can't have the ids that its caller has chosen, or its project was just removed.
 local function ids_are_foreign(id, request_id, from, to)
   if not has_project_indexes() then

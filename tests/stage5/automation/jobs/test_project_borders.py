@@ -330,7 +330,8 @@ def test_the_runs_of_a_removed_project_are_not_those_of_a_later_one(teams: Teams
                 again("shop-w", ANN)
         assert set(teams.service.retry(teams.all_ids(), ANN)) == {Answer.STALE_STATE}
         teams.add_again("shop")
-    assert {request() for request in requests} == {Answer.CONFLICT}
+    # The request ids are free again, but the earlier runs keep their own ids.
+    assert [request() for request in requests] == [Answer.OK, *[Answer.CONFLICT] * 3, Answer.OK]
     assert submit(teams.shop, needs=["shop-t"]).answer is Answer.NOT_FOUND
 
 

@@ -1,0 +1,72 @@
+"""Forms and pages for people with projects."""
+
+import pytest
+
+from common.domain.rights import Grant, Rights, Role
+from common.process.tokens import Token
+from tests.stage5.projects import add_projects
+from tests.stage5.system.confinement.conftest import Teams
+
+pytestmark = pytest.mark.long
+
+
+def test_a_refused_name_comes_back_in_its_form(teams: Teams) -> None:
+    forms = {
+        "/schedules/new": {"scheduleId": "n1", "every": "1h", "content": "date"},
+        "/new-job": {"name": "n1", "command": "date"},
+        "/calendars": {"name": "n1", "weekend": "FRI"},
+    }
+    for visitor, query in ((teams.visitor("ann"), ""), (teams.visitor("root"), "?project=billing")):
+        for path, form in forms.items():
+            page = visitor.page(path + query, "POST", form).text
+            assert [text for text in ('value="n1"', "billing-n1", 'placeholder="billing-') if text not in page] == [], (
+                path
+            )
+        assert 'value="FRI" checked' in page
+
+
+def test_the_form_for_a_machine_asks_for_its_project(teams: Teams) -> None:
+    teams.token("bob", "admin", "billing", "lender")
+    bob, form = teams.visitor("bob"), {"labels": "a=b", "lifetime": "hour", "uses": "1"}
+    page = bob.page("/join", "POST", form).text
+    assert all(text in page for text in ('value="a=b"', "several projects", '<select name="project" required'))
+    assert bob.page("/join", "POST", form | {"project": "zebra"}).status == 422
+    assert bob.page("/join?project=billing", "POST", form | {"project": "lender"}).status == 201
+    assert "a=b" in bob.page("/join?project=lender").text
+    assert 'name="project"' not in teams.visitor("ann").page("/join").text
+
+
+def test_only_people_with_several_projects_read_about_them(teams: Teams) -> None:
+    root, ann = teams.visitor("root"), teams.visitor("ann")
+    runs = root.page("/runs").text
+    assert ('title="Project">billing<' in runs, 'title="Project"><' in runs) == (True, False)
+    assert 'title="Project"' not in ann.page("/runs").text
+    assert "dead letters" not in ann.page("/tokens").text
+    task = {"content": "true", "labels": {"pool": "billing-thing"}}
+    visitors = root, teams.visitor("zebra-thing")
+    assert root.call("/api/v1/jobs/zebra-x", "PUT", {"task": task}).status == 201
+    warnings = [visitor.call("/api/v1/jobs/zebra-x/runs", "POST", {}).json["warning"] for visitor in visitors]
+    assert ["only the machines of the project zebra" in warning for warning in warnings] == [True, False]
+
+
+def test_the_audit_page_of_a_server_without_projects_names_none(teams: Teams) -> None:
+    teams.redis.delete(teams.store.keys.projects)
+    assert "project.add" not in teams.visitor("root").page("/audit").text
+
+
+@pytest.mark.parametrize("theirs", ["default"])
+def test_a_run_that_is_left_behind_offers_no_retry(teams: Teams) -> None:
+    add_projects(teams.store, "zebra")
+    root = teams.visitor("root")
+    page = root.page("/tasks/zebra-thing-run").text
+    assert ('id="retry" disabled' in page, "has moved to another project" in page) == (True, True)
+    assert 'id="retry">' in root.page("/tasks/billing-thing-run").text
+
+
+def test_a_new_token_warns_only_of_the_machines_of_its_project(teams: Teams, monkeypatch: pytest.MonkeyPatch) -> None:
+    # Only the groups of a person can have different roles, and a login needs a provider.
+    rights = Rights((Grant(Role.ADMIN, "billing"), Grant(Role.OPERATOR, "zebra")))
+    monkeypatch.setattr(Token, "rights", rights)
+    ann = teams.visitor("ann")
+    warning = ann.call("/api/v1/tokens", "POST", {"name": "t1", "role": "operator"}).json["warning"]
+    assert ("billing-thing" in warning, "zebra" in warning) == (True, False)
