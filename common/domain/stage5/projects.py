@@ -12,6 +12,8 @@ from common.domain.task_limits import PROJECT_ID_PATTERN
 DEFAULT_PROJECT = "default"
 """It always exists, and owns everything that no other project owns. Stored data does not name it."""
 PROJECT_ID = re.compile(PROJECT_ID_PATTERN)
+OF_PROJECT = "@project"
+"""In place of a job, it stands for a project's `notify`. Only admins set that, so it may use each secret there."""
 PROJECT_FIELD = "Stage 5. Its project; needed only by callers who have several."
 
 

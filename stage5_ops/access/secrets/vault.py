@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from common.domain.audit import AuditEntry
 from common.domain.phrases import phrase
-from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.stage5.projects import DEFAULT_PROJECT, OF_PROJECT
 from common.domain.stage5.secret_values import SecretValues
 from common.domain.status import Answer
 from common.store.tasks import TaskStore
@@ -14,8 +14,6 @@ from stage5_ops.access.secrets.models import SecretChange
 from stage5_ops.access.secrets.store import MAX_SECRETS, Record, Secret, SecretError, SecretStore
 
 USED = "secret.use"
-OF_PROJECT = "@project"
-"""In place of a job, it stands for a project's `notify`. Only admins set that, so it may use each secret there."""
 
 
 class Vault:

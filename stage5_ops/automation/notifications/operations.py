@@ -10,7 +10,7 @@ from common.domain.notify_headers import check_not_hidden
 from common.domain.notify_urls import hide_url
 from common.domain.phrases import phrase
 from common.domain.schedules.timing import format_time
-from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
+from common.domain.stage5.projects import DEFAULT_PROJECT, OF_PROJECT, project_of_name
 from common.domain.stage5.scope import callers_project, in_scope, scope
 from common.domain.versions import features_used
 from common.process.tokens import Role
@@ -19,7 +19,6 @@ from common.service.codecs import TUPLE
 from common.service.operations import Document, From, Operations, changes, reads
 from common.store.projects import Project, read_projects
 from common.store.tasks import TaskStore
-from stage5_ops.access.secrets.vault import OF_PROJECT
 from stage5_ops.automation.notifications.audience import parse_receivers
 from stage5_ops.automation.notifications.store import NotificationStore, Outcome, StoredNotification, notification
 from stage5_ops.automation.notifications.streaks import TEST, webhook_body

@@ -13,7 +13,7 @@ from typing import Any
 from common.domain.errors import CorruptTask, InvalidSchedule
 from common.domain.ids import IdGenerator
 from common.domain.notify import Notify, NotifyValue, secret_of
-from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
+from common.domain.stage5.projects import DEFAULT_PROJECT, OF_PROJECT, project_of_name
 from common.domain.stage5.run_warnings import ALLOWED_FAILURE, LEFT_OUT, Warnings, task_warnings, without_advice
 from common.domain.status import Answer, Status
 from common.domain.timestamps import to_seconds
@@ -26,7 +26,6 @@ from common.store.clock import SMALL_STEP
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from dts_client.status import warning_documents
-from stage5_ops.access.secrets.vault import OF_PROJECT
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.audience import find_subject, parse_receivers
