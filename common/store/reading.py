@@ -196,17 +196,29 @@ class TaskReader(AgentReader):
         since = turn % 10**13 / 1000 + (int(priority or 4) - 4) * 60
         return max(0.0, float(seconds + micros / 1_000_000 - since))
 
-    def unplaceable(self, limit: int = 1000) -> list[Task]:
+    def unplaceable(self, limit: int = 1000, *, per_project: int = 0) -> list[Task]:
         """Return up to `limit` waiting tasks that no agent can run, oldest first.
 
-        The cause may be a task's type or labels, or a drained agent.
+        The cause may be a task's type or labels, or a drained agent. If there are more, the oldest `per_project`
+        waiting tasks of each project are checked too, so that one project does not hide those of another.
         """
         with redis_errors():
             seconds, _ = self._redis.time()
             since = (seconds - SEEN_WITHIN) * 1000
-            ids = self._redis.zrange(self.keys.unplaceable, since, "+inf", byscore=True, offset=0, num=limit)
-        found = decode_valid_tasks(self._hashes([str(task_id) for task_id in ids])) if ids else []
+            first = self._redis.zrange(self.keys.unplaceable, since, "+inf", byscore=True, offset=0, num=limit)
+            ids = list(map(str, first))
+            for project in read_projects(self._redis, self.keys) if per_project and len(ids) == limit else ():
+                ids += self._unplaceable_in(project, per_project)
+        found = decode_valid_tasks(self._hashes(list(dict.fromkeys(ids)))) if ids else []
         return sorted((one for one in found if one.waiting.startswith(UNPLACEABLE)), key=lambda one: one.created_at)
+
+    def _unplaceable_in(self, project: str, size: int) -> list[str]:
+        pending = [self.keys.index(Status.PENDING)]
+        (oldest,) = self._by_project.slices([project], pending, ("-inf", "+inf"), size, rising=True)
+        with self._redis.pipeline(transaction=False) as pipe:
+            for _, task_id in oldest:
+                pipe.zscore(self.keys.unplaceable, task_id)
+            return [task_id for (_, task_id), noted in zip(oldest, pipe.execute(), strict=True) if noted]
 
     def unplaceable_waits(self) -> tuple[int, float]:
         """Return how many tasks no agent can run, and the age of the oldest in seconds."""

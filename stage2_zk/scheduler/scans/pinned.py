@@ -42,7 +42,7 @@ class PinnedTaskScan(Service):
         """Since when each agent has been away for a project. For one that may not use it, it is always away."""
 
     def step(self) -> float:
-        waiting = self._store.unplaceable()
+        waiting = self._store.unplaceable(per_project=100)
         pinned = [(task, name) for task in waiting if (name := task.spec.labels.get(AGENT_LABEL))]
         live, now = {one.agent: one.ownership for one in self._agents()}, self._clock.monotonic()
         away = {(name, task.project) for task, name in pinned if not (name in live and live[name].serves(task.project))}

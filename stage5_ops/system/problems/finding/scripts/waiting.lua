@@ -29,8 +29,8 @@ add(redis.call('ZRANGE', KEYS[8], 0, most - 1), 'PENDING', 'status')
 if has_project_indexes() then
   add(ready_by_lanes(KEYS[8], most), 'PENDING', 'status')
   -- The many tasks of one project that fit no agent must not hide those of another.
-  for _, project in ipairs(redis.call('ZCARD', KEYS[10]) > most and redis.call('HKEYS', space .. 'projects:all') or {}) do
-    for _, id in ipairs(redis.call('ZRANGE', project_index(project, index.PENDING), 0, math.floor(most / 20))) do
+  for _, project in ipairs(redis.call('ZCARD', KEYS[10]) > most and { 'default', unpack(indexed_projects(), 2) } or {}) do
+    for _, id in ipairs(project_range(project, index.PENDING, '-inf', '+inf', math.ceil(most / 20), true)) do
       add({ redis.call('ZSCORE', KEYS[10], id) and id or nil }, 'PENDING', 'waiting')
     end
   end

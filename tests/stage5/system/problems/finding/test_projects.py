@@ -140,17 +140,18 @@ def test_a_silence_holds_only_within_its_project(system: Watched) -> None:
     assert ProblemStore(system.store).read().silenced_until("billing/no-agent-fits:nas")
 
 
+@pytest.mark.parametrize(("few", "many"), [("shop", "default"), ("default", "shop")])
 def test_many_tasks_without_an_agent_hide_none_of_another_project(
-    system: Watched, monkeypatch: pytest.MonkeyPatch
+    system: Watched, monkeypatch: pytest.MonkeyPatch, few: str, many: str
 ) -> None:
     monkeypatch.setattr(waiting, "MOST_TASKS", 2)
-    names, keys = ["shop-a", "default-a", "default-b", "default-c"], system.store.keys
+    names, keys = [f"{few}-a", f"{many}-a", f"{many}-b", f"{many}-c"], system.store.keys
     submit(system, *names)
     system.redis.delete(keys.pending)
     for at, name in enumerate(names):
         system.redis.zadd(keys.unplaceable, {name: at})
         system.redis.hset(keys.task(name), "waiting", "{}")
-    assert "shop/no-agent-fits:has=tape" in found(system)
+    assert set(found(system)) == {"shop/no-agent-fits:has=tape", "no-agent-fits:has=tape"}
 
 
 def test_an_expiring_token_belongs_to_its_only_project(system: Watched) -> None:
