@@ -2,12 +2,13 @@
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from heapq import heapify, heappop, heappush, heapreplace
 from itertools import count
 from typing import Any, NamedTuple
 
 from common.contracts import Candidate
-from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, guest_limit
 from common.domain.task import Task
 from common.domain.versions import fields_used
 
@@ -125,20 +126,23 @@ class AgentPool:
             self._changed(one)
 
     def candidates(self, task: Task) -> "CandidateView":
-        """Return the agents with room that can run the task. Tasks with equal requirements get the same object."""
+        """Return the agents with room that can run the task. Tasks with equal requirements get the same object.
+
+        Borrowed machines of stage 5 are left out while one of the project's own has room.
+        """
         requirements = requirements_of(task)
         view = self._views.pop(requirements, None) or CandidateView(requirements, self._members)
         self._views[requirements] = view
         if len(self._views) > MOST_VIEWS:
             self._views.pop(next(iter(self._views)))
-        return view
+        return view.own or view
 
     def chose(self, candidate: Candidate) -> None:
         """Count a new task for this candidate."""
         self._turn += 1
         candidate.turn = self._turn
         candidate.held += 1
-        if candidate.room <= 0:
+        if candidate.room <= 0 or candidate.ownership.guests:
             self._changed(candidate)
 
     def _changed(self, candidate: Candidate) -> None:
@@ -150,7 +154,7 @@ class CandidateView:
     """The Candidates for one kind of task, sorted by id."""
 
     def __init__(self, asked: Requirements, members: Mapping[str, Candidate]) -> None:
-        self._requirements = asked
+        self._requirements, self._project = asked, (*asked[4:], DEFAULT_PROJECT)[0]
         self._rules: dict[Callable[[Candidate], Any], LazyHeap] = {}
         self.update(members)
 
@@ -169,7 +173,7 @@ class CandidateView:
 
     def get(self, agent: str) -> Candidate | None:
         one = self._by_id.get(agent)
-        return one if one and one.room > 0 else None
+        return one if one and room_for(one, self._project) > 0 else None
 
     def least(self, by: Callable[[Candidate], Any]) -> Candidate:
         rule = self._rules.get(by)
@@ -183,16 +187,21 @@ class CandidateView:
         """Replace all members. They must be sorted by id."""
         self._fitting = tuple(one for one in members.values() if fits(one, self._requirements))
         self._by_id = {one.agent: one for one in self._fitting}
-        self._open = [one for one in self._fitting if one.room > 0]
+        self._open = [one for one in self._fitting if room_for(one, self._project) > 0]
         self._rules.clear()
+        own = {one.agent: one for one in self._fitting if one.ownership.owner == self._project}
+        self.own: CandidateView | None = CandidateView(self._requirements, own) if own != self._by_id else None
+        """Internal. This view without its borrowed machines, if it has any."""
 
     def changed(self, candidate: Candidate) -> None:
         """Update a candidate whose number of tasks has changed, if it is in this view."""
         if self._by_id.get(candidate.agent) is not candidate:
             return
+        if self.own is not None:
+            self.own.changed(candidate)
         place = bisect_left(self._open, candidate.agent, key=_id)
         known = place < len(self._open) and self._open[place] is candidate
-        if candidate.room > 0:
+        if room_for(candidate, self._project) > 0:
             if not known:
                 self._open.insert(place, candidate)
             for rule in self._rules.values():
@@ -201,6 +210,20 @@ class CandidateView:
             del self._open[place]
             for rule in self._rules.values():
                 rule.drop(candidate)
+
+
+def room_for(candidate: Candidate, project: str) -> int:
+    """Return how many more tasks of a project the agent may get now. Guests get none in advance. Internal."""
+    if project == candidate.ownership.owner or candidate.shut:
+        return candidate.room
+    return guest_limit(candidate.slots) - candidate.held
+
+
+def fits_if_accepted(candidate: Candidate, ownership: Ownership, asked: Requirements) -> bool:
+    """Return whether the agent is offered to the task's project, and would fit as a borrowed one. Internal."""
+    return asked[4] in ownership.offered and fits(
+        replace(candidate, ownership=replace(ownership, guests=ownership.offered)), asked
+    )
 
 
 def fits(candidate: Candidate, asked: Requirements) -> bool:

@@ -19,14 +19,22 @@ from pydantic_core import to_json
 from common.clock import Clock
 from common.contracts import Candidate, Strategy
 from common.domain.phrases import Phrase, id_of, phrase, phrases_in, values_of
-from common.domain.stage5.projects import DEFAULT_PROJECT, no_machine
+from common.domain.stage5.projects import DEFAULT_PROJECT, no_machine, open_offer
 from common.domain.stage5.trust import KINDS, NOT_TRUSTED
 from common.domain.task import UNPLACEABLE, Task
 from common.domain.versions import SANDBOX, STAGE_5_FIELDS, fields_used, lacks_only_uv
 from common.store.attempts import Assignment, Deferral
 from common.store.reading import TaskReader
 from common.store.reasons import load_phrase
-from common.strategies.pool import AgentPool, CandidateView, Requirements, fits, requirements_of
+from common.strategies.pool import (
+    AgentPool,
+    CandidateView,
+    Requirements,
+    fits,
+    fits_if_accepted,
+    requirements_of,
+    room_for,
+)
 from stage2_zk.scheduler.live_agents import UNREADY
 
 log = logging.getLogger("dts.assigner")
@@ -157,11 +165,11 @@ class Placement:
 
     def has_room(self, requirements: Requirements) -> bool:
         """Return whether an agent that meets these requirements can take a task."""
-        return any(agent.room > 0 for agent in self._fitting(requirements))
+        return any(room_for(agent, requirements[4]) > 0 for agent in self._fitting(requirements))
 
     def has_room_in(self, project: str) -> bool:
         """Return whether any agent that a project may use can take a task."""
-        return any(agent.room > 0 and agent.ownership.serves(project) for agent in self._pool)
+        return any(agent.ownership.serves(project) and room_for(agent, project) > 0 for agent in self._pool)
 
     def sharing_room(self) -> set[str]:
         """Return the owners and guests of the lent agents that can take a task."""
@@ -193,7 +201,8 @@ class Placement:
         self._pool.chose(candidate)
         self._credits.gave(candidate)
         self._aside.pop(task.task_id, None)
-        return Assignment(task.task_id, candidate.agent, candidate.boot, candidate.slots + candidate.window, why)
+        limit = candidate.held + room_for(candidate, task.project)
+        return Assignment(task.task_id, candidate.agent, candidate.boot, limit, why)
 
     def _next_aside(self, task: Task) -> float:
         seconds = min(ASIDE_AT_MOST, 1.5 * self._aside.get(task.task_id, ASIDE / 1.5))
@@ -292,12 +301,14 @@ def explain_no_agent(task: Task, agents: Iterable[Candidate], *, placeable: bool
 
     `placeable` says that the task only waits for a free slot. If it is False, no agent meets the task's requirements.
     """
+    agents, asked = list(agents), requirements_of(task)
+    offers = [open_offer(one.agent, task.project) for one in agents if fits_if_accepted(one, one.ownership, asked)]
     verdicts = [(one.agent, rejection_reason(task, one)) for one in agents if one.ownership.serves(task.project)]
     decision: dict[str, Any] = {"because": _summary(Counter(kind for _, (kind, _) in verdicts), placeable=placeable)}
     if not verdicts and task.project != DEFAULT_PROJECT:
         decision["because"] = no_machine(task.project)
-    if note:
-        decision["because"] = phrase("noted", "{}; {}", decision["because"], note)
+    for remark in filter(None, (note, *offers[:1])):
+        decision["because"] = phrase("noted", "{}; {}", decision["because"], remark)
     if verdicts:
         decision["candidates"] = {agent: words for agent, (_, words) in verdicts[:SHOWN]}
     if len(verdicts) > SHOWN:
@@ -323,7 +334,7 @@ def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
     if (user := task.spec.user) and user not in one.users:
         short = phrase("agents.user", "don't allow the user {}", user)
         return short, phrase("agent.user", "does not list {} in DTS_USERS", user)
-    return _why_no_room(one)
+    return _why_no_room(one, task.project)
 
 
 def _why_no_guest(lent: Candidate) -> tuple[str, str]:
@@ -348,11 +359,13 @@ def _why_lacking(lacks: frozenset[str]) -> tuple[str, str]:
     return phrase("agents.old", "are too old for {}", names), phrase("agent.old", "too old for {}; upgrade it", names)
 
 
-def _why_no_room(one: Candidate) -> tuple[str, str]:
+def _why_no_room(one: Candidate, project: str) -> tuple[str, str]:
     if one.shut == UNREADY:
         return phrase("agents.unready", "are unready"), phrase("agent.unready", "unready: {}", one.unready)
     if one.shut:
         return Phrase(f"are {one.shut}", f"agents.{one.shut}"), Phrase(one.shut, f"agent.{one.shut}")
+    if project != one.ownership.owner and one.held < one.slots:
+        return FULL, phrase("machine.last-slot", "keeps its last free slot for its owner")
     return FULL, phrase("agent.full", "full, {}", load_phrase(_load(one)))
 
 

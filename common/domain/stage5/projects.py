@@ -36,6 +36,11 @@ class Ownership:
         return projects is None or any(map(self.serves, projects))
 
 
+def guest_limit(slots: int) -> int:
+    """Return with how many tasks a machine is full for guests. The last of several slots is kept for its owner."""
+    return max(1, slots - 1)
+
+
 def project_fields(project: str) -> list[str]:
     """Return the field and the value with which the hash of a task or workflow records its project."""
     return [] if project in ("", DEFAULT_PROJECT) else ["project", project]
@@ -78,3 +83,12 @@ def no_machine(project: str) -> str:
         "or borrow one (`dts docs projects`)"
     )
     return phrase("machine.none", english, project)
+
+
+def open_offer(agent: str, project: str) -> str:
+    """Return the advice for a task that waits, and fits a machine which is offered to its project."""
+    english = (
+        "{0} fits, but its loan is not accepted, or the machine has changed since; an admin of {1} can check "
+        "`dts agent loans`, and run `dts agent accept {0} --project {1}`"
+    )
+    return phrase("machine.offered", english, agent, project)

@@ -233,6 +233,7 @@ def label(agent: str, labels: Sequence[tuple[str, str]], remove: Sequence[str], 
         raise click.UsageError(f"{given}{error_message(first)}.") from None
     with open_place(**where) as place:
         found = place.label_agent(agent, change.labels, remove=change.remove) if re.fullmatch(AGENT_ID, agent) else None
+        offers = [loan for loan in place.loans() if not loan["accepted"]] if found and labels else []
     if found is None:
         raise NotFound(
             f"no agent has joined as {agent!r}; `dts agent list` shows the names. A direct agent has DTS_LABELS instead"
@@ -241,6 +242,8 @@ def label(agent: str, labels: Sequence[tuple[str, str]], remove: Sequence[str], 
         print_json({"agent": agent, "labels": found})
     else:
         click.echo(f"{agent}\t{_pairs(found)}")
+    for guest in (offer["guest"] for offer in offers if offer["agent"] == agent):
+        print_note(f"No tasks of {guest} start there until its admin accepts these labels: dts agent accept {agent}")
 
 
 SUBCOMMANDS = {"agent": [token, tokens, revoke_token, label, revoke]}

@@ -82,12 +82,14 @@ def change_labels(visit: PageRequest) -> Response:
         change = LabelChange(labels=dict(new.items() - old.items()), remove=sorted(old.keys() - new.keys()))
     except ValueError:
         return visit.page("labels.html", 422, live=False, agent=agent, labels=labels, before=before, wrong=True)
+    lent = any(one["agent"] == agent and one.get("guests") for one in visit.context.service.agents())
     try:
         if relabel(visit.context.service, agent, change, visit.by) is None:
             raise _not_joined(agent)
     except LabelsRefused as error:
         raise Problem(LABELS_REFUSED, error.args[0]) from None
-    return visit.then(f"/agents/{agent}", FlashMessage("join.relabelled", values={"agent": agent}))
+    done = "join.relabelled-lent" if lent and change.labels else "join.relabelled"
+    return visit.then(f"/agents/{agent}", FlashMessage(done, values={"agent": agent}))
 
 
 def _not_joined(agent: str) -> Problem:

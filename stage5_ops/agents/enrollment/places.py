@@ -3,11 +3,11 @@
 from collections.abc import Mapping, Sequence
 from functools import partial
 from math import ceil
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from common.domain.status import Answer
 from dts_client.agents import TOKENS, Agents
-from dts_client.http import Document, Http
+from dts_client.http import Document, Http, Refused
 
 if TYPE_CHECKING:
     from common.service.tasks import TaskService
@@ -22,6 +22,13 @@ class ApiPlace(Agents):
     def create_server_token(self, seconds: int) -> Document:
         return self._http.ask("POST", TOKENS, {"server": True, "seconds": seconds}, again=False)
 
+    def loans(self) -> list[Document]:
+        try:
+            return super().loans()
+        except Refused:
+            # Servers before 0.12.0 lack the route.
+            return []
+
 
 class StorePlace:
     """The store, with the methods of ApiPlace."""
@@ -34,6 +41,11 @@ class StorePlace:
 
         self._service, self._issue = operations.Enrollment.on(service), partial(operations.issue, service)
         self._relabel = partial(operations.relabel, service)
+        self._all_operations: Any = service
+
+    def loans(self) -> list[Document]:
+        # The plug-in for loans imports this one, so its class can't be named here.
+        return list(self._all_operations.list_loans())
 
     def create_join_token(self, labels: Mapping[str, str] | None, *, expires: float, uses: int, reuse: str) -> Document:
         from stage5_ops.agents.enrollment.models import NewJoinToken

@@ -7,7 +7,7 @@ import click
 
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.options import json_option, tasks_option
-from dts_tools.output.console import print_json, print_note, print_table
+from dts_tools.output.console import Cell, print_json, print_note, print_table
 
 _DONE = {"give": "given to", "share": "offered to", "accept": "lent to", "unshare": "no longer lent to"}
 
@@ -19,7 +19,7 @@ _DONE = {"give": "given to", "share": "offered to", "accept": "lent to", "unshar
 @tasks_option
 def give(agent: str, other: str, as_json: bool, redis_url: str | None) -> None:
     """Give a joined machine to another project, with all files that tasks have left on it. It must have no tasks, and
-    its loans end. Only an admin of the server can do that.
+    its loans end. Warnings name the schedules, jobs and rollouts that lose it. Only an admin of the server can do that.
 
     \b
     Example:
@@ -57,17 +57,22 @@ def share(agent: str, other: str, as_json: bool, redis_url: str | None) -> None:
 @tasks_option
 def accept(agent: str, as_json: bool, redis_url: str | None) -> None:
     """Accept a machine that another project has offered. Any of your tasks that fits its labels may then run there, in
-    a sandbox. The machine's owner can read their secrets, and change their results.
+    a sandbox, if none of your own machines can take it. The owner can read their secrets, and change their results. To
+    keep a secret at home, first give it a label that only your machines have: `dts secret allow NAME --label L=V`.
 
     \b
     Example:
       dts agent accept build1
 
     \b
-    Exit codes: 0 accepted · 3 no such offer · 4 not allowed · 5 no server
+    Exit codes: 0 accepted · 2 several offers · 3 no such offer · 4 not allowed · 5 no server
     """
     _change("accept", agent, "", redis_url, as_json=as_json)
-    print_note(f"Its owner can read all that runs there, also secrets. To end the loan: dts agent unshare {agent}")
+    print_note("It gets tasks that your own machines can't take at once. Its owner can read them, also their secrets.")
+    print_note(
+        "To keep a secret at home, demand a label that only your machines have: dts secret allow NAME --label L=V"
+    )
+    print_note(f"To end the loan: dts agent unshare {agent}")
 
 
 @click.command(short_help="End the loan of a machine.")
@@ -86,6 +91,7 @@ def unshare(agent: str, other: str, as_json: bool, redis_url: str | None) -> Non
     Exit codes: 0 ended · 3 no such loan · 4 not allowed · 5 no server
     """
     _change("unshare", agent, other, redis_url, as_json=as_json)
+    print_note("The guest's running tasks continue there. Its new tasks wait if they fit no other machine.")
 
 
 @click.command(short_help="List the loans of machines.")
@@ -137,7 +143,8 @@ def _change(verb: str, agent: str, project: str, redis_url: str | None, *, as_js
     with open_tasks(click.get_current_context(), redis_url) as place:
         if place.api:
             try:
-                project = change_owners(place.api, verb, agent, project)["project"]
+                changed = change_owners(place.api, verb, agent, project)
+                project, warnings = changed["project"], changed["warnings"]
             except Refused as error:
                 if error.status != 404:
                     raise
@@ -145,10 +152,12 @@ def _change(verb: str, agent: str, project: str, redis_url: str | None, *, as_js
         else:
             from stage5_ops.agents.ownership.operations import change_machine
 
-            answer, project, refusal = change_machine(place.service, verb, agent, project, "cli")
+            answer, project, refusal, warnings = change_machine(place.service, verb, agent, project, "cli")
             if refusal:
                 raise NotFound(refusal) if answer is Answer.NOT_FOUND else Rejected(refusal)
     if as_json:
-        print_json({"agent": agent, "project": project})
+        print_json({"agent": agent, "project": project, "warnings": warnings})
     else:
         click.echo(f"{agent}\t{_DONE[verb]} {project}")
+        for warning in warnings:
+            print_note(Cell("warning:", "yellow"), warning)

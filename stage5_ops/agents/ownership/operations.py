@@ -1,5 +1,6 @@
-"""The operations that give a machine away, and that make and end loans. Internal."""
+"""The operations that make and end loans. Internal."""
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from typing_extensions import TypedDict
@@ -7,7 +8,7 @@ from typing_extensions import TypedDict
 from common.domain.errors import NeedsProject, Rejected
 from common.domain.phrases import phrase
 from common.domain.stage5.projects import PROJECT_ID
-from common.domain.stage5.scope import callers_project, in_scope, scope
+from common.domain.stage5.scope import in_scope, scope
 from common.domain.status import Answer
 from common.domain.versions import takes_guests
 from common.process.tokens import Role
@@ -17,6 +18,7 @@ from common.service.operations import From, Operations, changes, reads
 from common.service.tasks import TaskService
 from common.store.left_out import joined_agents
 from common.store.projects import read_projects
+from common.store.tasks import TaskStore
 from stage5_ops.agents.ownership.store import Change, Machines, unknown_machine
 from stage5_ops.base.project_refusals import unknown_project
 
@@ -40,12 +42,14 @@ class Changed(NamedTuple):
     answer: Answer
     project: str = ""
     refusal: str = ""
+    warnings: Sequence[str] = ()
 
 
-_CHANGED = Codec(list, lambda payload: Changed(Answer(payload[0]), *payload[1:]))
+MACHINE_CHANGED = Codec(list, lambda payload: Changed(Answer(payload[0]), *payload[1:]))
 
 
-def _audited(verb: str) -> Audited:
+def audited_change(verb: str) -> Audited:
+    """Return how the audit log records a change of a machine's owner or guests."""
     return Audited(verb, changed=lambda agent, result: [agent, result.project] if result.answer is Answer.OK else [])
 
 
@@ -76,12 +80,7 @@ class MachineOwners(Operations):
             for agent, machine, guest in loans
         ]
 
-    @changes(_audited("agent.give"), Role.ADMIN, f"{_AGENT}/give", project=From.SERVER, result=_CHANGED)
-    def give_agent(self, agent: str, project: str, by: str) -> Changed:
-        """Give a joined machine without tasks to another project. Its loans end. Only for admins of the server."""
-        return self._change(agent, "give", project, by)
-
-    @changes(_audited("agent.share"), Role.ADMIN, f"{_AGENT}/share", project=From.AGENT, result=_CHANGED)
+    @changes(audited_change("agent.share"), Role.ADMIN, f"{_AGENT}/share", project=From.AGENT, result=MACHINE_CHANGED)
     def share_agent(self, agent: str, project: str, by: str) -> Changed:
         """Offer a machine to another project, whose admin must accept the loan."""
         # A team must not learn which other projects exist, so it can make an offer to any valid id.
@@ -89,52 +88,72 @@ class MachineOwners(Operations):
             return Changed(Answer.CONFLICT, refusal=unknown_project(project).args[0])
         return self._change(agent, "offer", project, by)
 
-    @changes(_audited("agent.accept"), Role.ADMIN, f"{_AGENT}/accept", project=From.SCOPE, result=_CHANGED)
+    @changes(audited_change("agent.accept"), Role.ADMIN, f"{_AGENT}/accept", project=From.SCOPE, result=MACHINE_CHANGED)
     def accept_agent(self, agent: str, project: str, by: str) -> Changed:
         """Accept a loan. The machine's owner can then read and change all that runs there, also secrets."""
-        guest = project or callers_project()
-        return self._change(agent, "accept", guest, by) if in_scope(guest) else Changed(Answer.NOT_FOUND)
+        machine = self._store.ownerships()[agent]
+        possible = [*filter(in_scope, machine.offered)] or [*filter(in_scope, machine.guests)][-1:]
+        guest = project or _only_guest(possible, "--project")
+        return self._change(agent, "accept", guest, by) if guest and in_scope(guest) else Changed(Answer.NOT_FOUND)
 
     @changes(
-        _audited("agent.unshare"),
+        audited_change("agent.unshare"),
         Role.ADMIN,
         f"{_AGENT}/unshare",
         project=From.SCOPE,
-        result=_CHANGED,
+        result=MACHINE_CHANGED,
         repeatable=False,
     )
     def unshare_agent(self, agent: str, project: str, by: str) -> Changed:
         """End a loan or an offer, as its owner or its guest. Tasks that run there already continue."""
         machine = self._store.ownerships()[agent]
         guests = [guest for guest in machine.guests + machine.offered if in_scope(machine.owner) or in_scope(guest)]
-        if not project and guests[1:]:
-            english = "the machine has loans to {}; choose one with --with, or with the field `project`"
-            raise NeedsProject(phrase("machine.which", english, ", ".join(sorted(guests))))
-        guest = project or next(iter(guests), "")
+        guest = project or _only_guest(guests, "--with")
         return self._change(agent, "end", guest, by) if guest in guests else Changed(Answer.NOT_FOUND)
 
     def _change(self, agent: str, change: Change, project: str, by: str) -> Changed:
-        if not PROJECT_ID.fullmatch(project):
-            return Changed(Answer.CONFLICT, refusal=unknown_project(repr(project[:64])).args[0])
-        try:
-            return Changed(Machines(self._store).change(agent, change, project, by), project)
-        except Rejected as error:
-            return Changed(Answer.CONFLICT, refusal=error.args[0])
+        changed = change_ownership(self._store, agent, change, project, by)
+        if change == "end" or not changed.answer.done:
+            return changed
+        lease, warnings = self._store.leases([agent])[agent], []
+        if lease and not takes_guests(lease):
+            warnings.append(
+                f"{agent} takes no guests yet: it needs bubblewrap and the newest dts, without DTS_UNTRUSTED=refuse"
+            )
+        if not in_scope(project):
+            warnings.append(f"other projects are hidden from you, so check yourself that {project} is spelled right")
+        return changed._replace(warnings=warnings)
+
+
+def change_ownership(store: TaskStore, agent: str, change: Change, project: str, by: str) -> Changed:
+    """Like Machines.change, but a refusal is returned."""
+    if not PROJECT_ID.fullmatch(project):
+        return Changed(Answer.CONFLICT, refusal=unknown_project(repr(project[:64])).args[0])
+    try:
+        return Changed(Machines(store).change(agent, change, project, by), project)
+    except Rejected as error:
+        return Changed(Answer.CONFLICT, refusal=error.args[0])
+
+
+def _only_guest(guests: Sequence[str], option: str) -> str:
+    if guests[1:]:
+        english = "the machine has loans to {}; choose one with {}, or with the field `project`"
+        raise NeedsProject(phrase("machine.which", english, ", ".join(sorted(guests)), option))
+    return next(iter(guests), "")
 
 
 OPERATIONS = [MachineOwners]
 VERBS = {
-    "give": MachineOwners.give_agent,
     "share": MachineOwners.share_agent,
     "accept": MachineOwners.accept_agent,
     "unshare": MachineOwners.unshare_agent,
 }
-"""The operation for each route, page and command."""
+"""The operation for each route and page. `give` is in stage5_ops.system.projects, because it checks jobs."""
 
 
 def change_machine(service: TaskService, verb: str, agent: str, project: str, by: str) -> Changed:
-    """Call one of the VERBS. Here, NOT_FOUND has a `refusal` too."""
-    changed: Changed = getattr(service, VERBS[verb].__name__)(agent, project, by)
+    """Call `give` or one of the VERBS. Here, NOT_FOUND has a `refusal` too."""
+    changed: Changed = getattr(service, f"{verb}_agent")(agent, project, by)
     if changed.answer is not Answer.NOT_FOUND:
         return changed
     english = "there is no such loan of {}; `dts agent loans` lists them, and --project chooses your project"

@@ -1,5 +1,7 @@
 """Gifts and loans of machines in the REST API."""
 
+from collections.abc import Callable
+
 from pydantic import Field
 
 from common.domain.status import Answer
@@ -9,7 +11,7 @@ from stage4_api.api.problems import INVALID_BODY, MACHINE_REFUSED, NOT_FOUND, Pr
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec, Route
 from stage5_ops.agents.enrollment.models import AGENT_ID
-from stage5_ops.agents.ownership.operations import VERBS, Changed, Loan, MachineOwners, change_machine
+from stage5_ops.agents.ownership.operations import Changed, Loan, MachineOwners, change_machine
 
 
 class LoanList(ApiModel):
@@ -35,6 +37,7 @@ class ChangedMachine(ApiModel):
 
     agent: str
     project: str
+    warnings: list[str]
 
 
 def project_or_problem(changed: Changed) -> str:
@@ -44,21 +47,24 @@ def project_or_problem(changed: Changed) -> str:
     return changed.project
 
 
-def _route(verb: str, body: type[ApiModel]) -> Route:
+def machine_route(operation: Callable[..., Changed], body: type[ApiModel]) -> Route:
+    """Return the route of an operation like `share_agent`."""
+    verb = operation.__name__.removesuffix("_agent")
+
     def handle(context: Context, request: Request) -> Reply:
         agent = request.path["agent"]
         changed = change_machine(context.service, verb, agent, request.body.project, request.by)
-        return Reply({"agent": agent, "project": project_or_problem(changed)})
+        return Reply({"agent": agent, "project": project_or_problem(changed), "warnings": list(changed.warnings)})
 
     return route_for(
-        VERBS[verb],
+        operation,
         handle,
         {200: ResponseSpec("It is changed.", ChangedMachine)},
         body=json_body(body, 4096, optional=body is LoanChoice),
         problems=(INVALID_BODY, MACHINE_REFUSED, NOT_FOUND),
         ids={"agent": (AGENT_ID, "joined agent")},
         named=f"{verb}Agent",
-        about=operation_of(VERBS[verb]).about,
+        about=operation_of(operation).about,
     )
 
 
@@ -66,8 +72,7 @@ ROUTES = [
     plain_route(
         MachineOwners.list_loans, ResponseSpec("The loans.", LoanList), lambda loans, _: {"loans": loans}, tag="agents"
     ),
-    _route("give", MachineTarget),
-    _route("share", MachineTarget),
-    _route("accept", LoanChoice),
-    _route("unshare", LoanChoice),
+    machine_route(MachineOwners.share_agent, MachineTarget),
+    machine_route(MachineOwners.accept_agent, LoanChoice),
+    machine_route(MachineOwners.unshare_agent, LoanChoice),
 ]

@@ -1,5 +1,7 @@
 """Finds what a new project would adopt, and what would break at its border. Internal."""
 
+import re
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
@@ -13,8 +15,9 @@ from common.domain.notify_options import detect_format
 from common.domain.notify_urls import receiver_urls
 from common.domain.schedules.schedule import Schedule
 from common.domain.stage5.job_patterns import matches
-from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
+from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, project_of_name
 from common.domain.task import TaskSpec
+from common.domain.workflows.expansion import AGENT_LABEL
 from common.store.left_out import agent_of, joined_agents
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.store import SecretStore
@@ -23,13 +26,14 @@ from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.listing import references_of
 from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.jobs.values import agent_labels
 from stage5_ops.automation.projects.contents import names_with_prefix, some_of
 from stage5_ops.automation.projects.run_store import MOST_CHECKED, runs_using
 from stage5_ops.automation.projects.store import ProjectStore
 
 _REMEDIES = {
     "job": "Rename one of them, or start that job with a hook or a runner's token",
-    "secret": "Store its value under a second name with `dts secret set`, and use that name",
+    "secret": "Enter the same value again with `dts secret set`, under a name {}, and use that name",
     "calendar": "Give the calendar a name without a project's prefix; then all projects can use it",
 }
 
@@ -43,7 +47,7 @@ class AdoptionReport(TypedDict):
 
 
 class Adoption:
-    """The check for a new project that takes the machines `agents` along. It changes nothing; raises Unavailable."""
+    """The check for a project that is new, or gets the machines `agents`. It changes nothing; raises Unavailable."""
 
     def __init__(self, store: TaskStore, project: str, agents: Sequence[str] = ()) -> None:
         self._store, self._project, self._prefix, self._taken = store, project, f"{project}-", sorted(set(agents))
@@ -55,21 +59,32 @@ class Adoption:
 
     def report(self) -> AdoptionReport:
         """Return what the project would get, and what prevents that."""
-        kinds = self._names | {"machine": self._taken}
+        refusals = {agent: Machines(self._store).why_not_given(agent) for agent in self._taken}
+        kinds = self._names | {"machine": [agent for agent in self._taken if not refusals[agent]]}
         adopted = [f"{kind} {name}" for kind, names in kinds.items() for name in names]
-        if not adopted:
-            return {"adopted": [], "obstacles": [], "notes": []}
+        if not (adopted or refusals):
+            return {"adopted": [], "obstacles": [], "notes": [*self._similar_names()]}
         self._read_definitions()
         obstacles = [
             *(why for name, definition in self._definitions for why in crossings(self._project, name, definition)),
             *self._shared_limits(),
             *self._server_receivers(),
-            *filter(None, map(Machines(self._store).why_not_given, self._taken)),
+            *filter(None, refusals.values()),
             *self._stranded_schedules(),
             *self._unfinished_runs(),
         ]
-        notes = [*self._stranded_jobs(), *self._wide_secrets(), *self._unsigned_webhooks()]
+        notes = [*self._stranded_jobs(), *self._smaller_rollouts(), *self._similar_names()]
+        notes += [*self._wide_secrets(), *self._unsigned_webhooks()]
         return {"adopted": adopted, "obstacles": obstacles, "notes": notes}
+
+    def gift_warnings(self) -> list[str]:
+        """Return which definitions lose machines if the project exists already, and only gets `agents`."""
+        self._read_definitions()
+        stranded = [
+            f"scheduled runs of {some_of(names)} have lost their last machine. To pause them: `{_pause_command(names)}`"
+            for names in self._schedules_by_lack().values()
+        ]
+        return [*stranded, *self._stranded_jobs(), *self._smaller_rollouts()]
 
     def _read_definitions(self) -> None:
         """Damaged definitions are left out, because they can't run anyway."""
@@ -104,38 +119,77 @@ class Adoption:
     def _server_receivers(self) -> Iterator[str]:
         for name in self._names["secret"]:
             if name in self._store.notify_secrets:
-                yield f"DTS_NOTIFY_URL names the secret {name}, which the project would own. {_REMEDIES['secret']}"
+                remedy = _REMEDIES["secret"].format(f"without {self._prefix}")
+                yield f"DTS_NOTIFY_URL names the secret {name}, which the project would own. {remedy}"
 
     def _stranded_schedules(self) -> Iterator[str]:
+        for (project, lacking), names in self._schedules_by_lack().items():
+            remedy = "Take one along with --agent NAME (`dts agent token` lets a new one join)"
+            yield (
+                f"scheduled runs of {some_of(names)} would have {lacking}. "
+                f"{remedy if project == self._project else 'Take fewer machines along'}, "
+                f"or pause them until {project} has one: `{_pause_command(names)}`"
+            )
+
+    def _schedules_by_lack(self) -> dict[tuple[str, str], list[str]]:
+        """Return the active schedules without a machine, by their project and the machine that they would lack."""
+        found: dict[tuple[str, str], list[str]] = {}
         for name, schedule in self._schedules.items():
             if not schedule.paused and (lacking := self._lacking_machine(name, schedule)):
-                moves = name.startswith(self._prefix)
-                remedy = "Take one along with --agent NAME" if moves else "Take fewer machines along"
-                yield (
-                    f"the schedule {name} would have {lacking}. {remedy}, or pause it until its project has one: "
-                    f"`dts schedule pause {name}`"
-                )
+                found.setdefault((self._projects_of(name)[1], lacking), []).append(name)
+        return found
+
+    def _similar_names(self) -> Iterator[str]:
+        similar = re.compile(f"(?!{self._prefix})(?i:{self._project})([^A-Za-z0-9]|$)")
+        if names := sorted(set(filter(similar.match, [*JobStore(self._store).ids(), *self._store.schedule_ids()]))):
+            yield f"these stay in default, because their names don't begin with {self._prefix}: {some_of(names)}"
 
     def _stranded_jobs(self) -> Iterator[str]:
-        if names := sorted({name for name, found in self._definitions if self._lacking_machine(name, found)}):
+        stranded: dict[str, set[str]] = {}
+        for name, definition in self._definitions:
+            if self._lacking_machine(name, definition):
+                stranded.setdefault(self._projects_of(name)[1], set()).add(name)
+        for project, names in sorted(stranded.items()):
             yield (
-                f"runs of {some_of(names)} will wait until their project has a machine for them. "
-                "`dts agent token` adds one, and `dts agent share` lends one"
+                f"runs of {some_of(sorted(names))} will wait until {project} has a machine for them. "
+                f"`dts agent token --project {project}` adds one, and `dts agent share` lends one"
             )
 
     def _lacking_machine(self, name: str, definition: Job | Schedule) -> str:
         """Describe the machine that a definition would lack because of the new project; '' if it lacks none."""
-        moves, owner = name.startswith(self._prefix), project_of_name(name, self._others)
-        for task in self._tasks(definition) if moves or self._taken else ():
-            # The value of a label can come from a parameter; any machine may fit that.
-            written: Mapping[str, object] = task.labels
-            wanted = {f"{label}={value}" for label, value in written.items() if isinstance(value, str)}
+        old, new = self._projects_of(name)
+        for task in self._tasks(definition) if old != new or self._taken else ():
+            wanted = _pairs(task.labels)
             fitting = {agent for agent, labels in self._labels.items() if wanted <= labels}
-            before = {agent for agent in fitting if self._ownerships[agent].serves(owner)}
-            if fitting.isdisjoint(self._taken) if moves else before and before.issubset(self._taken):
+            before = {agent for agent in fitting if self._ownerships[agent].serves(old)}
+            if (before or old != new) and not any(self._afterwards(agent).serves(new) for agent in fitting):
                 labels = f" with {', '.join(sorted(wanted))}" if wanted else ""
                 return f"no machine{labels}" + (f" (now it has {some_of(sorted(before))})" if before else "")
         return ""
+
+    def _smaller_rollouts(self) -> Iterator[str]:
+        """A rollout still succeeds on fewer machines, so nothing else would report this."""
+        for name, definition in self._definitions:
+            old, new = self._projects_of(name)
+            for what, choices in _machine_choices(definition):
+                if lost := sorted(
+                    agent
+                    for agent, labels in self._labels.items()
+                    if self._ownerships[agent].owner == old and self._afterwards(agent).owner != new
+                    if any(wanted <= labels for wanted in choices)
+                ):
+                    yield (
+                        f"{what} of {name} will no longer reach {some_of(lost)}, because it takes only machines that "
+                        f"{new} owns. If that work is still needed there, their owner needs a copy of {name}"
+                    )
+
+    def _projects_of(self, name: str) -> tuple[str, str]:
+        """Return the project of a definition before the change, and after it."""
+        old = project_of_name(name, self._others)
+        return old, self._project if name.startswith(self._prefix) else old
+
+    def _afterwards(self, agent: str) -> Ownership:
+        return Ownership(self._project) if agent in self._taken else self._ownerships[agent]
 
     def _tasks(self, definition: Job | Schedule) -> list[TaskSpec]:
         """Return the tasks that agents run for a definition, also through the jobs that it names."""
@@ -152,7 +206,7 @@ class Adoption:
         store = self._store
         live = [agent_of(name, lease) for name, lease in store.leases(store.agents()).items() if lease]
         agents = [*live, *joined_agents(store.redis, store.keys)]
-        return {agent.agent_id: set(map("=".join, agent.labels.items())) for agent in agents}
+        return {agent.agent_id: _pairs({**agent.labels, AGENT_LABEL: agent.agent_id}) for agent in agents}
 
     def _unfinished_runs(self) -> Iterator[str]:
         runs = runs_using(self._store, self._prefix, self._others) if any(self._names.values()) else []
@@ -198,4 +252,36 @@ def crossings(project: str, name: str, definition: Job | Schedule) -> Iterator[s
         follows = target.startswith(f"{project}-")
         if kind in _REMEDIES and moves != follows and not (kind == "calendar" and moves):
             place = "would stay outside of" if moves else "would move into"
-            yield f"the {what} {name} uses the {kind} {target}, which {place} {project}. {_REMEDIES[kind]}"
+            verb = _use_of_job(definition, target) if kind == "job" else "uses"
+            remedy = _REMEDIES[kind].format(f"that begins with {project}-" if moves else f"without {project}-")
+            yield f"the {what} {name} {verb} the {kind} {target}, which {place} {project}. {remedy}"
+
+
+def _pause_command(names: Sequence[str]) -> str:
+    listed = shlex.join(names)
+    return f"for id in {listed}; do dts schedule pause $id; done" if names[1:] else f"dts schedule pause {listed}"
+
+
+def _use_of_job(definition: Job | Schedule, job: str) -> str:
+    if isinstance(definition, Job) and definition.after and definition.after.job == job:
+        return "runs `after`"
+    return "has a step that runs" if definition.workflow else "starts"
+
+
+def _machine_choices(definition: Job | Schedule) -> Iterator[tuple[str, list[set[str]]]]:
+    """Yield the parts that choose among a project's own machines. A machine needs one of the sets of labels."""
+    choices = []
+    for step in definition.workflow.tasks.values() if definition.workflow else ():
+        if isinstance(step.on_each, list):
+            choices += [_pairs({AGENT_LABEL: agent}) for agent in step.on_each]
+        elif step.on_each is True:
+            choices.append(_pairs(step.labels))
+    if choices:
+        yield "`onEach`", choices
+    for name, labels in agent_labels(definition.params).items() if isinstance(definition, Job) else ():
+        yield f"the parameter {name}", [_pairs(labels)]
+
+
+def _pairs(labels: Mapping[str, object]) -> set[str]:
+    # The value of a label can come from a parameter; any machine may fit that.
+    return {f"{label}={value}" for label, value in labels.items() if isinstance(value, str)}

@@ -19,9 +19,10 @@ from common.service.audit import audit_entry
 from common.service.codecs import CHANGED
 from common.service.operations import From, Operations, changes, reads
 from stage5_ops.access.members import forget_project
+from stage5_ops.agents.ownership.operations import MACHINE_CHANGED, Changed, audited_change, change_ownership
 from stage5_ops.agents.ownership.store import Machines
 from stage5_ops.automation.projects.adding import add, preview
-from stage5_ops.automation.projects.adoption import AdoptionReport
+from stage5_ops.automation.projects.adoption import Adoption, AdoptionReport
 from stage5_ops.automation.projects.checks import check_change, check_shared, receiver_warnings
 from stage5_ops.automation.projects.contents import why_not_empty
 from stage5_ops.automation.projects.model import ProjectSettings
@@ -119,6 +120,20 @@ class StoreProjects(Operations):
             )
         Machines(store).forget_project(project_id)
         return ChangeResult(Answer.OK, {"revokedTokens": forget_project(store, project_id, by)})
+
+    @changes(
+        audited_change("agent.give"),
+        Role.ADMIN,
+        "POST /api/v1/agents/{agent}/give",
+        project=From.SERVER,
+        result=MACHINE_CHANGED,
+    )
+    def give_agent(self, agent: str, project: str, by: str) -> Changed:
+        """Give a joined machine without tasks to another project. Its loans end. Only for admins of the server."""
+        exists = ProjectStore(self._store).get(project).exists
+        warnings = Adoption(self._store, project, [agent]).gift_warnings() if exists else []
+        changed = change_ownership(self._store, agent, "give", project, by)
+        return changed._replace(warnings=warnings) if changed.answer is Answer.OK else changed
 
     def _take_machines(self, project_id: str, agents: Sequence[str], by: str, report: AdoptionReport) -> None:
         for agent in sorted(set(agents)):

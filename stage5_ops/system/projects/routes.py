@@ -16,6 +16,7 @@ from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, PROJECT_REFUSED, Pr
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, retry_once
 from stage5_ops.access.members import members
+from stage5_ops.agents.ownership.routes import MachineTarget, machine_route
 from stage5_ops.automation.projects.adoption import AdoptionReport
 from stage5_ops.automation.projects.model import LARGEST, ProjectSettings
 from stage5_ops.base.current_api import current_api
@@ -116,6 +117,7 @@ def _with_warnings(context: Context, project: Mapping[str, Any]) -> Document:
 
 
 ROUTES = [
+    machine_route(StoreProjects.give_agent, MachineTarget),
     plain_route(
         StoreProjects.projects,
         ResponseSpec("The caller's projects.", ProjectList),

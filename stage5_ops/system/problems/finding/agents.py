@@ -6,8 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cache, partial
 
 from common.domain.phrases import phrase
+from common.domain.stage5.projects import Ownership, open_offer
 from common.domain.workflows.expansion import AGENT_LABEL
-from common.strategies.pool import Requirements, fits
+from common.strategies.pool import Requirements, fits, fits_if_accepted
 from stage2_zk.scheduler.placement import rejection_reason
 from stage5_ops.agents.presence.store import STALLED
 from stage5_ops.base.problems import Problem
@@ -26,12 +27,18 @@ class AgentCheck:
         self._agents, self._tasks = agents, tasks
         self.fleet = Fleet({})
         """The project's agents, as they were last read."""
+        self._offered: list[tuple[Agent, Ownership]] = []
         self.placeable: list[Waiting] = []
         """The waiting tasks that fit an agent which is ready."""
 
     def find(self, survey: Survey) -> Iterator[Problem]:
         fleet = survey.once("fleet", lambda: self._agents.read(survey.now, survey.known_anywhere))
         self.fleet, self.placeable = fleet.serving(survey.project, survey.machines), []
+        self._offered = [
+            (agent, machine)
+            for name, machine in survey.machines.items()
+            if survey.project in machine.offered and (agent := fleet.agents.get(name)) and agent.state is State.READY
+        ]
         # A restored system knows the agents of the old one, which have had no reason to connect yet.
         if Kind.ON_HOLD in survey.found:
             return
@@ -80,9 +87,15 @@ class AgentCheck:
         )
 
     def _no_fit(self, subject: str, oldest: Waiting, agent: Agent | None) -> Problem:
-        labels = oldest.requirements[1]
+        asked, project = oldest.requirements, oldest.task.project
+        labels = asked[1]
         if agent:
             summary, advice = _left_on_purpose(agent)
+        elif offers := [
+            lent.name for lent, machine in self._offered if fits_if_accepted(lent.abilities, machine, asked)
+        ]:
+            summary = phrase("team.unfit", "No machine of the project {} fits.", project)
+            advice = phrase("found.full-summary", "Agent {}.", open_offer(min(offers), project))
         elif other := nearest_of(self.fleet.with_labels(labels)):
             _, why = rejection_reason(oldest.task, other.abilities)
             summary = phrase("found.unfit", "No agent fits ({}: {}).", other.name, why)

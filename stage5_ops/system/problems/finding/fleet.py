@@ -80,6 +80,10 @@ class Fleet:
             agents[name] = replace(agents[name], abilities=replace(agents[name].abilities, ownership=machines[name]))
         return Fleet(agents, self.cut_off)
 
+    def borrowed_by(self, project: str) -> set[str]:
+        """Return the agents that a project has borrowed. Call it on the result of `serving`."""
+        return {name for name, agent in self.agents.items() if project in agent.abilities.ownership.guests}
+
     def with_labels(self, labels: Iterable[tuple[str, str]]) -> list[Agent]:
         """Return the agents that have all these labels."""
         groups = sorted((self._by_label.get(label, {}) for label in labels), key=len) or [self.agents]

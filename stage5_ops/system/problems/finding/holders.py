@@ -50,7 +50,7 @@ def slot_holders(store: TaskStore, task_id: str) -> str:
     task, _ = SecretLabels(store)(ready).get(task_id, (ready[0], ""))
     now = store.now()
     fleet = FleetReader(store).read(now).serving(task.project, read_ownerships(store.redis, store.keys))
-    loads = SurveyStore(store).loads(fleet.ready_for(Waiting.of(task).requirements))
+    loads = SurveyStore(store).loads(fleet.ready_for(Waiting.of(task).requirements), fleet.borrowed_by(task.project))
     return read_holders(store, loads, now, task.project).text if all(load.full for load in loads) else ""
 
 

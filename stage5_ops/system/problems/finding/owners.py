@@ -47,8 +47,12 @@ def for_project(survey: Survey, problem: Problem) -> Problem | None:
     if problem.kind in AGENT_KINDS and survey.project in (machine := survey.machine(problem.subject)).guests:
         if not (problem.runs or problem.schedules):
             return None
+        if problem.page == f"/agents/{problem.subject}/lost":
+            text = "The machine is lent by the project {}. If it is off, its admin can run `dts agent lost {}`."
+            advice = phrase("team.lent-lost", text, machine.owner, problem.subject)
+            problem = replace(problem, page="/agents")
         # A machine that is full of the project's own tasks has the page of such a task.
-        if problem.kind is not Kind.AGENT_FULL or not problem.page:
+        elif problem.kind is not Kind.AGENT_FULL or not problem.page:
             text = "The machine is lent by the project {}. Ask its admin, or add your own machine: `{}`."
             advice = phrase("team.lent-do", text, machine.owner, in_project("dts agent token", survey.project))
             problem = replace(problem, page="/agents")

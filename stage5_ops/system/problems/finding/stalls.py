@@ -37,7 +37,8 @@ class StallCheck:
             return
         lines = self._lines(survey)
         self._waits_since = {names: min(self._waits_since.get(names, survey.now), survey.now) for names in lines}
-        loads = {load.name: load for load in SurveyStore(survey.store).loads(sorted(set().union(*lines)))}
+        borrowed = self._agents.fleet.borrowed_by(survey.project)
+        loads = {load.name: load for load in SurveyStore(survey.store).loads(sorted(set().union(*lines)), borrowed)}
         stalled: dict[str, tuple[list[AgentLoad], list[Waiting], float]] = {}
         # The widest line comes first, so that the lines for some of its agents join its problem.
         for names in sorted(lines, key=len, reverse=True):
@@ -75,7 +76,10 @@ def _full(
     holders = read_holders(survey.store, agents, survey.now, survey.project)
     summary = phrase("found.full-summary", "Agent {}.", holders.text)
     if not holders.tasks and find_phrase(holders.text, "team.full"):
-        text = "Ask the projects that have borrowed it, end a loan with `dts agent unshare`, or add slots (DTS_SLOTS)."
+        text = (
+            "Ask the projects that have borrowed it to cancel their tasks; `dts agent unshare` only keeps further "
+            "ones away. With two or more slots (DTS_SLOTS), guests never get the last free one."
+        )
         return Problem(Kind.AGENT_FULL, subject, summary, phrase("team.full-do", text), since=from_seconds(since))
     one_of_each = {waiting.run: waiting.task.task_id for waiting in (*holders.tasks, *tasks)}
     # The long items of one run wait for their turns, and hold up nobody else.

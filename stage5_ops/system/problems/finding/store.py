@@ -1,12 +1,12 @@
 """SurveyStore: what the checks for problems read from Redis, beside the methods of other stores. Internal."""
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from typing import Any, NamedTuple
 
 from redis.exceptions import ResponseError
 
 from common.domain.formatting import json_object
-from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.stage5.projects import DEFAULT_PROJECT, guest_limit
 from common.domain.timestamps import to_seconds_or_zero
 from common.store.agents import scored_members
 from common.store.fields import names_of
@@ -118,11 +118,14 @@ class SurveyStore:
         quarantined = {name: float(until) / 1000 for name, until in zip(flat[::2], flat[1::2], strict=True)}
         return AgentRows([AgentRow(*row) for row in sorted(rows)], drained, quarantined)
 
-    def loads(self, agents: Sequence[str]) -> list[AgentLoad]:
-        """Return the load of each of these agents."""
+    def loads(self, agents: Sequence[str], borrowed: Container[str] = ()) -> list[AgentLoad]:
+        """Return the load of each of these agents. Those in `borrowed` are seen as a guest sees them."""
         keys = [key for agent in agents for key in (self._keys.agent(agent), self._keys.held_tasks(agent))]
         rows = self._scripts.call("loads", "", keys, []) if agents else []
-        return [AgentLoad(name, bool(full), at / 1000) for name, (full, at) in zip(agents, rows, strict=True)]
+        return [
+            AgentLoad(name, held >= (guest_limit(slots) if name in borrowed else slots), at / 1000)
+            for name, (held, slots, at) in zip(agents, rows, strict=True)
+        ]
 
     def places_taken(self, limit_key: str) -> int:
         """Return how many tasks hold a place under a limit."""

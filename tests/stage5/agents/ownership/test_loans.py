@@ -7,10 +7,12 @@ import pytest
 from common.domain.errors import NeedsAdmin, NeedsProject
 from common.domain.stage5.projects import Ownership
 from common.domain.versions import WAIT
+from stage2_zk.scheduler.placement import PrefetchCredits
 from stage5_ops.agents.enrollment.operations import Enrollment
 from stage5_ops.agents.ownership.operations import MachineOwners, change_machine
 from stage5_ops.agents.unreachable.operations import LostAgents
 from tests.stage5.agents.ownership.conftest import Teams, start
+from tests.stage5.projects import member
 
 
 def ask(teams: Teams, who: str, verb: str, project: str = "", agent: str = "build1") -> str:
@@ -94,3 +96,56 @@ def test_the_owner_releases_the_tasks_of_guests_without_seeing_them(teams: Teams
         LostAgents.on(teams.admin("shop")).declare_agent_lost("build1", "test")
     lost = LostAgents.on(teams.admin("billing")).declare_agent_lost("build1", "test")
     assert lost == {"agent": "build1", "connected": False, "declared": True, "tasks": [], "guestTasks": 1}
+
+
+@pytest.mark.parametrize(("slots", "for_guests"), [(1, 1), (3, 2)])
+def test_guests_together_get_neither_the_last_of_several_slots_nor_tasks_in_advance(
+    teams: Teams, monkeypatch: pytest.MonkeyPatch, slots: int, for_guests: int
+) -> None:
+    monkeypatch.setattr(PrefetchCredits, "window", lambda *_: 50)
+    teams.machine("build1", "billing", "shop", "web", slots=slots)
+    for number, project in enumerate(["shop", "web"] * 3):
+        teams.submit(f"guest{number}", project)
+    teams._placement.look()
+    chosen, _ = teams._placement.choose(teams.store.ready(100))
+    assert [choice.limit for choice in chosen] == [for_guests] * for_guests
+    teams.store.assign(chosen, "test", 1)
+    assert ("last free slot for its owner" in teams.placed()["guest5"]) == (slots > 1)
+    assert not teams._placement.has_room_in("shop")
+    teams.submit("own", "billing")
+    assert teams.placed() == {"own": "build1"}
+
+
+def test_own_machines_are_filled_before_borrowed_ones(teams: Teams) -> None:
+    teams.machine("build1", "billing", "shop")
+    teams.machine("own", "shop", slots=2)
+    for name in "abc":
+        teams.submit(name, "shop")
+    assert teams.placed() == {"a": "own", "b": "own", "c": "build1"}
+
+
+def test_a_waiting_task_names_only_an_offer_to_its_project_that_fits(teams: Teams) -> None:
+    teams.machine("build1", "billing")
+    ask(teams, "billing", "share", "shop")
+    teams.submit("fits", "shop")
+    teams.submit("unfit", "shop", labels={"role": "web"})
+    teams.submit("foreign", "web")
+    assert [task for task, why in teams.placed().items() if "dts agent accept build1" in why] == ["fits"]
+
+
+def test_the_only_offer_is_accepted_without_naming_its_project(teams: Teams) -> None:
+    teams.machine("build1", "billing")
+    for guest in ("shop", "web"):
+        ask(teams, "billing", "share", guest)
+    with pytest.raises(NeedsProject, match="shop, web; choose one with --project"):
+        ask(teams, "default", "accept")
+    viewer = member(teams.service, billing="admin", shop="viewer")
+    assert "no such loan" in change_machine(viewer, "accept", "build1", "", "test").refusal
+    assert [ask(teams, who, "accept") for who in ("web", "default", "default")] == ["OK", "OK", "SAME"]
+
+
+def test_a_loan_warns_of_an_old_agent_and_of_an_unchecked_name(teams: Teams) -> None:
+    teams.machine("build1", "billing", fields=[])
+    old, unchecked = change_machine(teams.admin("billing"), "share", "build1", "shop", "test").warnings
+    assert ("takes no guests" in old, "shop is spelled right" in unchecked) == (True, True)
+    assert change_machine(teams.admin("shop"), "accept", "build1", "", "test").warnings == [old]

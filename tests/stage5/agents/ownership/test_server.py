@@ -34,8 +34,10 @@ def test_a_guest_gets_neither_the_owners_variables_nor_its_files_or_cache(tmp_pa
             run = json.loads(site.dts("run", job.stem, "--wait", "--json").stdout)
             assert output_of(client, run["taskId"]) == f"key={seen}\n"
         assert sorted(path.name[64:] for path in tmp_path.rglob("bundles/build1/*")) == [".gz", ".shop.gz"]
-        assert shop.unshare_agent("build1") == {"agent": "build1", "project": "shop"}
+        labelled = site.dts("agent", "label", "build1", "zone=b")
+        assert site.dts(*labelled.stderr.partition(": dts ")[2].split()).stdout == "build1\tlent to shop\n"
+        assert shop.unshare_agent("build1") == {"agent": "build1", "project": "shop", "warnings": []}
         assert (billing.loans(), site.dts("agent", "unshare", "build1").returncode) == ([], 3)
         assert site.dts("agent", "give", "build1", "--to", "nobody").returncode == 2
-        assert site.dts("agent", "give", "build1", "--to", "shop").returncode == 0
+        assert "runs of billing-look will wait" in site.dts("agent", "give", "build1", "--to", "shop").stderr
         assert (billing.joined_agents(), len(shop.joined_agents())) == ([], 1)

@@ -1,5 +1,6 @@
 """Adding, changing and removing projects."""
 
+import re
 from typing import Any
 
 import pytest
@@ -30,14 +31,15 @@ ON_DAYS = "scheduleId: {}\ncron: 0 0 * * *\ncalendar: {}\npaused: true\ntask: {{
     [
         (
             [job("dump"), job("billing-a", "after: {job: dump}")],
-            "job billing-a uses the job dump, which would stay outside",
+            "job billing-a runs `after` the job dump, which would stay outside",
         ),
-        ([job("billing-a"), "jobId: all\nworkflow: {tasks: {a: {job: billing-a}}}"], "job all uses the job billing-a"),
-        ([job("billing-a"), "scheduleId: daily\nevery: 1d\njob: billing-a"], "schedule daily uses the job billing-a"),
-        ([job("billing-a", task="secrets: {A: db}")], "uses the secret db"),
+        ([job("billing-a"), "jobId: all\nworkflow: {tasks: {a: {job: billing-a}}}"], "job all has a step that runs"),
+        ([job("billing-a"), "scheduleId: daily\nevery: 1d\njob: billing-a"], "schedule daily starts the job billing-a"),
+        ([job("billing-a", task="secrets: {A: db}")], "uses the secret db.* a name that begins with billing-"),
         ([job("dump", task="notify: 'secret:billing-db'")], "uses the secret billing-db, which would move into"),
         (["calendarId: billing-days", ON_DAYS.format("daily", "billing-days")], "uses the calendar billing-days"),
         ([job(name, task="limits: {db: 1}") for name in ("billing-a", "dump")], "between billing-a and dump"),
+        ([job(f"billing-{name}", "schedule: {every: 1d}") for name in "ab"], "for id in billing-a billing-b; do"),
         ([job("billing-a", "schedule: {every: 1d}")], "`dts schedule pause billing-a`"),
     ],
 )
@@ -132,6 +134,58 @@ def test_a_machine_comes_along_unless_a_schedule_that_stays_needs_it(redis: Redi
     assert [obstacles("db1"), obstacles("db1"), teams.machines.owned_by("sales")] == ["", "", ["db1"]]
     assert "dts agent give" in obstacles("db2")
     assert "it has machines: db1" in str(StoreProjects.on(teams.service).remove_project("sales", "test").document)
+
+
+def test_names_that_nearly_have_the_prefix_are_named(server: Server) -> None:
+    apply(server.admin, *map(job, ("Billing-up", "billing", "billing_us", "billings")))
+
+    assert server.admin.add_project("billing")["notes"][0].endswith(": Billing-up, billing, billing_us")
+
+
+def rollout(**step: Any) -> dict[str, Any]:
+    return {"workflow": {"tasks": {"a": {"content": "date", "onEach": True} | step}}}
+
+
+def with_jobs(redis: Redis, jobs: dict[str, dict[str, Any]]) -> Teams:
+    teams = Teams(redis)
+    teams.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 10**8)
+    teams.machine("db1", "default", "shop")
+    teams.machine("db2", "default")
+    for name, fields in jobs.items():
+        JobStore(teams.store).put(name, Job.of(fields), Writer("test", admin=True))
+    return teams
+
+
+def test_rollouts_and_parameters_that_lose_a_machine_are_named_on_both_sides(redis: Redis) -> None:
+    jobs = {name: rollout() for name in ("patch", "sales-patch", "web-patch")}
+    jobs |= {"listed": rollout(onEach=["db1"]), "other": rollout(onEach=["db2"]), "www": rollout(labels={"a": "b"})}
+    jobs["restart"] = {"params": {"host": {"type": "agent"}}, "task": {"content": "date"}}
+
+    report = Adoption(with_jobs(redis, jobs).store, "sales", ["db1", "typo"]).report()
+
+    assert report["adopted"] == ["job sales-patch", "machine db1"]
+    assert [note.partition(",")[0] for note in report["notes"]] == [
+        "`onEach` of listed will no longer reach db1",
+        "`onEach` of patch will no longer reach db1",
+        "the parameter host of restart will no longer reach db1",
+        "`onEach` of sales-patch will no longer reach db2",
+    ]
+
+
+def test_a_gift_names_what_its_owner_and_its_guests_lose(redis: Redis) -> None:
+    nightly = {"task": {"content": "date"}, "schedule": {"every": "1d"}}
+    pinned = nightly | {"task": {"content": "date", "labels": {"dts.agent": "db1"}}}
+    teams = with_jobs(redis, {"patch": rollout(), "dump": pinned} | dict.fromkeys(("any", "shop-a", "web-a"), nightly))
+
+    warnings = StoreProjects.on(teams.service).give_agent("db1", "billing", "test").warnings
+
+    assert [re.split(" will| have", warning)[0] for warning in warnings] == [
+        "scheduled runs of dump",
+        "scheduled runs of shop-a",
+        "runs of dump",
+        "runs of shop-a",
+        "`onEach` of patch",
+    ]
 
 
 def test_an_older_process_keeps_the_first_project_out(server: Server) -> None:

@@ -84,6 +84,24 @@ def test_foreign_tasks_that_fill_a_machine_are_not_named(system: Watched, holds:
     assert advice in found(system)[f"{waits}/agent-full:nas"].advice
 
 
+def test_the_owners_free_slot_is_no_stalled_queue_for_a_guest(system: Watched) -> None:
+    lend(system, "shop")
+    system.redis.hset(system.store.keys.agent("nas"), "slots", 2)
+    submit(system, "shop-a", "shop-b")
+    system.store.assign([Assignment("shop-a", "nas", "b")], "leader", EPOCH)
+    assert slot_holders(system.store, "shop-b").startswith("nas is full")
+    assert not found(system)
+    system.ahead = 400
+    assert list(found(system)) == ["shop/agent-full:nas"]
+
+
+def test_the_advice_for_a_missing_machine_names_an_open_offer(system: Watched) -> None:
+    submit(system, "shop-a")
+    assert "dts agent accept" not in system.only("shop/no-agent-fits:has=tape").advice
+    system.redis.hset(system.store.keys.agent_projects, "nas", json.dumps({"owner": "billing", "offered": ["shop"]}))
+    assert "`dts agent accept nas --project shop`" in system.only("shop/no-agent-fits:has=tape").advice
+
+
 def test_late_runs_and_missing_secrets_are_grouped_by_project(system: Watched) -> None:
     lend(system, "shop")
     for project in ("billing", "shop"):
