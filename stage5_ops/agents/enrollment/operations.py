@@ -1,6 +1,7 @@
 """The operations on join tokens and joined agents. Only hashes of secrets are sent and stored."""
 
 from dataclasses import replace
+from typing import Any
 
 from common.domain.errors import NeedsProject, Rejected
 from common.domain.phrases import phrase
@@ -168,6 +169,11 @@ class TooManyTokens(Rejected):
 
 class LabelsRefused(Rejected):
     """The labels of this agent can't be changed like that."""
+
+
+def loans_of(service: Any) -> list[dict[str, Any]]:
+    """Return the caller's loans from a TaskService. Their plug-in imports this one, so its types can't be named."""
+    return list(service.list_loans())
 
 
 def relabel(service: TaskService, agent: str, change: LabelChange, by: str) -> dict[str, str] | None:

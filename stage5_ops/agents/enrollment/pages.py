@@ -14,7 +14,7 @@ from stage4_api.api.problems import LABELS_REFUSED, NOT_FOUND, Problem
 from stage4_api.api.requests import chosen_project, parse_path
 from stage5_ops.agents.enrollment.join_command import choose_url, join_command, url_problem
 from stage5_ops.agents.enrollment.models import MAX_USES, LabelChange, NewJoinToken
-from stage5_ops.agents.enrollment.operations import Enrollment, LabelsRefused, TooManyTokens, issue, relabel
+from stage5_ops.agents.enrollment.operations import Enrollment, LabelsRefused, TooManyTokens, issue, loans_of, relabel
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import origin, safe_return_path
 
@@ -82,7 +82,7 @@ def change_labels(visit: PageRequest) -> Response:
         change = LabelChange(labels=dict(new.items() - old.items()), remove=sorted(old.keys() - new.keys()))
     except ValueError:
         return visit.page("labels.html", 422, live=False, agent=agent, labels=labels, before=before, wrong=True)
-    lent = any(one["agent"] == agent and one.get("guests") for one in visit.context.service.agents())
+    lent = any(loan["agent"] == agent and loan["accepted"] for loan in loans_of(visit.context.service))
     try:
         if relabel(visit.context.service, agent, change, visit.by) is None:
             raise _not_joined(agent)

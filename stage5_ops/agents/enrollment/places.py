@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from functools import partial
 from math import ceil
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from common.domain.status import Answer
 from dts_client.agents import TOKENS, Agents
@@ -41,11 +41,7 @@ class StorePlace:
 
         self._service, self._issue = operations.Enrollment.on(service), partial(operations.issue, service)
         self._relabel = partial(operations.relabel, service)
-        self._all_operations: Any = service
-
-    def loans(self) -> list[Document]:
-        # The plug-in for loans imports this one, so its class can't be named here.
-        return list(self._all_operations.list_loans())
+        self.loans = partial(operations.loans_of, service)
 
     def create_join_token(self, labels: Mapping[str, str] | None, *, expires: float, uses: int, reuse: str) -> Document:
         from stage5_ops.agents.enrollment.models import NewJoinToken

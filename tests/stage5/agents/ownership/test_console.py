@@ -26,4 +26,5 @@ def test_two_teams_make_and_end_a_loan(api: ConsoleApp, admin: str, backend: Con
         page = shop.get(path).text
         assert ("build1" in page, "/revoke" in page, "/revoke" in billing.get(path).text) == (True, False, True)
     assert billing.post("/loans/share", agent="build1", guest="<b>").status == 409
+    assert "must accept it again" in billing.followed(billing.post("/agents/build1/labels", labels="zone=b")).text
     assert "No machine is" in shop.followed(shop.post("/loans/unshare", agent="build1", guest="shop")).text

@@ -102,6 +102,14 @@ def test_the_advice_for_a_missing_machine_names_an_open_offer(system: Watched) -
     assert "`dts agent accept nas --project shop`" in system.only("shop/no-agent-fits:has=tape").advice
 
 
+def test_a_guest_learns_who_can_release_its_task_from_a_lost_machine(system: Watched) -> None:
+    system.run()
+    system.redis.hset(system.store.keys.agent_projects, "db1", json.dumps({"owner": "shop", "guests": ["default"]}))
+    system.cut_off()
+    system.scan()
+    assert "its admin can run `dts agent lost db1`" in found(system)["agent-lost:db1"].advice
+
+
 def test_late_runs_and_missing_secrets_are_grouped_by_project(system: Watched) -> None:
     lend(system, "shop")
     for project in ("billing", "shop"):
