@@ -23,6 +23,7 @@ class Projects:
 
         It adopts the definitions with its prefix, and the machines in the list `agents`. Returns what it has `adopted`.
         With `dry_run=True` it only reports that, and the `obstacles`, which otherwise raise Refused.
+        The machines in the list `borrow` are lent to it.
         """
         return self._http.ask("POST", PATH, {"projectId": project_id, **_fields(settings)})
 

@@ -19,7 +19,7 @@ from common.service.tasks import TaskService
 from common.store.left_out import joined_agents
 from common.store.projects import read_projects
 from common.store.tasks import TaskStore
-from stage5_ops.agents.ownership.store import Change, Machines, unknown_machine
+from stage5_ops.agents.ownership.store import Change, Machines, no_guests, unknown_machine
 from stage5_ops.base.project_refusals import unknown_project
 
 _AGENT = "POST /api/v1/agents/{agent}"
@@ -117,9 +117,7 @@ class MachineOwners(Operations):
             return changed
         lease, warnings = self._store.leases([agent])[agent], []
         if lease and not takes_guests(lease):
-            warnings.append(
-                f"{agent} takes no guests yet: it needs bubblewrap and the newest dts, without DTS_UNTRUSTED=refuse"
-            )
+            warnings.append(no_guests(agent))
         if not in_scope(project):
             warnings.append(f"other projects are hidden from you, so check yourself that {project} is spelled right")
         return changed._replace(warnings=warnings)

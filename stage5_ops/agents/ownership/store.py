@@ -65,6 +65,11 @@ def unknown_machine(agent: str) -> str:
     return phrase("machine.unknown", "there is no joined agent {}; `dts agent list` shows them", repr(agent))
 
 
+def no_guests(agent: str) -> str:
+    """Return why guests' tasks don't start on a machine."""
+    return f"{agent} takes no guests: it needs bubblewrap and the newest dts, without DTS_UNTRUSTED=refuse"
+
+
 def _refusals(agent: str, project: str) -> dict[str, str]:
     return {
         "NO_PROJECT": unknown_project(project).args[0],

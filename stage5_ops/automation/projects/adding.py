@@ -15,26 +15,28 @@ from stage5_ops.automation.projects.store import ProjectStore, StoredProject
 from stage5_ops.history.bundles.ownership import adopt_bundles
 
 
-def preview(store: TaskStore, project: str, settings: ProjectSettings, agents: Sequence[str] = ()) -> AdoptionReport:
+def preview(
+    store: TaskStore, project: str, settings: ProjectSettings, agents: Sequence[str] = (), borrow: Sequence[str] = ()
+) -> AdoptionReport:
     """Return what `add` would do. Raises InvalidProject, NeedsAdmin and Unavailable."""
     check_id(project)
     check_change(StoredProject(project), settings)
     with only_checking():
         store.require([PROJECTS], InvalidProject)
-    report = Adoption(store, project, agents).report()
+    report = Adoption(store, project, agents, borrow).report(settings.max_waiting)
     if PROJECTS not in store.used_features():
         report["notes"].append("with its first project, this server can't go back to a version before 0.12.0")
     return report
 
 
 def add(
-    store: TaskStore, project: str, settings: ProjectSettings, agents: Sequence[str] = ()
+    store: TaskStore, project: str, settings: ProjectSettings, agents: Sequence[str] = (), borrow: Sequence[str] = ()
 ) -> tuple[Answer, AdoptionReport]:
     """Add a project. Returns OK, CONFLICT if it exists, or FENCED with obstacles. Raises the errors of `preview`.
 
-    The caller gives it the machines `agents` afterwards.
+    The caller gives it the machines `agents` afterwards, and lends it those in `borrow`.
     """
-    began, report = store.now(), preview(store, project, settings, agents)
+    began, report = store.now(), preview(store, project, settings, agents, borrow)
     if report["obstacles"]:
         return Answer.FENCED, report
     store.require([PROJECTS], InvalidProject)

@@ -17,11 +17,12 @@ from common.domain.schedules.schedule import Schedule
 from common.domain.stage5.job_patterns import matches
 from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, project_of_name
 from common.domain.task import TaskSpec
+from common.domain.versions import takes_guests
 from common.domain.workflows.expansion import AGENT_LABEL
 from common.store.left_out import agent_of, joined_agents
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.store import SecretStore
-from stage5_ops.agents.ownership.store import Machines
+from stage5_ops.agents.ownership.store import Machines, no_guests, unknown_machine
 from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.listing import references_of
@@ -49,20 +50,21 @@ class AdoptionReport(TypedDict):
 class Adoption:
     """The check for a project that is new, or gets the machines `agents`. It changes nothing; raises Unavailable."""
 
-    def __init__(self, store: TaskStore, project: str, agents: Sequence[str] = ()) -> None:
+    def __init__(self, store: TaskStore, project: str, agents: Sequence[str] = (), borrow: Sequence[str] = ()) -> None:
         self._store, self._project, self._prefix, self._taken = store, project, f"{project}-", sorted(set(agents))
+        self._borrowed = sorted(set(borrow))
         self._others = ProjectStore(store).all().keys() - {DEFAULT_PROJECT}
         self._names = names_with_prefix(store, project)
         self._ownerships = store.ownerships()
         self._jobs: dict[str, Job] = {}
         self._schedules: dict[str, Schedule] = {}
 
-    def report(self) -> AdoptionReport:
+    def report(self, max_waiting: int | None = None) -> AdoptionReport:
         """Return what the project would get, and what prevents that."""
         refusals = {agent: Machines(self._store).why_not_given(agent) for agent in self._taken}
         kinds = self._names | {"machine": [agent for agent in self._taken if not refusals[agent]]}
         adopted = [f"{kind} {name}" for kind, names in kinds.items() for name in names]
-        if not (adopted or refusals):
+        if not (adopted or refusals or self._borrowed):
             return {"adopted": [], "obstacles": [], "notes": [*self._similar_names()]}
         self._read_definitions()
         obstacles = [
@@ -70,11 +72,17 @@ class Adoption:
             *self._shared_limits(),
             *self._server_receivers(),
             *filter(None, refusals.values()),
+            *self._refused_loans(),
             *self._stranded_schedules(),
             *self._unfinished_runs(),
         ]
         notes = [*self._stranded_jobs(), *self._smaller_rollouts(), *self._similar_names()]
-        notes += [*self._wide_secrets(), *self._unsigned_webhooks()]
+        notes += [*self._wide_secrets(), *self._unsigned_webhooks(), *self._large_runs(max_waiting)]
+        if self._borrowed:
+            notes.append(
+                f"{self._project} borrows {some_of(self._borrowed)}. Its tasks run there in a sandbox, so jobs that "
+                "need the machine's own files will fail: `dts docs sandbox`. The owner can read their secrets"
+            )
         return {"adopted": adopted, "obstacles": obstacles, "notes": notes}
 
     def gift_warnings(self) -> list[str]:
@@ -122,9 +130,25 @@ class Adoption:
                 remedy = _REMEDIES["secret"].format(f"without {self._prefix}")
                 yield f"DTS_NOTIFY_URL names the secret {name}, which the project would own. {remedy}"
 
+    def _refused_loans(self) -> Iterator[str]:
+        joined = {agent.agent_id for agent in joined_agents(self._store.redis, self._store.keys)}
+        for agent, lease in self._store.leases(self._borrowed).items():
+            if agent not in joined:
+                yield unknown_machine(agent)
+            elif agent in self._taken:
+                yield f"{agent} can be taken along or borrowed, but not both"
+            elif lease and not takes_guests(lease):
+                yield no_guests(agent)
+
+    def _large_runs(self, max_waiting: int | None) -> Iterator[str]:
+        for name, definition in self._definitions:
+            steps = definition.workflow.tasks.values() if definition.workflow and name.startswith(self._prefix) else ()
+            if max_waiting and (size := sum(step.shards or 1 for step in steps)) > max_waiting:
+                yield f"a run of {name} has {size} tasks, so it can't start unless you raise --max-waiting"
+
     def _stranded_schedules(self) -> Iterator[str]:
         for (project, lacking), names in self._schedules_by_lack().items():
-            remedy = "Take one along with --agent NAME (`dts agent token` lets a new one join)"
+            remedy = "Take one along with --agent NAME, borrow one with --borrow NAME"
             yield (
                 f"scheduled runs of {some_of(names)} would have {lacking}. "
                 f"{remedy if project == self._project else 'Take fewer machines along'}, "
@@ -161,10 +185,12 @@ class Adoption:
         for task in self._tasks(definition) if old != new or self._taken else ():
             wanted = _pairs(task.labels)
             fitting = {agent for agent, labels in self._labels.items() if wanted <= labels}
-            before = {agent for agent in fitting if self._ownerships[agent].serves(old)}
-            if (before or old != new) and not any(self._afterwards(agent).serves(new) for agent in fitting):
+            before = {agent for agent in fitting if _may_run(task, old, self._ownerships[agent])}
+            after = [machine for machine in map(self._afterwards, fitting) if machine.serves(new)]
+            if (before or old != new) and not any(_may_run(task, new, machine) for machine in after):
                 labels = f" with {', '.join(sorted(wanted))}" if wanted else ""
-                return f"no machine{labels}" + (f" (now it has {some_of(sorted(before))})" if before else "")
+                own = " of its own, which `user` and `onEach` need" if after else ""
+                return f"no machine{labels}{own}" + (f" (now it has {some_of(sorted(before))})" if before else "")
         return ""
 
     def _smaller_rollouts(self) -> Iterator[str]:
@@ -189,7 +215,8 @@ class Adoption:
         return old, self._project if name.startswith(self._prefix) else old
 
     def _afterwards(self, agent: str) -> Ownership:
-        return Ownership(self._project) if agent in self._taken else self._ownerships[agent]
+        machine = Ownership(self._project) if agent in self._taken else self._ownerships[agent]
+        return Ownership(machine.owner, (*machine.guests, self._project)) if agent in self._borrowed else machine
 
     def _tasks(self, definition: Job | Schedule) -> list[TaskSpec]:
         """Return the tasks that agents run for a definition, also through the jobs that it names."""
@@ -255,6 +282,11 @@ def crossings(project: str, name: str, definition: Job | Schedule) -> Iterator[s
             verb = _use_of_job(definition, target) if kind == "job" else "uses"
             remedy = _REMEDIES[kind].format(f"that begins with {project}-" if moves else f"without {project}-")
             yield f"the {what} {name} {verb} the {kind} {target}, which {place} {project}. {remedy}"
+
+
+def _may_run(task: TaskSpec, project: str, machine: Ownership) -> bool:
+    """Guests can't choose a user, and rollouts leave borrowed machines out."""
+    return machine.owner == project if task.user or vars(task).get("on_each") else machine.serves(project)
 
 
 def _pause_command(names: Sequence[str]) -> str:

@@ -41,6 +41,7 @@ def project() -> None:
 @click.argument("name", metavar="ID", type=PROJECT_ID)
 @_settings_options
 @click.option("--agent", "agents", metavar="NAME", multiple=True, help="Take this joined machine along (repeatable).")
+@click.option("--borrow", metavar="NAME", multiple=True, help="Lend it this machine, with a sandbox (repeatable).")
 @click.option("--dry-run", is_flag=True, help="Only list what it would adopt, and what would break.")
 @click.option("--yes", is_flag=True, help="Adopt without asking.")
 @json_option
@@ -62,7 +63,7 @@ def add(ctx: click.Context, /, name: str, dry_run: bool, yes: bool, as_json: boo
     """
     from stage5_ops.system.projects.terminal import open_projects, print_adoption, print_result, refuse_obstacles
 
-    settings = _settings(given) | {"agents": list(given["agents"])}
+    settings = _settings(given) | {"agents": list(given["agents"]), "borrow": list(given["borrow"])}
     with open_projects(ctx) as api:
         report = result = api.add_project(name, dry_run=True, **settings)
         print_adoption(report)

@@ -58,10 +58,16 @@ class StoreProjects(Operations):
         return self._project_document(found) if found.exists and in_scope(project_id) else None
 
     @changes("project.add", Role.ADMIN, f"POST {PATH}", project=From.SERVER, result=CHANGED)
-    def add_project(
-        self, project_id: str, fields: Mapping[str, Any], by: str, agents: Sequence[str] = (), dry_run: bool = False
+    def add_project(  # noqa: PLR0917
+        self,
+        project_id: str,
+        fields: Mapping[str, Any],
+        by: str,
+        agents: Sequence[str] = (),
+        dry_run: bool = False,
+        borrow: Sequence[str] = (),
     ) -> ChangeResult:
-        """Add a project. It adopts the definitions with its prefix, and gets the machines `agents`.
+        """Add a project. It adopts the definitions with its prefix, gets the machines `agents`, and borrows others.
 
         Returns OK; SAME, also for a dry run; FENCED if there are obstacles; CONFLICT if it exists with other settings.
         The document is an AdoptionReport.
@@ -76,13 +82,18 @@ class StoreProjects(Operations):
                 f"the project exists already, and does not own {agent}; `dts agent give` changes a machine's owner"
                 for agent in agents
                 if agent not in owned
+            ] + [
+                f"the project exists already, and has not borrowed {agent}; `dts agent share` offers it"
+                for agent in borrow
+                if not self._store.ownerships()[agent].serves(project_id)
             ]
         elif dry_run:
-            report = preview(self._store, project_id, settings, agents)
+            report = preview(self._store, project_id, settings, agents, borrow)
         else:
-            answer, report = add(self._store, project_id, settings, agents)
+            answer, report = add(self._store, project_id, settings, agents, borrow)
         if answer is Answer.OK:
             self._take_machines(project_id, agents, by, report)
+            self._borrow_machines(project_id, borrow, by, report)
         return ChangeResult(Answer.FENCED if report["obstacles"] else answer, dict(report))
 
     @changes("project.set", Role.ADMIN, f"PATCH {ONE}", project=From.SCOPE, result=CHANGED)
@@ -146,6 +157,16 @@ class StoreProjects(Operations):
             else:
                 if self._recorder:
                     self._recorder.record([audit_entry("agent.give", [agent, project_id], by)])
+
+    def _borrow_machines(self, project_id: str, agents: Sequence[str], by: str, report: AdoptionReport) -> None:
+        for agent in sorted(set(agents)):
+            refusal = change_ownership(self._store, agent, "offer", project_id, by).refusal
+            if not change_ownership(self._store, agent, "accept", project_id, by).answer.done:
+                report["notes"].append(f"{agent} was not lent; use `dts agent share` for it. {refusal}")
+            elif self._recorder:
+                self._recorder.record(
+                    [audit_entry(verb, [agent, project_id], by) for verb in ("agent.share", "agent.accept")]
+                )
 
     def _project_document(self, project: StoredProject) -> ProjectShown:
         settings, rights = project.settings, caller.get().rights

@@ -32,6 +32,9 @@ class NewProject(ProjectSettings):
     agents: list[Annotated[str, Field(min_length=1, max_length=200)]] = Field(
         default_factory=list, max_length=1000, description="joined machines to take along"
     )
+    borrow: list[Annotated[str, Field(min_length=1, max_length=200)]] = Field(
+        default_factory=list, max_length=1000, description="machines that are lent to it at once"
+    )
     dry_run: bool = Field(default=False, description="only report what it would adopt, and the obstacles")
 
 
@@ -62,7 +65,9 @@ def add_project(context: Context, request: Request) -> Reply:
     `obstacles` in the problem, or in the answer to a dry run, says what to do.
     """
     new, name, service = request.body, request.body.project_id, StoreProjects.on(context.service)
-    changed = retry_once(lambda: service.add_project(name, new.document(), request.by, new.agents, new.dry_run))
+    changed = retry_once(
+        lambda: service.add_project(name, new.document(), request.by, new.agents, new.dry_run, borrow=new.borrow)
+    )
     if changed.answer is Answer.CONFLICT:
         raise Problem(PROJECT_REFUSED, f"the project {name} exists already; `dts project set` changes it")
     report = dict(changed.document or {})

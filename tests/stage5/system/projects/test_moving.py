@@ -172,6 +172,30 @@ def test_rollouts_and_parameters_that_lose_a_machine_are_named_on_both_sides(red
     ]
 
 
+def test_a_borrowed_machine_keeps_schedules_running_unless_they_need_an_own_one(redis: Redis) -> None:
+    daily = {"schedule": {"every": "1d"}}
+    teams = with_jobs(redis, {"sales-a": daily | {"task": {"content": "date"}}, "hr-a": daily | rollout()})
+    teams.machine("old", "default", fields=[])
+
+    def obstacles(project: str, agent: str) -> str:
+        report = StoreProjects.on(teams.service).add_project(project, {}, "test", borrow=[agent]).document or {}
+        return " ".join(report["obstacles"])
+
+    assert "no machine of its own" in obstacles("hr", "db2")
+    assert "takes no guests" in obstacles("sales", "old")
+    assert "no joined agent 'typo'" in obstacles("sales", "typo")
+    assert [obstacles("sales", "db2") for _ in range(2)] == ["", ""]
+    assert teams.store.ownerships()["db2"].guests == ("sales",)
+    assert "has not borrowed db1" in obstacles("sales", "db1")
+
+
+def test_a_job_that_is_larger_than_the_quota_is_named(server: Server) -> None:
+    apply(server.admin, "jobId: fin-w\nworkflow: {tasks: {a: {content: date, shards: 3}}}")
+    for quota in (2, 3):
+        notes = server.admin.add_project("fin", max_waiting=quota, dry_run=True)["notes"]
+        assert ("fin-w has 3 tasks" in str(notes)) == (quota == 2)
+
+
 def test_a_gift_names_what_its_owner_and_its_guests_lose(redis: Redis) -> None:
     nightly = {"task": {"content": "date"}, "schedule": {"every": "1d"}}
     pinned = nightly | {"task": {"content": "date", "labels": {"dts.agent": "db1"}}}
