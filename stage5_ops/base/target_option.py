@@ -1,16 +1,18 @@
 """Chooses the store of a command by its options. It loads quickly, for `dts --help`. Internal."""
 
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 from click.core import ParameterSource
 
+from dts_client.errors import DtsError
 from dts_tools.cli.context_keys import API_URL
 from stage5_ops.base.data_option import directory_of_socket
 
 if TYPE_CHECKING:
+    from dts_client.http import Http
     from stage5_ops.base.target import Target
 
 
@@ -49,3 +51,11 @@ def has_server(ctx: click.Context, redis_url: str | None) -> bool:
 
     settings = Settings.load()
     return bool(settings.redis_url or local_cluster_env(settings.home))
+
+
+def sees_projects(api: "Http") -> bool:
+    """Return whether the caller has another project than default. It is only for notes, so an error counts as no."""
+    with suppress(DtsError):
+        projects = api.ask("GET", "/api/v1/projects", again=False)["projects"]
+        return any(project["projectId"] != "default" for project in projects)
+    return False

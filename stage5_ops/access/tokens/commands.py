@@ -17,7 +17,7 @@ from dts_tools.cli.options import api_url_option, json_option, server_option, ta
 from dts_tools.output.console import print_json, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.base.data_option import data_option, own_directory
-from stage5_ops.base.target_option import has_server
+from stage5_ops.base.target_option import has_server, sees_projects
 
 if TYPE_CHECKING:
     from stage5_ops.access.tokens.places import Place
@@ -110,6 +110,7 @@ def new(
     """
     from common.domain.stage5.projects import PROJECT_ID
     from common.process.tokens import NAME, jobs_of_role
+    from stage5_ops.access.tokens.places import ApiTokens
 
     if not NAME.fullmatch(name):
         raise click.BadParameter(f"{name!r} is not a valid name: use up to 64 letters, digits, '.', '_' and '-'.")
@@ -128,10 +129,11 @@ def new(
         click.echo(created["token"])
         if warning := place.warning():
             print_note(warning)
+        everywhere = " on the whole server" if isinstance(place, ApiTokens) and sees_projects(place.api) else ""
     until = f" until {created['until']}" if created["until"] else ""
     # The patterns are shown, because the shell may have replaced a * by names of files.
     who = f"a runner of {', '.join(jobs)}" if jobs else f"{'a' if role == 'viewer' else 'an'} {role}"
-    who += f" in {', '.join(created['projects'])}" if created.get("projects") else ""
+    who += f" in {', '.join(created['projects'])}" if created.get("projects") else everywhere
     named = "" if created["name"] == name else f" Its full name is {created['name']}."
     print_note(f"A token for {who}{until}.{named} It can't be shown again.")
     if "warning" in created:

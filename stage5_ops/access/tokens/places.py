@@ -93,7 +93,7 @@ class ApiTokens:
     title, columns = "the store", STORE_COLUMNS
 
     def __init__(self, api: "Http") -> None:
-        self._api = api
+        self.api = api
 
     def create(
         self, name: str, role: str, days: int | None, jobs: Sequence[str] = (), projects: Sequence[str] = ()
@@ -117,7 +117,7 @@ class ApiTokens:
 
         try:
             # Not repeated: a second request would report that there is no such token.
-            return bool(STORED_NAME.fullmatch(name) and self._api.ask("DELETE", f"{PATH}/{name}", again=False))
+            return bool(STORED_NAME.fullmatch(name) and self.api.ask("DELETE", f"{PATH}/{name}", again=False))
         except Refused as error:
             if error.status != 404 or isinstance(error, Misdirected):
                 raise
@@ -134,7 +134,7 @@ class ApiTokens:
         ):
             return None
         try:
-            link = self._api.ask("POST", f"{PATH}/{name}/link")
+            link = self.api.ask("POST", f"{PATH}/{name}/link")
         except Refused as error:
             if error.status == 404 and all(token["name"] != name for token in tokens):
                 return None
@@ -142,14 +142,14 @@ class ApiTokens:
                 raise Rejected(f"this API may be too old for login links; upgrade it. It says: {error}") from error
             raise
         # The address of the API may contain the password for a proxy.
-        address = console or re.sub("//[^/]*@", "//", self._api.answering)
+        address = console or re.sub("//[^/]*@", "//", self.api.answering)
         return {**link, "url": address + link["path"]}
 
     def _ask(self, method: str, body: dict[str, Any] | None = None) -> Row:
         from dts_client.http import Refused
 
         try:
-            return self._api.ask(method, PATH, body, again=method == "GET")
+            return self.api.ask(method, PATH, body, again=method == "GET")
         except Refused as error:
             if error.code == "NOT_FOUND":
                 raise Rejected("this API is too old for tokens in the store; upgrade it, or use --file") from error

@@ -17,6 +17,7 @@ from dts_tools.cli.errors import NotFound, Refused, Unreachable
 from dts_tools.cli.options import SECONDS, PairType, json_option, tasks_option
 from dts_tools.output.console import print_json, print_note, print_table
 from stage5_ops.base.data_option import data_option, default_path
+from stage5_ops.base.target_option import sees_projects
 
 if TYPE_CHECKING:
     from stage5_ops.agents.enrollment.places import ApiPlace, StorePlace
@@ -80,6 +81,11 @@ def token(
         raise click.UsageError("--no-labels needs --reuse, and can't be combined with --label.")
     with open_place(**options) as place:
         created = place.create_join_token(dict(labels) if labels or no_labels else None, **terms)
+        owner = (
+            f" Joined machines will belong to the project {created.get('project')}."
+            if place.api and not as_json and sees_projects(place.api)
+            else ""
+        )
     url = url or choose_url(place.url, created["url"] or "")
     text = JoinToken.parse(created["token"]).secret if no_fingerprint else created["token"]
     command = join_command(url or "URL", text, created["reuse"])
@@ -88,7 +94,7 @@ def token(
     else:
         click.echo(command)
         where = "the new machine" if created["uses"] == 1 else f"up to {created['uses']} machines"
-        print_note(f"Run this on {where} before {created['expiresAt'][:16].replace('T', ' ')} UTC.")
+        print_note(f"Run this on {where} before {created['expiresAt'][:16].replace('T', ' ')} UTC.{owner}")
         if created["reuse"] and not (labels or no_labels):
             print_note(f"Its labels will be: {_pairs(created['labels']) or 'none'}. Choose others with --label.")
     if not url:

@@ -145,10 +145,11 @@ class Enrollment(Operations):
             if scope() is not None and not is_admin_of(EVERYWHERE):
                 raise only_for_server(Role.ADMIN)
             return DEFAULT_PROJECT
-        project = callers_project()
+        owner = self._store.ownerships()[token.reuse].owner if token.reuse else ""
+        project = owner if owner and in_scope(owner) else callers_project()
         if project not in read_projects(self._store.redis, self._store.keys):
             raise unknown_project(project)
-        if token.reuse and self._store.ownerships()[token.reuse].owner != project:
+        if token.reuse and owner != project:
             english = "a token reuses only names of its own project, and {} has no machine {}; see `dts agent list`"
             raise NeedsProject(phrase("machine.reuse", english, project, token.reuse))
         return project

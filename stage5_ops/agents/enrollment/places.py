@@ -17,7 +17,7 @@ class ApiPlace(Agents):
     """The REST API."""
 
     def __init__(self, http: Http) -> None:
-        self._http, self.url = http, http.urls
+        self._http, self.api, self.url = http, http, http.urls
 
     def create_server_token(self, seconds: int) -> Document:
         return self._http.ask("POST", TOKENS, {"server": True, "seconds": seconds}, again=False)
@@ -33,7 +33,7 @@ class ApiPlace(Agents):
 class StorePlace:
     """The store, with the methods of ApiPlace."""
 
-    url = ""
+    url, api = "", None
 
     def __init__(self, service: "TaskService") -> None:
         # Imported here, because only this needs a Redis client.

@@ -70,3 +70,10 @@ def test_a_new_token_warns_only_of_the_machines_of_its_project(teams: Teams, mon
     ann = teams.visitor("ann")
     warning = ann.call("/api/v1/tokens", "POST", {"name": "t1", "role": "operator"}).json["warning"]
     assert ("billing-thing" in warning, "zebra" in warning) == (True, False)
+
+
+def test_a_reused_name_keeps_its_project(teams: Teams) -> None:
+    root = teams.visitor("root")
+    assert root.page("/agents/billing-thing/revoke", "POST").status == 303
+    assert root.call("/api/v1/join-tokens", "POST", {"reuse": "billing-thing"}).json.get("project") == "billing"
+    assert "<option selected>default" not in root.page("/join?reuse=billing-thing").text
