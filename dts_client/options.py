@@ -46,6 +46,7 @@ class _SharedOptions(TypedDict, total=False):
     user: str | None
     sandbox: bool | None
     reuse: bool | None
+    submits: bool | None
     memory: int | str | None
     processes: int | None
     output_limit: int | str | None

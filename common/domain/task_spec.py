@@ -44,7 +44,7 @@ _set = object.__setattr__
 _LATER = (
     *("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify", "kwargs"),
     *("user", "secrets", "secret_files", "reuse", "dependencies", "late_after", "sandbox", "max_lost", "files"),
-    *("returns", "retry_on"),
+    *("submits", "returns", "retry_on"),
 )
 """Fields added after the first release of digests. Unused ones are left out, so that old digests stay valid."""
 _later = itemgetter(*_LATER)
@@ -104,6 +104,7 @@ class TaskSpec(BaseModel):
     and also counts attempts that their agent stopped: with 1, only a retry starts the command again. And with
     `files`, the id of an uploaded bundle: each attempt gets a private copy of its files. And with `returns`, the
     format of the value that a command writes to the file $TASK_RETURN; with it, a function can return larger values.
+    And with `submits`: each attempt gets a token with which it can submit tasks, and read those.
     """
 
     model_config = DOCUMENT_CONFIG
@@ -147,6 +148,7 @@ class TaskSpec(BaseModel):
     sandbox: bool = False
     max_lost: int | None = Field(default=None, ge=1, le=1000)
     files: BundleId = ""
+    submits: bool = False
     returns: Literal["json", "text", "lines"] | None = None
     retry_on: list[Annotated[str, Field(max_length=200)]] = Field(default_factory=list, max_length=50)
 

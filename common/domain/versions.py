@@ -23,7 +23,7 @@ WAIT, USER, MAX_LOST = "onAgentLost:wait", "user", "maxLost"
 SECRETS, SECRET_FILES = "secrets", "secretFiles"
 REUSE, DEPENDENCIES, SANDBOX = "reuse", "dependencies", "sandbox"
 FILES, PROJECT = "files", "dependencies:project"
-RETURNS, PARAM_FILES = "returns", "paramFiles"
+RETURNS, PARAM_FILES, SUBMITS = "returns", "paramFiles", "submits"
 RETRY_ON = "retryOn"
 STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     WAIT: lambda spec: spec.on_agent_lost == "wait",
@@ -36,6 +36,7 @@ STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     FILES: lambda spec: spec.files,
     PROJECT: lambda spec: spec.dependencies == "project",
     RETURNS: lambda spec: spec.returns,
+    SUBMITS: lambda spec: spec.submits,
     # Only the server gives `kwargs` to a command: they become the files in $TASK_PARAMS.
     PARAM_FILES: lambda spec: spec.kwargs and spec.type != CALL,
 }

@@ -10,7 +10,7 @@ from common.domain.task import TaskSpec
 
 _COMPARED = (
     "retries", "retry_on", "timeout", "on_agent_lost", "env", "secrets", "secret_files", "user", "sandbox", "reuse",
-    "memory", "processes", "cwd", "files", "dependencies", "returns", "output_encoding",
+    "memory", "processes", "cwd", "files", "dependencies", "returns", "output_encoding", "submits",
 )  # fmt: skip
 """Joined agents don't get the fields that only the server uses, like `labels`."""
 _DEFAULTS = {name: TaskSpec.model_fields[name].get_default(call_default_factory=True) for name in _COMPARED}

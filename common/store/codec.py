@@ -227,7 +227,7 @@ def _waiting_reason(fields: dict[str, str]) -> str:
 _ASKED = (
     *("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost"),
     *("labels", "strategy", "user", "secrets", "secretFiles", "dependencies", "sandbox", "maxLost", "files"),
-    *("returns", "paramFiles"),
+    *("submits", "returns", "paramFiles"),
 )
 BRIEF = (
     *("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent"),
@@ -295,7 +295,7 @@ _KINDS: dict[str, Callable[[str], object]] = {
     **dict.fromkeys(("args", "env", "labels", "tags", "needs", "limits", "notify", "returned"), json.loads),
     "kwargs": _read_values,
     **dict.fromkeys(("secrets", "secretFiles", "reuse", "sandbox", "retryOn", "exception"), json.loads),
-    **dict.fromkeys(("jobParams", "approval"), json.loads),
+    **dict.fromkeys(("jobParams", "approval", "submits"), json.loads),
     "status": Status,
     "reason": Reason,
 }
@@ -381,6 +381,7 @@ _WRITERS: dict[str, Callable[[Any], str]] = {
     **dict.fromkeys(("priority", "memory", "processes", "cwd", "script_encoding", "user", "dependencies"), str),
     **dict.fromkeys(("max_retry_delay", "delay", "start_within", "late_after", "max_lost"), _number),
     "returns": str,
+    "submits": compact_json,
 }
 _DEFAULTS = {name: field.get_default(call_default_factory=True) for name, field in TaskSpec.model_fields.items()}
 _OPTIONAL = {to_camel(name): (name, _DEFAULTS[name], written) for name, written in _WRITERS.items()}

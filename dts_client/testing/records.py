@@ -22,7 +22,7 @@ DEFAULTS: Document = {
     "priority": 4,
     "delay": 0.0,
     "when": "success",
-    **dict.fromkeys(("reuse", "sandbox"), False),
+    **dict.fromkeys(("reuse", "sandbox", "submits"), False),
     **dict.fromkeys(("content", "outputEncoding", "strategy", "scriptEncoding", "user", "files"), ""),
     **dict.fromkeys(("maxRetryDelay", "startAt", "startBy", "startWithin", "memory", "processes", "cwd", "notify")),
     **dict.fromkeys(("dependencies", "lateAfter", "maxLost", "returns")),

@@ -11,7 +11,12 @@ from stage5_ops.console.formats import format_bytes, format_duration, format_jso
 DURATIONS = ("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter")
 _PAIRS = ("tags", "labels", "limits", "env", "secrets", "secretFiles", "params", "longParams")
 _CHOICES = ("backoff", "onAgentLost", "when", "dependencies", "returns")
-_SWITCHES = {"sandbox": "choice.sandbox", "reuse": "choice.worker", "onEach": "runs-on.each"}
+_SWITCHES = {
+    "submits": "choice.submits",
+    "sandbox": "choice.sandbox",
+    "reuse": "choice.worker",
+    "onEach": "runs-on.each",
+}
 
 
 def setting_row(name: str, value: object, words: Catalogue) -> tuple[str, str]:

@@ -5,6 +5,8 @@ from typing import NoReturn, Self
 
 GRANTED = "secretValues"
 """The field in which the start gate adds them to its copy of the task's hash, as JSON. It is never stored."""
+ATTEMPT_TOKEN = "dts:token"  # noqa: S105
+"""The name under which they have the token of an attempt with `submits`. No secret can have this name."""
 
 
 class SecretValues(Mapping[str, str]):

@@ -191,6 +191,7 @@ _LISTED = (
     Field("cwd", "environment", hint="/srv/app"),
     Field("user", "environment", hint="postgres"),
     _switch("sandbox", "as-agent", "sandbox"),
+    _switch("submits", "no-token", "submits"),
     _switch("reuse", "own", "worker"),
     Field("dependencies", "environment", choices=("installed", "inline", "project")),
     Field("files", "environment", hint="–"),

@@ -20,6 +20,7 @@ UNUSUAL: list[dict[str, Any]] = [
     {"labels": {"a": "b"}, "tags": {"c": "d"}, "limits": {"e": 1}, "strategy": "random"},
     {"start_at": "2027-01-01T00:00:00Z", "start_by": "2027-01-02T00:00:00Z", "needs": ["a"], "when": "always"},
     {"user": "postgres", "on_agent_lost": "wait", "secrets": {"A": "db"}, "secret_files": {"B": "key"}},
+    {"submits": True},
     {"notify": {"url": "https://example.org/hook"}},
     {"type": "CALL", "retry_on": ["OSError", "shop.Declined"]},
     {"type": "CALL", "reuse": True, "late_after": 1800.0, "sandbox": True, "max_lost": 1, "returns": "json"},
