@@ -1,15 +1,13 @@
-"""Checks that the arguments of a call reach the function as they are. Internal."""
+"""Encodes the arguments of a call, and checks that they reach the function as they are. Internal."""
 
 import json
-import math
-import re
-from collections import OrderedDict
-from collections.abc import Mapping
-from datetime import date, time
-from enum import Enum
+from collections.abc import Collection, Mapping
 from typing import Any
 
+from dts_client.encoding import Encoder, check_same, decode, place_of
 from dts_client.errors import InvalidTask
+from dts_client.hints import EncodingError, Hint
+from dts_client.names import called_function
 
 MAX_BYTES, MAX_ITEMS = 1_000_000, 10_000
 """The server's limits for the arguments of a call, and for the items of `map`."""
@@ -28,34 +26,56 @@ class Placeholder:
         return InvalidTask(f"{self!r} has no value yet. Pass it to .step() of a function that uses the value")
 
 
-_ADVICE: dict[type | tuple[type, ...], str] = {
-    Enum: "Pass its .value",
-    (date, time): "Pass its .isoformat()",
-    (set, frozenset): "Pass sorted(value)",
-    (bytes, bytearray): "Decode it, or encode it with base64",
-    Mapping: "Pass dict(value)",
-    tuple: "Pass list(value) or, for a named tuple, its ._asdict()",
-    # str(value) returns Django's SafeString unchanged.
-    str: 'Pass "".join(value)',
-    **{plain: f"Pass {plain.__name__}(value)" for plain in (int, float, list)},
-}
-_SURROGATE = re.compile("[\ud800-\udfff]")
-"""Matches half of a character. Python makes these of bytes that are not UTF-8, as in file names."""
+def encode_argument(value: Any, hint: Hint | None, where: str) -> tuple[Any, bool]:
+    """Return the value for JSON, and whether it is encoded. Plain JSON stays as it is, even if it looks like a mark.
+
+    Raises InvalidTask if the value can't be sent, or if `hint` would not rebuild it.
+    """
+    encoder = Encoder()
+    try:
+        encoded = encoder.encode(value, where)
+        if hint and encoder.needs_annotation:
+            check_same(value, decode(encoded, hint, where), where)
+    except EncodingError as error:
+        raise InvalidTask(str(error)) from error.__cause__
+    return (encoded, True) if encoder.kinds else (value, False)
+
+
+def encode_arguments(
+    function: object, args: Any, kwargs: Any, where: str = "", encoded: Collection[int | str] = ()
+) -> dict[str, Any]:
+    """Return the fields `args`, `kwargs` and `encoded` of a task, or no fields if all arguments are plain JSON.
+
+    Raises InvalidTask; `where` is put before the argument's name. If `function` is only a name, its annotations are
+    not checked. `encoded` lists the arguments that are encoded already.
+    """
+    args, kwargs = () if args is None else args, {} if kwargs is None else kwargs
+    if not (isinstance(args, list | tuple) and isinstance(kwargs, Mapping) and isinstance(encoded, list | tuple)):
+        # The API reports fields of other types.
+        return {}
+    if odd := [key for key in kwargs if type(key) is not str]:
+        raise InvalidTask(f"{where}kwargs: the key {odd[0]!r:.50} is not plain text. Use the name of a parameter")
+    listed = dict.fromkeys(encoded)
+
+    def sent(key: int | str, value: Any) -> Any:
+        hint = Hint.of_argument(called_function(function), key) if callable(function) else None
+        value, is_encoded = encode_argument(value, hint, where + place_of(key))
+        listed.update({key: None} if is_encoded else {})
+        return value
+
+    args, kwargs = [sent(*pair) for pair in enumerate(args)], {key: sent(key, value) for key, value in kwargs.items()}
+    _check_size(args, kwargs, where)
+    return {"args": args, "kwargs": kwargs, "encoded": list(listed)} if listed else {}
 
 
 def check_arguments(args: Any, kwargs: Any, where: str = "") -> None:
-    """Raise InvalidTask if JSON would change an argument. `where` is put before its name in the message.
+    """Raise InvalidTask unless the arguments are plain JSON."""
+    if encoded := encode_arguments(None, args, kwargs, where).get("encoded"):
+        advice = "Pass the task's fields as keywords or as a dict, so that the client encodes the value"
+        raise InvalidTask(f"{where}{place_of(encoded[0])}: a model takes only plain JSON. {advice}")
 
-    The one documented change is allowed: a plain tuple becomes a list.
-    """
-    # The API reports `args` and `kwargs` of other types.
-    args, kwargs = args if isinstance(args, list | tuple) else (), dict(kwargs) if isinstance(kwargs, Mapping) else {}
-    try:
-        for number, value in enumerate(args):
-            _check(value, f"{where}args[{number}]")
-        _check(kwargs, f"{where}kwargs")
-    except RecursionError:
-        raise InvalidTask(f"{where}args, kwargs: a value contains itself, or is nested too deeply") from None
+
+def _check_size(args: list[Any], kwargs: dict[str, Any], where: str) -> None:
     size = len(json.dumps([args, kwargs], ensure_ascii=False, separators=(",", ":")).encode(errors="replace"))
     if size > MAX_BYTES:
         raise InvalidTask(
@@ -68,40 +88,5 @@ def check_items(items: list[Any], where: str) -> None:
     """Like `check_arguments`, for the items of `map`."""
     if len(items) > MAX_ITEMS:
         raise InvalidTask(f"{where}`map` takes at most {MAX_ITEMS:,} items. Pass lists of several values as items")
-    try:
-        _check(items, f"{where}items")
-    except RecursionError:
-        raise InvalidTask(f"{where}items: a value contains itself, or is nested too deeply") from None
-
-
-def _check(value: Any, where: str) -> None:
-    kind = type(value)
-    if kind in (dict, OrderedDict):
-        for key, item in value.items():
-            if type(key) is not str:
-                plain = '"".join(key)' if isinstance(key, str) else "str(key)"
-                raise _refused(where, f"the key {key!r:.50} is not plain text, and JSON has no other keys. Use {plain}")
-            _check(item, f"{where}[{key!r:.50}]")
-    elif kind in (list, tuple):
-        for number, item in enumerate(value):
-            _check(item, f"{where}[{number}]")
-    else:
-        _check_single(value, where)
-
-
-def _check_single(value: Any, where: str) -> None:
-    if isinstance(value, Placeholder):
-        raise _refused(where, f"{value!r} has no value yet. Pass it to .step() as a whole argument, not inside another")
-    kind = type(value)
-    if kind is str and not value.isascii() and _SURROGATE.search(value):
-        raise _refused(where, "the text is not valid Unicode. Encode it with os.fsencode, and then with base64")
-    if kind is float and not math.isfinite(value):
-        raise _refused(where, f"JSON has no number {value}. Pass None or text instead")
-    if value is not None and kind not in (str, int, float, bool):
-        usual = "Pass text, numbers, booleans, None, and lists and dicts of them; for an object, its id"
-        advice = next((text for kinds, text in _ADVICE.items() if isinstance(value, kinds)), usual)
-        raise _refused(where, f"arguments are sent as JSON, which has no type {kind.__name__}. {advice}")
-
-
-def _refused(where: str, problem: str) -> InvalidTask:
-    return InvalidTask(f"{where[:200]}: {problem}")
+    if encode_argument(items, None, f"{where}items")[1]:
+        raise InvalidTask(f"{where}items: must be plain JSON")

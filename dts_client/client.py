@@ -16,6 +16,7 @@ from dts_client.artifacts import Artifacts
 from dts_client.audit import Audit
 from dts_client.calendars import Calendars
 from dts_client.clock import Clock, SystemClock
+from dts_client.encoding import decode_result
 from dts_client.environment import api_ca, api_token, api_url, chosen_project
 from dts_client.errors import InvalidTask, Rejected, TaskFailed, Unanswered, Unavailable
 from dts_client.fields import Composed, TaskLike, with_options
@@ -23,7 +24,7 @@ from dts_client.http import Document, Http, repeat_with, rest_of
 from dts_client.jobs import Jobs
 from dts_client.late_runs import LateRuns
 from dts_client.login import Login, with_saved_login
-from dts_client.names import call_of, options_of
+from dts_client.names import call_of, called_function, options_of
 from dts_client.notifications import Notifications
 from dts_client.problems import Problems
 from dts_client.query import Query
@@ -61,6 +62,8 @@ class AnyTask(Protocol):
     def task_id(self) -> str: ...
     @property
     def attempt(self) -> int: ...
+    @property
+    def spec(self) -> Any: ...
     @property
     def status(self) -> Status: ...
     @property
@@ -146,26 +149,28 @@ class Tasks(Api[T]):
     def call(self, function: str | Callable[..., Any], /, *args: Any, **kwargs: Any) -> T:
         """Submit a call of a Python function, like "shop.billing:charge", and return the task.
 
-        Raises InvalidTask if the agent would not get this function, or if JSON would change an argument. To set other
+        Raises InvalidTask if the agent would not get this function, or an argument as it is. To set other
         fields, use `submit(function, type="CALL", args=[17], retries=2)`.
         """
         name, all_args, all_kwargs = call_of(function, args, kwargs)
         fields = {"name": name[:200], **options_of(function), "type": "CALL", "args": all_args, "kwargs": all_kwargs}
-        return self.submit(name, **fields)
+        return self.submit(called_function(function), **fields)
 
-    def result_of(self, task_id: TaskOrId, timeout: Duration | None = None) -> Any:
+    def result_of(self, task_id: TaskOrId, timeout: Duration | None = None, *, annotation: Any = None) -> Any:
         """Wait for the end of a CALL task, and return what its function returned.
 
+        Dataclasses, models and enums need an `annotation`, like `list[Order]`; without it they are dicts and values.
         Raises TaskFailed if the task did not succeed, and TimeoutError after `timeout` seconds.
         """
-        return self._value_of(self.wait(task_id, timeout), timeout)
+        return self._value_of(self.wait(task_id, timeout), timeout, annotation)
 
-    def _value_of(self, task: T, timeout: Duration | None) -> Any:
+    def _value_of(self, task: T, timeout: Duration | None, annotation: Any = None) -> Any:
         if not task.status.final:
             raise TimeoutError(f"task {task.task_id} is still {task.status} after {seconds(timeout or 0):g} s")
         result = task.result
         if task.status is Status.SUCCESS:
-            return result.returned if result else None
+            value = result.returned if result else None
+            return decode_result(value, annotation, task.task_id) if task.spec.type == "CALL" else value
         error = TaskFailed(f"task {task.task_id} is {task.status}: {result.error if result else ''}")
         error.task_id = task.task_id
         if result and (raised := result.exception):

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Mapping
 from datetime import date, datetime, timedelta, tzinfo
 from typing import Any
 
-from dts_client.arguments import check_arguments
+from dts_client.arguments import encode_arguments
 from dts_client.errors import InvalidTask
 from dts_client.names import call_of, exception_names, options_of
 from dts_client.options import COUNTERPARTS, json_name, merged
@@ -52,13 +52,14 @@ def with_options(task: Any) -> Any:
 def task_document(fields: Mapping[str, Any], where: str = "") -> dict[str, Any]:
     """Return the document of a task. Its `content` may be a function. `where` is put before names in messages."""
     named = _named(with_options(fields), where)
-    if callable(named.get("content")):
+    if callable(content := named.get("content")):
         function, args, kwargs = call_of(named["content"], named.get("args", ()), named.get("kwargs", {}))
         if str(named.setdefault("type", "CALL")).upper() != "CALL":
             raise InvalidTask(f"{where}type: a function runs as a CALL task; leave the type out")
         named |= {"content": function, "args": args, "kwargs": kwargs}
     if str(named.get("type")).strip().upper() == "CALL":
-        check_arguments(named.get("args"), named.get("kwargs"), f"{named.get('content')}: {where}")
+        arguments, place = (named.get("args"), named.get("kwargs")), f"{named.get('content')}: {where}"
+        named |= encode_arguments(content, *arguments, place, named.get("encoded", ()))
     if "retryOn" in named:
         named["retryOn"] = exception_names(named, where)
     return {name: _value(name, value, where) for name, value in named.items()}

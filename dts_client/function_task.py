@@ -6,6 +6,7 @@ from functools import cache
 from typing import Any, Generic, TypeVar, cast
 
 from dts_client.client import Client
+from dts_client.hints import Hint
 from dts_client.interception import hooks
 from dts_client.resources import item_path
 from dts_client.status import Status
@@ -21,12 +22,13 @@ class FunctionTask(Task, Generic[R_co]):
 
     # Not a field, so that `asdict` and `pickle` never see the client and its token.
     _client: Client | None = None
+    _returns = Hint.of(Any)
 
     def get(self, timeout: Duration | None = None) -> R_co:
         """Wait for the end of the task, and return what the function returned.
 
         Raises TaskFailed, in a workflow for the step or item that is the cause. Raises TimeoutError after `timeout`
-        seconds; the task then continues.
+        seconds; the task then continues. Raises ValueError if the return annotation can't rebuild the value.
         """
         return self._value((self._client or default_client()).wait(self.task_id, timeout), timeout)
 
@@ -54,14 +56,14 @@ class FunctionTask(Task, Generic[R_co]):
         client = self._client or default_client()
         if task.workflow and task.status.final and task.status is not Status.SUCCESS:
             task = _first_failure(client, task)
-        return cast("R_co", client._value_of(task, timeout))  # noqa: SLF001
+        return cast("R_co", client._value_of(task, timeout, self._returns))  # noqa: SLF001
 
 
-def function_task(task: object, client: Client) -> FunctionTask[Any]:
+def function_task(task: object, client: Client, returns: Hint | None = None) -> FunctionTask[Any]:
     """Return a task with `get`. The tasks of common.client keep their own class. Internal."""
     if isinstance(task, Task):
         task = FunctionTask(**_fields_of(task))
-        vars(task)["_client"] = client
+        vars(task).update(_client=client, _returns=returns or Hint.of(Any))
     return cast("FunctionTask[Any]", task)
 
 

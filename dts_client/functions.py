@@ -60,11 +60,12 @@ class Function(Wrapper, Generic[P, R]):
         arguments, and the errors of `Client.submit`.
         """
         from dts_client.function_task import default_client, function_task
+        from dts_client.hints import Hint
         from dts_client.signatures import check_signature
 
         check_signature(self, call_of(self, args, kwargs)[0], args, kwargs)
         client = self._client or default_client()
-        return function_task(client.call(self, *args, **kwargs), client)
+        return function_task(client.call(self, *args, **kwargs), client, Hint.of_result(self))
 
     @overload
     async def asubmit(self: Callable[..., _Async[T]], /, *args: P.args, **kwargs: P.kwargs) -> FunctionTask[T]: ...

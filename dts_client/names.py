@@ -32,6 +32,12 @@ def call_of(
     return name_of(inner), list(args), dict(kwargs)
 
 
+def called_function(function: Any) -> Any:
+    """Return the function that gets the arguments of `call_of`. Internal."""
+    inner = unwrapped(function)
+    return called_function(inner.func) if type(inner) is partial else inner
+
+
 def name_of(function: str | Callable[..., Any]) -> str:
     """Return the name by which agents find a function, like "shop.billing:charge".
 

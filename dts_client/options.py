@@ -127,7 +127,7 @@ def check_options(options: Mapping[str, object], known: frozenset[str], function
     for name in options:
         if name in known or json_name(name) in (*map(json_name, known), *_UNLISTED):
             continue
-        if name in ("content", "args", "kwargs"):
+        if name in ("content", "args", "kwargs", "encoded"):
             raise InvalidTask(f"{function}: {name}: is set by `submit`; pass the function's arguments to it")
         from difflib import get_close_matches
 

@@ -1,6 +1,6 @@
 """Describes what a function returned or raised, for agents and for the test mode. Internal.
 
-The process of a call may have no dts, and loads only this file of the client (common/executors/warm/start.py). So it
+The process of a call may have no dts, and loads this file by itself (common/executors/warm/start.py). So it
 needs only the standard library of CPython 3.9.
 """
 
@@ -11,7 +11,7 @@ from _json import encode_basestring, encode_basestring_ascii, make_encoder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
     from typing import Any
 
 DEEPEST = 100
@@ -24,12 +24,46 @@ NOT_RETRIED = "The task is not retried, because that would repeat the function's
 _INFINITY = float("inf")
 
 
-def returned(name: str, value: Any, most: int) -> dict[str, Any]:
+class Refused(Exception):
+    """The function can't be called. The message says why."""
+
+
+class _NotPlain(ValueError):
+    """A value is not plain JSON."""
+
+
+def _encoding() -> Any:
+    """Import encoding.py, which most calls don't need. start.py has removed the package of this module."""
+    package = __name__.rpartition(".")[0]
+    if package not in sys.modules:
+        sys.modules[package] = type(sys)(package)
+        sys.modules[package].__path__ = [__file__.rpartition("/")[0]]
+    return __import__(f"{package}.encoding").encoding
+
+
+def arguments(name: str, function: Any, call: Mapping[str, Any]) -> tuple[Any, Any]:
+    """Return the `args` and `kwargs` of a call, with those in its `encoded` rebuilt. Raises Refused."""
+    if not call.get("encoded"):
+        return call["args"], call["kwargs"]
+    encoding = _encoding()
+    try:
+        args, kwargs = encoding.decode_arguments(function, call["args"], call["kwargs"], call["encoded"])
+    except encoding.EncodingError as error:
+        raise Refused(f"{name} can't get {error}") from None
+    return args, kwargs
+
+
+def returned(name: str, value: Any, most: int, function: Any = None) -> dict[str, Any]:
     """Return the outcome of a function that has returned: its value as JSON, or why that can't be stored."""
     try:
-        return {"returned": returned_json(value, most)}
+        try:
+            if '"$dts"' not in (text := returned_json(value, most)):
+                return {"returned": text}
+        except _NotPlain:
+            pass
+        return {"returned": returned_json(_encoding().encode_result(function, value), most)}
     except Exception as error:  # noqa: BLE001
-        why = str(error) if type(error) is ValueError else brief(error)
+        why = str(error) if type(error).__name__ in ("ValueError", "EncodingError") else brief(error)
         return {"done": True, "error": f"{name} returned a value that can't be stored: {why}"}
 
 
@@ -137,7 +171,7 @@ def to_json(value: Any, *, ascii_only: bool = False) -> str:
 
 def returned_json(value: Any, most: int) -> str:
     """Return the value as JSON of at most `most` bytes. Raises ValueError, whose text says what to return instead."""
-    _check(value, ())
+    _check(value, 0)
     text = to_json(value)
     try:
         size = len(text.encode())
@@ -150,45 +184,19 @@ def returned_json(value: Any, most: int) -> str:
     return text
 
 
-def _check(value: Any, path: tuple[Any, ...]) -> None:
+def _check(value: Any, depth: int) -> None:
     """Subclasses like Counter or IntEnum pass, because the plain value that the caller gets is equal to them."""
-    if value is None or isinstance(value, (str, int)):
+    if value is None or isinstance(value, (str, int)) or (isinstance(value, float) and -_INFINITY < value < _INFINITY):
         return
-    if isinstance(value, float):
-        if not -_INFINITY < value < _INFINITY:
-            raise _error(path, f"JSON has no number {float(value)}. Return None or text instead")
-        return
-    if len(path) >= DEEPEST:
+    if depth >= DEEPEST:
         raise ValueError(f"it contains itself, or is nested more than {DEEPEST} levels deep")
-    for key, item in _items(value, path):
-        _check(item, (*path, key))
-
-
-def _items(value: Any, path: tuple[Any, ...]) -> Any:
     if isinstance(value, dict):
-        for key in value:
+        for key, item in value.items():
             if not isinstance(key, str):
-                raise _error(path, f"a key is of type {type(key).__name__}, but JSON has only text. Use str(key)")
-        return value.items()
-    if isinstance(value, tuple) and hasattr(value, "_fields"):
-        raise _error(path, "a named tuple would lose its names. Return its _asdict()")
-    if isinstance(value, (list, tuple)):
-        return enumerate(value)
-    raise _error(path, f"Object of type {type(value).__name__} is not JSON serializable. {_advice(value)}")
-
-
-def _advice(value: Any) -> str:
-    if hasattr(value, "isoformat"):
-        return "Return its isoformat()"
-    if isinstance(value, (set, frozenset)):
-        return "Return sorted(value)"
-    if hasattr(value, "__dataclass_fields__"):
-        return "Return dataclasses.asdict(value)"
-    if type(value).__name__ in ("generator", "async_generator"):
-        return "Its code has not run. Return a list instead"
-    return "Return text, numbers, booleans, None, and lists and dicts of them"
-
-
-def _error(path: tuple[Any, ...], problem: str) -> ValueError:
-    where = "".join(f"[{key!r:.40}]" for key in path)[:200]
-    return ValueError(f"value{where}: {problem}" if where else problem)
+                raise _NotPlain("it has a key that is not text")
+            _check(item, depth + 1)
+    elif isinstance(value, (list, tuple)) and not hasattr(value, "_fields"):
+        for item in value:
+            _check(item, depth + 1)
+    else:
+        raise _NotPlain(f"JSON has no such {type(value).__name__}. Return text or a finite number instead")

@@ -1,12 +1,12 @@
 """Matches the arguments of a call with the parameters of its function. Internal."""
 
-import inspect
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
 from dts_client.arguments import Placeholder
 from dts_client.errors import InvalidTask
+from dts_client.hints import signature_of
 from dts_client.names import unwrapped
 
 
@@ -14,7 +14,7 @@ def check_signature(function: Callable[..., Any], name: str, args: Sequence[Any]
     """Raise TypeError if the function does not take these arguments."""
     try:
         # Another decorator may add arguments itself, so only the outermost signature is certain.
-        signature = inspect.signature(unwrapped(function), follow_wrapped=False)
+        signature = signature_of(unwrapped(function), follow_wrapped=False)
     except ValueError:
         # Some functions written in C have none.
         return
@@ -33,7 +33,7 @@ def by_keyword(
         return args, kwargs
     for follow_wrapped in (False, True):
         with suppress(TypeError, ValueError):
-            signature = inspect.signature(unwrapped(function), follow_wrapped=follow_wrapped)
+            signature = signature_of(unwrapped(function), follow_wrapped=follow_wrapped)
             signature.bind(*args, **kwargs)
             parameters = list(signature.parameters.values())[first : len(args)]
             if all(parameter.kind is parameter.POSITIONAL_OR_KEYWORD for parameter in parameters):

@@ -44,7 +44,7 @@ _set = object.__setattr__
 _LATER = (
     *("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify", "kwargs"),
     *("user", "secrets", "secret_files", "reuse", "dependencies", "late_after", "sandbox", "max_lost", "files"),
-    *("submits", "returns", "retry_on"),
+    *("submits", "returns", "retry_on", "encoded"),
 )
 """Fields added after the first release of digests. Unused ones are left out, so that old digests stay valid."""
 _later = itemgetter(*_LATER)
@@ -64,6 +64,7 @@ class TaskSpec(BaseModel):
 
     `content` is a command for `sh -c`, a list of arguments (run without a shell), the text of a script or, for a CALL
     task, a function like `shop.billing:charge`. `args` are texts. For a CALL task `args` and `kwargs` are any JSON.
+    `encoded` has the positions and names of those in which the client has marked values like UUIDs, to be rebuilt.
     `timeout` and `retry_delay` are in seconds. `output_limit` is how many bytes of output are kept per attempt: the
     first and last half, if there is more. `output_encoding` is the output's encoding, UTF-8 if empty. Only agents with
     all of its `labels` run it; `strategy` chooses among them, the scheduler's default if empty. `tags` are for finding
@@ -151,6 +152,9 @@ class TaskSpec(BaseModel):
     submits: bool = False
     returns: Literal["json", "text", "lines"] | None = None
     retry_on: list[Annotated[str, Field(max_length=200)]] = Field(default_factory=list, max_length=50)
+    encoded: list[Annotated[int, Field(ge=0)] | Annotated[str, Field(max_length=200)]] = Field(
+        default_factory=list, max_length=MAX_ARGUMENTS + 1000
+    )
 
     @property
     def secret_names(self) -> list[str]:
@@ -212,7 +216,7 @@ class TaskSpec(BaseModel):
             self._check_needs()
         if self.secrets or self.secret_files:
             self._check_variables()
-        if self.reuse or self.dependencies or self.returns or self.retry_on:
+        if self.reuse or self.dependencies or self.returns or self.retry_on or self.encoded:
             self._check_type()
         if self.dependencies:
             self._check_dependencies()
@@ -220,7 +224,7 @@ class TaskSpec(BaseModel):
 
     def _check_type(self) -> None:
         installing = ["SHELL", "PYTHON", CALL] if self.dependencies == "project" else ["PYTHON"]
-        for name, types in (("reuse", [CALL]), ("retry_on", [CALL]), ("dependencies", installing)):
+        for name, types in (("reuse", [CALL]), ("retry_on", [CALL]), ("encoded", [CALL]), ("dependencies", installing)):
             if getattr(self, name) and self.type not in types:
                 english = "only {} tasks take it, and this task's type is {}"
                 problem = phrase("field.other-type", english, ", ".join(types), self.type)

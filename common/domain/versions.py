@@ -24,7 +24,7 @@ SECRETS, SECRET_FILES = "secrets", "secretFiles"
 REUSE, DEPENDENCIES, SANDBOX = "reuse", "dependencies", "sandbox"
 FILES, PROJECT = "files", "dependencies:project"
 RETURNS, PARAM_FILES, SUBMITS = "returns", "paramFiles", "submits"
-RETRY_ON = "retryOn"
+RETRY_ON, ENCODED = "retryOn", "encoded"
 STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     WAIT: lambda spec: spec.on_agent_lost == "wait",
     USER: lambda spec: spec.user,
@@ -89,7 +89,7 @@ FIELDS = (
 )
 """The fields of a task that all agents of this version understand."""
 _SINCE_0_2 = ("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify")
-_ADDED = (*_SINCE_0_2, REUSE, "retry_on")
+_ADDED = (*_SINCE_0_2, REUSE, "retry_on", ENCODED)
 """The fields that version 0.1.0 lacks. Their defaults must be empty. `kwargs` comes only with the type CALL."""
 STORED_BY_AGENT = frozenset({"limits", "notify"})
 """Fields that take effect when the result is stored. An agent that reports to a task-manager does not need them."""
@@ -104,10 +104,11 @@ FEATURES = {
     NOTIFY_0_6: "notify: the events `warning`, `problem` and `resolved`",
     REUSE: "the field `reuse`",
     RETRY_ON: "the field `retryOn`",
+    ENCODED: "arguments that are not plain JSON (the field `encoded`)",
     AGENT_LABELS: "new labels for a running agent",
 }
 """The features that an older scheduler or task-manager would break, and how to name them to users."""
-_FIELD_FEATURES = frozenset({*STAGE_5_FIELDS, REUSE, RETRY_ON})
+_FIELD_FEATURES = frozenset({*STAGE_5_FIELDS, REUSE, RETRY_ON, ENCODED})
 _OF_ANY_PART = {**SERVER_FIELDS, FILES: "files"}
 
 

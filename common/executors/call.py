@@ -16,7 +16,7 @@ from common.executors.failures import machine_failure
 from common.executors.outcomes import explained, largest_value, read_outcome
 from common.executors.spawn import Command
 from common.executors.task_files import NO_ENVIRONMENT, environment_python, hides_loaded_module, import_roots
-from common.executors.warm.interpreter import OUTCOMES, PROGRAM, ForkedProcess, InterpreterGone
+from common.executors.warm.interpreter import CLIENT_FILES, PROGRAM, ForkedProcess, InterpreterGone
 from common.executors.warm.interpreters import InterpreterManager
 from common.executors.warm.loading import SAFE
 from common.executors.warm.requests import interpreter_spec, needs_new_python, private_file, request_for
@@ -113,13 +113,13 @@ class CallExecutor:
         inherited = "" if task.spec.dependencies else self._context.environ.get("PYTHONPATH", "")
         searched = [str(Path(path).absolute()) for path in inherited.split(":") if path]
         try:
-            folder = user.readable(program.parent, OUTCOMES) if user else program.parent
+            folder = user.readable(program.parent, *CLIENT_FILES) if user else program.parent
             call = private_file()
         except OSError as error:
             return machine_failure(error)
 
-        # A copy for another user contains outcomes.py.
-        programs = [str(folder), str(OUTCOMES.parent)] if folder == program.parent else [str(folder)]
+        # A copy for another user contains the client's files.
+        programs = [str(folder), str(CLIENT_FILES[0].parent)] if folder == program.parent else [str(folder)]
 
         def adapt(command: Command) -> Command:
             call.write(self._request(task, command))
@@ -147,7 +147,7 @@ class CallExecutor:
     def _request(self, task: Task, command: Command) -> bytes:
         spec = task.spec
         call = {"function": spec.content, "args": spec.args, "kwargs": spec.kwargs, "most": largest_value(spec)}
-        call["retry_on"] = spec.retry_on
+        call.update(retry_on=spec.retry_on, encoded=spec.encoded)
         preload = [] if task.paths.files else self._preload
         new_python = needs_new_python(spec.env) or hides_loaded_module(task)
         return request_for(command, spec.env, preload=preload, new_python=new_python, roots=import_roots(task), **call)

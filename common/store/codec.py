@@ -294,7 +294,7 @@ _KINDS: dict[str, Callable[[str], object]] = {
     **dict.fromkeys(("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter"), float),
     **dict.fromkeys(("args", "env", "labels", "tags", "needs", "limits", "notify", "returned"), json.loads),
     "kwargs": _read_values,
-    **dict.fromkeys(("secrets", "secretFiles", "reuse", "sandbox", "retryOn", "exception"), json.loads),
+    **dict.fromkeys(("secrets", "secretFiles", "reuse", "sandbox", "retryOn", "encoded", "exception"), json.loads),
     **dict.fromkeys(("jobParams", "approval", "submits"), json.loads),
     "status": Status,
     "reason": Reason,
@@ -321,7 +321,7 @@ def _spec(fields: dict[str, str]) -> TaskSpec:
     values["name"] = fields["name"]
     values["content"] = json.loads(fields["content"]) if "argv" in fields else fields["content"]
     # Each task has its own lists and dicts.
-    values["args"], values["needs"], values["retry_on"] = [], [], []
+    values["args"], values["needs"], values["retry_on"], values["encoded"] = [], [], [], []
     values["kwargs"], values["env"], values["labels"], values["tags"], values["limits"] = {}, {}, {}, {}, {}
     values["secrets"], values["secret_files"] = {}, {}
     for name in fields.keys() & _OPTIONAL.keys():
@@ -376,7 +376,7 @@ def _number(value: float) -> str:
 
 _WRITERS: dict[str, Callable[[Any], str]] = {
     **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify"), compact_json),
-    **dict.fromkeys(("secrets", "secret_files", "reuse", "sandbox", "retry_on"), compact_json),
+    **dict.fromkeys(("secrets", "secret_files", "reuse", "sandbox", "retry_on", "encoded"), compact_json),
     **dict.fromkeys(("backoff", "strategy", "output_encoding", "start_at", "start_by", "when", "files"), str),
     **dict.fromkeys(("priority", "memory", "processes", "cwd", "script_encoding", "user", "dependencies"), str),
     **dict.fromkeys(("max_retry_delay", "delay", "start_within", "late_after", "max_lost"), _number),

@@ -16,7 +16,7 @@ from types import CoroutineType
 from typing import Any
 
 from dts_client.http import Document
-from dts_client.outcomes import LARGEST_VALUE, NOT_RETRIED, WITH_RETURNS, brief, raised, returned
+from dts_client.outcomes import LARGEST_VALUE, NOT_RETRIED, WITH_RETURNS, Refused, arguments, brief, raised, returned
 from dts_client.status import Status
 from dts_client.testing.records import Record
 from dts_client.testing.variables import prepare_attempt
@@ -68,9 +68,12 @@ def _attempt(task: Document) -> Document:
     except Exception as error:  # noqa: BLE001
         return {"reason": "SPAWN_ERROR", "code": None, "error": f"can't import {name}: {brief(error)}"}
     try:
-        value = function(*deepcopy(task["args"]), **deepcopy(task["kwargs"]))
+        args, kwargs = arguments(name, function, deepcopy({key: task[key] for key in ("args", "kwargs", "encoded")}))
+        value = function(*args, **kwargs)
         if isinstance(value, CoroutineType):
             value = _awaited(value)
+    except Refused as error:
+        return {"reason": "SPAWN_ERROR", "code": None, "error": str(error)}
     except SystemExit as error:
         code = error.code if isinstance(error.code, int | None) else 1
         return {"code": code, "error": f"exit code {code}"} if code else {"returned": "null"}
@@ -79,7 +82,7 @@ def _attempt(task: Document) -> Document:
         error.__traceback__ = error.__traceback__ and error.__traceback__.tb_next
         traceback.print_exception(error)
         return raised(name, error, task["retryOn"])
-    return returned(name, value, WITH_RETURNS if task["returns"] else LARGEST_VALUE)
+    return returned(name, value, WITH_RETURNS if task["returns"] else LARGEST_VALUE, function)
 
 
 def _awaited(coroutine: Any) -> Any:

@@ -26,7 +26,7 @@ DEFAULTS: Document = {
     **dict.fromkeys(("content", "outputEncoding", "strategy", "scriptEncoding", "user", "files"), ""),
     **dict.fromkeys(("maxRetryDelay", "startAt", "startBy", "startWithin", "memory", "processes", "cwd", "notify")),
     **dict.fromkeys(("dependencies", "lateAfter", "maxLost", "returns")),
-    **{name: [] for name in ("args", "needs", "retryOn")},
+    **{name: [] for name in ("args", "needs", "retryOn", "encoded")},
     **{name: {} for name in ("kwargs", "env", "labels", "tags", "limits", "secrets", "secretFiles")},
 }
 """The fields of a task. A test compares them with the server's."""

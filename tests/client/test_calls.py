@@ -90,21 +90,14 @@ def test_a_tuple_becomes_a_list_as_documented(dts: Any) -> None:
 @pytest.mark.parametrize(
     ("value", "error"),
     [
-        ({1: "a"}, "the key 1 is not plain text"),
-        ([{"a": {None: 1}}], r"\[0\]\['a'\]: the key None"),
-        ({Colour.RED: 1}, "is not plain text"),
-        ({1, 2}, r"no type set. Pass sorted\(value\)"),
+        ([{"a": {range(1): 1}}], r"\[0\]\['a'\], a key: .* no type range"),
         (float("nan"), "JSON has no number nan"),
         (Point(1, 2), "no type Point.*_asdict"),
-        (Level.HIGH, "no type Level. Pass its .value"),
-        (Colour.RED, "no type Colour. Pass its .value"),
         (collections.defaultdict(list), r"no type defaultdict. Pass dict\(value\)"),
-        (datetime(2027, 1, 1, tzinfo=UTC), "no type datetime. Pass its .isoformat"),
-        (Decimal("1.10"), "no type Decimal"),
-        (Path("/tmp"), "no type PosixPath"),
-        (b"a", "no type bytes"),
+        (bytearray(b"a"), r"no type bytearray. Pass bytes\(value\)"),
+        (Path("/tmp/\udcff"), "not valid Unicode"),
         ("\udcff", "not valid Unicode"),
-        (CIRCLE, "a value contains itself"),
+        (CIRCLE, "it contains itself"),
     ],
     ids=lambda value: type(value).__name__,
 )
@@ -125,14 +118,26 @@ def test_a_value_that_json_would_change_is_refused_at_every_way_in(value: Any, e
                 way()
 
 
+@pytest.mark.parametrize("value", [Level.HIGH, {Colour.RED: 1}], ids=["value", "key"])
+def test_an_enum_without_an_annotation_is_refused(dts: Any, value: Any) -> None:
+    with pytest.raises(InvalidTask, match=r"echo: args.*Annotate its class"):
+        dts.call(echo, value)
+
+
+def test_the_task_lists_only_the_arguments_that_are_encoded(dts: Any) -> None:
+    mark = {"$dts": "decimal", "value": "1.10"}
+    spec = dts.call(echo, mark, Decimal("1.10"), at=[datetime(2027, 1, 1, tzinfo=UTC)], text="a").spec
+    assert (spec.args, spec.encoded) == ([mark, mark], [1, "at"])
+
+
 def test_a_model_with_such_a_value_is_refused(client: FullClient) -> None:
     task = {"type": "CALL", "content": "shop:charge", "args": [{1: "a"}]}
-    with pytest.raises(InvalidTask, match="the key 1"):
+    with pytest.raises(InvalidTask, match="only plain JSON"):
         client.submit_all([Submission.of(**task)])
-    with pytest.raises(InvalidTask, match="the key 1"):
+    with pytest.raises(InvalidTask, match="only plain JSON"):
         client.submit_workflow("w", Workflow.of({"tasks": {"a": task}}))
     for runs in ({"task": task}, {"workflow": {"tasks": {"a": task}}}):
-        with pytest.raises(InvalidTask, match="the key 1"):
+        with pytest.raises(InvalidTask, match="only plain JSON"):
             client.put_schedule("s", Schedule.of({"every": "1h", **runs}))
 
 

@@ -16,7 +16,7 @@ from stage2_zk.agent.registration import REGISTER_WITHIN, AgentRegistration
 from stage2_zk.scheduler.live_agents import LiveAgents
 from tests.stage2.conftest import LeaderHarness
 
-SINCE_0_5 = {"reuse", "retryOn"}
+SINCE_0_5 = {"reuse", "retryOn", "encoded"}
 LEASES = {
     "0.1.0": {"types": "SHELL"},
     "0.2.0": {"types": "SHELL", "version": "0.1.0"},

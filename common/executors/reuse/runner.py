@@ -95,7 +95,15 @@ class WorkerRunner:
         task, began = call.task, time.monotonic()
         spec, used = task.spec, bool(worker.calls)
         mark = f"TASK_ID={task.task_id}\0TASK_ATTEMPT={task.attempt}".encode()
-        request = (spec.content, spec.args, spec.kwargs, spec.retry_on, call_variables(task, call.needs), mark)
+        request = (
+            spec.content,
+            spec.args,
+            spec.kwargs,
+            spec.encoded,
+            spec.retry_on,
+            call_variables(task, call.needs),
+            mark,
+        )
         worker.calls += 1
         try:
             worker.places.borrow_files(task.paths.files)

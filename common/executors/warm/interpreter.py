@@ -17,7 +17,7 @@ from common.executors.containment.processes import read_process
 from common.executors.user import TaskUser
 
 PROGRAM = str(Path(__file__).with_name("start.py"))
-OUTCOMES = Path(__file__).parents[3] / "dts_client" / "outcomes.py"
+CLIENT_FILES = [Path(__file__).parents[3] / "dts_client" / f"{name}.py" for name in ("outcomes", "encoding", "hints")]
 """The only module outside of this folder that PROGRAM loads."""
 ANSWER_WITHIN = 30.0
 """Seconds for an answer. A fork takes about a millisecond, but the machine may be busy."""
@@ -209,7 +209,7 @@ class ForkedProcess(PausedProcess):
 
 def program_for(user: TaskUser | None) -> str:
     """Return the path of start.py that this user can read. Raises OSError."""
-    return str(user.readable(Path(PROGRAM).parent, OUTCOMES) / Path(PROGRAM).name) if user else PROGRAM
+    return str(user.readable(Path(PROGRAM).parent, *CLIENT_FILES) / Path(PROGRAM).name) if user else PROGRAM
 
 
 def _seen(path: str) -> list[int]:

@@ -13,7 +13,7 @@ from importlib.machinery import SourceFileLoader
 
 from .ending import code_of, end_call, end_script, print_error
 from .loading import safe_modules_in_use
-from .values import brief, raised, returned, to_json
+from .values import Refused, arguments, brief, raised, returned, to_json
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -23,10 +23,6 @@ if TYPE_CHECKING:
 NOT_REPORTED = 120
 """The exit code of a call whose function has returned, but can't hand over its value. Python ends with the same code if
 it can't write its output at the end."""
-
-
-class _Refused(Exception):
-    """The function can't be called. The message says why."""
 
 
 def run_call(request: dict[str, Any], call: int, failed: dict[str, BaseException]) -> NoReturn:
@@ -97,14 +93,14 @@ def outcome_of(
         value = _called(function, request)
         if isinstance(value, types.CoroutineType):
             value = run_async(value)
-    except _Refused as error:
+    except Refused as error:
         return 1, {"reason": "SPAWN_ERROR", "error": str(error)}
     except SystemExit as error:
         return code_of(error), {}
     except BaseException as error:
         print_error(error)
         return 1, raised(name, error, request.get("retry_on", ())) | options
-    outcome = returned(name, value, request["most"])
+    outcome = returned(name, value, request["most"], function)
     return int("error" in outcome), outcome | options
 
 
@@ -123,8 +119,9 @@ def _decorator_options(function: Any) -> dict[str, Any]:
 
 
 def _called(function: Any, request: dict[str, Any]) -> Any:
+    args, kwargs = arguments(request["function"], function, request)
     try:
-        return function(*request["args"], **request["kwargs"])
+        return function(*args, **kwargs)
     except TypeError as error:
         if error.__traceback__ and error.__traceback__.tb_next is None:
             # The function has not begun.
@@ -141,10 +138,10 @@ def find_function(name: str, failed: dict[str, BaseException]) -> Any:
             from difflib import get_close_matches
 
             near = get_close_matches(part, dir(found), 1)
-            raise _Refused(f"{module} has no function {path}" + (f"; did you mean {near[0]}?" if near else ""))
+            raise Refused(f"{module} has no function {path}" + (f"; did you mean {near[0]}?" if near else ""))
         found = getattr(found, part)
     if not callable(found):
-        raise _Refused(f"{name} is not a function, but a value of type {type(found).__name__}")
+        raise Refused(f"{name} is not a function, but a value of type {type(found).__name__}")
     return found
 
 
@@ -158,15 +155,13 @@ def _module(module: str, failed: dict[str, BaseException]) -> Any:
         missing = error.name if isinstance(error, ModuleNotFoundError) else None
         if missing and f"{module}.".startswith(f"{missing}."):
             if "TASK_FILES" in os.environ:
-                raise _Refused(
-                    f"the task's files have no module {missing}; add its file or folder to `files`"
-                ) from None
-            raise _Refused(
+                raise Refused(f"the task's files have no module {missing}; add its file or folder to `files`") from None
+            raise Refused(
                 f"the agent has no module {missing}. It looks in its working directory, in its PYTHONPATH, and among "
                 f"the packages of {sys.executable}"
             ) from None
         print_error(error)
-        raise _Refused(f"can't import {module}: {brief(error)}; the output has the traceback") from None
+        raise Refused(f"can't import {module}: {brief(error)}; the output has the traceback") from None
 
 
 def _check_arguments(function: Any, request: dict[str, Any]) -> None:
@@ -181,4 +176,4 @@ def _check_arguments(function: Any, request: dict[str, Any]) -> None:
         signature.bind(*request["args"], **request["kwargs"])
     except TypeError as error:
         form = f"{request['function'].partition(':')[2]}{signature}"
-        raise _Refused(f"args and kwargs don't fit {form[:500]}: {error}") from None
+        raise Refused(f"args and kwargs don't fit {form[:500]}: {error}") from None

@@ -65,7 +65,7 @@ class Worker:
 
     def serve(self, request: tuple[Any, ...]) -> None:
         """Run a call, and answer."""
-        name, args, kwargs, retry_on, variables, mark = request
+        name, args, kwargs, encoded, retry_on, variables, mark = request
         began = time.time_ns()
         if why := self._code.changed() or self._enter():
             self._answer(OUTDATED, why)
@@ -75,6 +75,7 @@ class Worker:
         self._variables.begin(variables)
         self._descriptors.begin(mark)
         call = {"function": name, "args": args, "kwargs": kwargs, "retry_on": retry_on, "most": self._settings["most"]}
+        call["encoded"] = encoded
         self._exit_code, outcome = outcome_of(call, self._load if first else self._find, self._loop.run)
         self._end_if_unusable(outcome)
         left = self._left_running()

@@ -197,6 +197,7 @@ _LISTED = (
     Field("files", "environment", hint="–"),
     Field("args", "environment", _json, _as_json, hint='["--all", "a b"]'),
     Field("kwargs", "environment", _json, _as_json, hint='{"currency": "EUR"}'),
+    Field("encoded", "environment", _json, _as_json, hint="–"),
     Field("env", "environment", _lines, _as_lines, hint="NAME=value", exact=True, kind="text"),
     Field("secrets", "environment", _lines, _as_lines, hint="PGPASSWORD=reports-db", kind="text"),
     Field("secretFiles", "environment", _lines, _as_lines, hint="KEY_FILE=deploy-key", kind="text"),
@@ -224,7 +225,7 @@ def settings_of(task: Mapping[str, Any], words: Catalogue) -> list[tuple[str, st
     """Return labels and values of the settings that differ from their defaults, except for command and files."""
     # For all roles, because they share rendered pages.
     known = hide_urls(_changed(task))
-    shown = [one for one in FIELDS if one.name in known and one.name not in ("content", "name", "files")]
+    shown = [one for one in FIELDS if one.name in known and one.name not in ("content", "name", "files", "encoded")]
     if "needs" in known and task.get("workflow"):
         known["needs"] = [need.removeprefix(f"{task['workflow']}.") for need in known["needs"]]
     if "kwargs" in known:

@@ -65,7 +65,7 @@ def test_the_options_of_the_caller_win_in_any_spelling() -> None:
 
 
 def test_options_and_limits_are_those_of_the_server() -> None:
-    others = {"type", "content", "args", "kwargs", "script_encoding"}
+    others = {"type", "content", "args", "kwargs", "encoded", "script_encoding"}
     assert Options.__optional_keys__ == Submission.model_fields.keys() - others
     assert (arguments.MAX_BYTES, arguments.MAX_ITEMS) == (MAX_CONTENT, MAX_ITEMS)
 
@@ -77,8 +77,8 @@ MISTAKES: dict[str, Callable[[], object]] = {
     "scale: a step can't have the option taskId": lambda: tasks_of(scale.options(task_id="a").step(1)),
     "scale: missing a required argument: 'number'": lambda: schedule_document({"task": scale}),
     "scale: too many positional arguments": lambda: scale.map([1], 2, 3),
-    "scale: args[0]: arguments are sent as JSON, which has no type set": lambda: scale.step({1}),
-    "scale: items[1]: arguments are sent as JSON": lambda: scale.map([1, b""]),
+    "scale: args[0]: values are sent as JSON, which has no type range": lambda: scale.step(range(1)),
+    "scale: items[1]: values are sent as JSON": lambda: scale.map([1, range(1)]),
     "scale: the arguments have 1,000,009 bytes": lambda: scale.step("é" * 500_000),
     "scale: `map` takes items in order, not a value of type str": lambda: scale.map("abc"),
     "scale: `map` takes at most 10,000 items": lambda: scale.map(itertools.count()),

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from dts_client import Client, DtsError, TaskFailed
+from dts_client import Client, DtsError, TaskFailed, submittable
 from dts_client.function_task import default_client
 from dts_client.testing import LocalTasks
 from tests.stage5.agents.joined.servers import Site
@@ -85,9 +85,10 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
     "exit": (lambda shop: shop.leave.submit(3), "TaskFailed.*code 3"),
     "no name": (lambda _: default_client().call(lambda: 1), "InvalidTask.*top level"),
     "a wrong argument": (lambda shop: shop.share.submit(), "TypeError.*share"),
-    "an argument is not JSON": (lambda shop: shop.same.submit({1}), "InvalidTask.*same.*sorted"),
+    "an argument is not JSON": (lambda shop: shop.same.submit(range(1)), "InvalidTask.*same.*no type range"),
     "a large argument": (lambda shop: shop.same.submit("x" * 1_000_001), "InvalidTask.*1,000,000"),
-    "a result is not JSON": (lambda shop: shop.new_year.options(retries=1).submit(), "new_year.*isoformat"),
+    "a date": (lambda shop: shop.new_year.submit(), r"^datetime\.date"),
+    "a result is not JSON": (lambda _: submittable(retries=1)(range).submit(1), "no type range.*not retried"),
     "a large result": (lambda shop: shop.repeated.submit(70_000), "repeated.*65,536"),
     "a large item": (lambda shop: shop.repeated.map([70_000]).submit(), "repeated.*65,536"),
     "large items": (lambda shop: shop.repeated.map([2_200_000] * 2).options(returns="json").submit(), "4,194,304"),

@@ -442,6 +442,7 @@ def test_the_digest_includes_every_field_of_a_request() -> None:
             "files",
             "returns",
             "retry_on",
+            "encoded",
         )
     }
     assert set(Submission.model_fields) - set(TaskSpec.model_fields) == {"task_id", "request_id", "project"}

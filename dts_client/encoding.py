@@ -1,0 +1,322 @@
+"""Carries values like UUIDs and dataclasses in JSON, as marks: `{"$dts": KIND, "value": JSON}`. Internal.
+
+A mark never names a class: enums and objects are rebuilt by an annotation (hints.py). The process of a call loads this
+file as it loads outcomes.py, so it needs only the standard library of CPython 3.9.
+"""
+
+# ruff: noqa: PLW0108, TID252
+
+from __future__ import annotations
+
+import sys
+from binascii import a2b_base64, b2a_base64
+from importlib import import_module
+
+from .hints import UNSET, EncodingError, Hint, fields_of, names_of
+from .outcomes import to_json
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any
+
+MARK = "$dts"
+_KIND_OF_CLASS = {
+    **{f"datetime.{kind}": kind for kind in ("datetime", "date", "time", "timedelta")},
+    **{f"builtins.{kind}": kind for kind in ("bytes", "tuple", "set", "frozenset")},
+    "uuid.UUID": "uuid", "decimal.Decimal": "decimal", "pathlib.PosixPath": "path", "pathlib.WindowsPath": "path",
+    "freezegun.FakeDatetime": "datetime", "freezegun.FakeDate": "date",
+}  # fmt: skip
+"""By package and name, so that only the modules that a value needs are imported."""
+_COLLECTIONS = {"tuple": tuple, "set": set, "frozenset": frozenset}
+_FORMS: dict[str, type] = {
+    **dict.fromkeys(("uuid", "decimal", "datetime", "date", "time", "bytes", "path", "address"), str),
+    **dict.fromkeys(("timedelta", "enum", "dict", *_COLLECTIONS), list),
+    "object": dict,
+}
+"""All kinds, and the type of the `value` of each."""
+
+
+def kind_of(value: Any) -> str:
+    """Return the kind of a mark, or '' for any other JSON."""
+    kind = value.get(MARK) if isinstance(value, dict) and value.keys() == {MARK, "value"} else None
+    return kind if isinstance(kind, str) and kind in _FORMS else ""
+
+
+def has_marks(value: Any) -> bool:
+    """Return whether this JSON has a mark at any depth."""
+    if isinstance(value, dict):
+        return bool(kind_of(value)) or any(map(has_marks, value.values()))
+    return isinstance(value, list) and any(map(has_marks, value))
+
+
+def plain(value: Any) -> Any:
+    """Return this JSON without marks, for commands and people. A malformed mark stays as it is.
+
+    Objects become dicts, enums their values, sets lists, durations seconds, bytes base64, and the other kinds text.
+    """
+    if kind := kind_of(value):
+        try:
+            return _plain_mark(kind, plain(value["value"]))
+        except (TypeError, ValueError, AttributeError, LookupError, OverflowError):
+            return value
+    if isinstance(value, dict):
+        return {key: plain(item) for key, item in value.items()}
+    return [plain(item) for item in value] if isinstance(value, list) else value
+
+
+def _plain_mark(kind: str, inner: Any) -> Any:
+    if kind == "dict":
+        by_text = {key if isinstance(key, str) else to_json(key): item for key, item in inner}
+        # With the keys 1 and "1", one item would be lost.
+        return by_text if len(by_text) == len(inner) else inner
+    if kind == "object":
+        return {name: item for name, item in inner.items() if name != UNSET}
+    if kind == "timedelta":
+        days, seconds, micro = map(int, inner)
+        return ((days * 86_400 + seconds) * 10**6 + micro) / 10**6 if micro else days * 86_400 + seconds
+    if kind == "enum":
+        return inner[1]
+    return inner.partition("[")[0] if kind in ("datetime", "time") else inner
+
+
+def encode(value: Any, where: str = "value") -> Any:
+    """Return the value as JSON with marks. Raises EncodingError, whose text begins with `where`."""
+    return Encoder().encode(value, where)
+
+
+class Encoder:
+    """Encodes one value. A tuple becomes a list, unless it is inside an object, a set or a key.
+
+    In a `result`, subclasses like Counter or IntEnum become their equal plain values, as they do without any mark.
+    """
+
+    def __init__(self, *, result: bool = False, with_classes: bool = False) -> None:
+        self._result, self._with_classes = result, with_classes
+        self.kinds: set[str] = set()
+        """The kinds that were needed. If it is empty, the value is plain JSON, although it may look like a mark."""
+
+    @property
+    def needs_annotation(self) -> bool:
+        return bool(self.kinds & {"enum", "object", "address"})
+
+    def encode(self, value: Any, where: str) -> Any:
+        try:
+            return self._any(value, where, False)
+        except RecursionError:
+            raise EncodingError(where, "it contains itself, or is nested too deeply") from None
+
+    def _any(self, value: Any, where: str, exact: bool) -> Any:
+        kind = type(value)
+        if value is None or kind in (int, bool):
+            return value
+        if kind in (str, float):
+            return self._checked(value, where)
+        if kind is list or (kind is tuple and not exact):
+            return [self._any(item, f"{where}[{number}]", exact) for number, item in enumerate(value)]
+        if kind is dict or (kind.__module__, kind.__name__) == ("collections", "OrderedDict"):
+            return self._dict(value, where, exact)
+        if standard := _KIND_OF_CLASS.get(f"{kind.__module__.partition('.')[0]}.{kind.__name__}"):
+            return self._mark(standard, self._standard(standard, value, where))
+        return self._of_own_class(value, where, exact)
+
+    def _checked(self, value: Any, where: str) -> Any:
+        if isinstance(value, float) and value - value != 0:
+            raise self._refused(where, f"JSON has no number {value}", "None or text instead")
+        # Python makes halves of characters from bytes that are not UTF-8, as in file names.
+        if isinstance(value, str) and not value.isascii() and value.encode(errors="ignore").decode() != value:
+            raise self._refused(where, "the text is not valid Unicode", "the bytes from os.fsencode(value)")
+        return value
+
+    def _dict(self, value: Any, where: str, exact: bool) -> Any:
+        pairs = [
+            [self._any(key, f"{where}, a key", exact or not isinstance(key, (str, int))),
+             self._any(item, f"{where}[{key!r:.50}]", exact)]
+            for key, item in value.items()
+        ]  # fmt: skip
+        if not all(isinstance(key, str) for key, _ in pairs):
+            return self._mark("dict", pairs)
+        return {MARK: "dict", "value": pairs} if kind_of(by_text := dict(pairs)) else by_text
+
+    def _standard(self, kind: str, value: Any, where: str) -> Any:
+        if kind in _COLLECTIONS:
+            items = self._any(list(value), where, True)
+            # Equal sets must give equal requests in every process.
+            return items if kind == "tuple" else sorted(items, key=repr)
+        if kind in ("datetime", "time"):
+            zone = getattr(value.tzinfo, "key", None)
+            if value.tzinfo and not zone and value.utcoffset() is None:
+                raise self._refused(where, "its time zone would be lost", "it with a zoneinfo.ZoneInfo")
+            return value.isoformat() + (f"[{zone}]" if zone else "") + ("[fold]" if value.fold else "")
+        if kind == "timedelta":
+            return [value.days, value.seconds, value.microseconds]
+        if kind == "bytes":
+            return b2a_base64(value, newline=False).decode()
+        return self._checked(value.as_posix() if kind == "path" else str(value), where)
+
+    def _of_own_class(self, value: Any, where: str, exact: bool) -> Any:
+        base = next((base for base in _AS_BASE if isinstance(value, base)), None)
+        is_enum = "enum" in sys.modules and isinstance(value, sys.modules["enum"].Enum)
+        # A StrEnum may arrive as its equal text, if the annotation asks for text.
+        as_base = (self._with_classes or (self._result and not exact)) if is_enum else self._result
+        if base and as_base and not hasattr(value, "_fields"):
+            return self._any(_AS_BASE[base](value), where, exact)
+        if is_enum:
+            mark = self._mark("enum", [names_of(value), self._any(value.value, f"{where}.value", True)])
+        elif Hint.is_address(type(value)):
+            mark = self._mark("address", str(value))
+        elif not base and (fields := fields_of(value, where)) is not None:
+            mark = self._mark("object", {key: self._any(item, f"{where}.{key}", True) for key, item in fields.items()})
+        else:
+            raise self._unknown(value, where)
+        if self._with_classes:
+            generic = getattr(value, "__pydantic_generic_metadata__", {}).get("origin")
+            mark["class"] = generic or type(value), getattr(value, "__pydantic_private__", None)
+        return mark
+
+    def _mark(self, kind: str, inner: Any) -> dict[str, Any]:
+        self.kinds.add(kind)
+        return {MARK: kind, "value": inner}
+
+    def _unknown(self, value: Any, where: str) -> EncodingError:
+        names = [kind.__name__ for kind in type(value).__mro__]
+        if "Placeholder" in names:
+            whole = "it to .step() as a whole argument or in a list, not inside another value"
+            return self._refused(where, f"{value!r} has no value yet", whole)
+        if hasattr(type(value), "get_secret_value"):
+            return EncodingError(where, f"a {names[0]} would be stored as readable text. Use the option `secrets`")
+        usual = "plain values, a dataclass or a pydantic model; for another object, its id"
+        advice = next((_ADVICE[name] for name in names if name in _ADVICE), usual)
+        return self._refused(where, f"values are sent as JSON, which has no type {names[0]}", advice)
+
+    def _refused(self, where: str, problem: str, instead: str) -> EncodingError:
+        return EncodingError(where, f"{problem}. {'Return' if self._result else 'Pass'} {instead}")
+
+
+_AS_BASE: dict[type, Callable[[Any], Any]] = {
+    str: str.__str__, int: int.__int__, float: float.__float__, list: list, tuple: tuple,
+    dict: lambda value: dict(value.items()),
+}  # fmt: skip
+_ADVICE = {
+    **{name: f"{name}(value)" for name in ("int", "float", "list", "dict", "set", "bytes")},
+    **dict.fromkeys(("date", "time"), "its .isoformat()"),
+    **dict.fromkeys(("Mapping", "mappingproxy"), "dict(value)"),
+    **dict.fromkeys(("bytearray", "memoryview"), "bytes(value)"),
+    **dict.fromkeys(("generator", "async_generator"), "a list instead; its code has not run"),
+    "PurePath": "Path(value)",
+    "tuple": "list(value) or, for a named tuple, its ._asdict()",
+    # str(value) returns Django's SafeString unchanged.
+    "str": '"".join(value)',
+}
+
+
+def check_same(value: Any, rebuilt: Any, where: str, *, result: bool = False) -> None:
+    """Raise EncodingError unless both have the same classes and contents. Many classes have no useful `==`."""
+    encoder = Encoder(result=result, with_classes=True)
+    if encoder.encode(value, where) != encoder.encode(rebuilt, where):
+        problem = "it would arrive as another class, or without its private attributes"
+        raise EncodingError(where, f"{problem}. Annotate its exact class, not a base class, and keep data in fields")
+
+
+def decode(value: Any, annotation: Any = None, where: str = "value") -> Any:
+    """Rebuild a value from JSON with marks. Raises EncodingError, whose text begins with `where`.
+
+    `annotation` is a type or a Hint. With None, objects become dicts, and enums their values.
+    """
+    hint = annotation if annotation is None or isinstance(annotation, Hint) else Hint.of(annotation)
+    if isinstance(value, list):
+        return [decode(item, hint and hint.item(at), f"{where}[{at}]") for at, item in enumerate(value)]
+    if not isinstance(value, dict):
+        return value
+    if not (kind := kind_of(value)):
+        return {key: decode(item, hint and hint.entry(key), f"{where}[{key!r:.50}]") for key, item in value.items()}
+    if not isinstance(value["value"], _FORMS[kind]):
+        raise EncodingError(where, f"the encoded {kind} is not valid")
+    try:
+        return _decode_mark(kind, value["value"], hint, where)
+    except EncodingError:
+        raise
+    except Exception as error:
+        # The text of the error could quote the value.
+        why = "a secret in it was masked" if "***" in str(value) else type(error).__name__
+        raise EncodingError(where, f"can't rebuild the encoded {kind}: {why}") from error
+
+
+def _decode_mark(kind: str, inner: Any, hint: Hint | None, where: str) -> Any:
+    if kind in _COLLECTIONS:
+        items = decode(inner, hint, where)
+        # Objects that have become dicts can't be in a set.
+        return items if not hint and dict in map(type, items) and kind != "tuple" else _COLLECTIONS[kind](items)
+    if kind == "dict":
+        pairs = [(decode(key, hint and hint.key(), f"{where}, a key"), item) for key, item in inner]
+        return {key: decode(item, hint and hint.entry(key), f"{where}[{key!r:.50}]") for key, item in pairs}
+    if kind == "object":
+        return hint.instance(inner, decode, where) if hint else decode(_plain_mark(kind, inner), None, where)
+    if kind == "enum":
+        value = decode(inner[1], None, where)
+        return hint.member(inner[0], value, where) if hint else value
+    if kind == "address":
+        return hint.address(inner, where) if hint else inner
+    return _READERS[kind](inner)
+
+
+def _time(kind: str, text: str) -> Any:
+    iso, *notes = text.replace("]", "").split("[")
+    value = getattr(import_module("datetime"), kind).fromisoformat(iso).replace(fold=int("fold" in notes))
+    if not notes or notes[0] == "fold":
+        return value
+    local = value.replace(tzinfo=import_module("zoneinfo").ZoneInfo(notes[0]))
+    # If this machine has other rules for the zone, the instant counts.
+    return local if local.utcoffset() == value.utcoffset() else value.astimezone(local.tzinfo)
+
+
+def _bytes(text: str) -> bytes:
+    data = a2b_base64(text)
+    if b2a_base64(data, newline=False).decode() != text:
+        raise ValueError("the text is not base64")
+    return data
+
+
+_READERS: dict[str, Callable[[Any], Any]] = {
+    "uuid": lambda text: import_module("uuid").UUID(text),
+    "decimal": lambda text: import_module("decimal").Decimal(text),
+    "path": lambda text: import_module("pathlib").Path(text),
+    "date": lambda text: import_module("datetime").date.fromisoformat(text),
+    "timedelta": lambda parts: import_module("datetime").timedelta(*parts),
+    "datetime": lambda text: _time("datetime", text),
+    "time": lambda text: _time("time", text),
+    "bytes": _bytes,
+}
+
+
+def decode_arguments(function: Any, args: Any, kwargs: Any, encoded: Any) -> tuple[list[Any], dict[str, Any]]:
+    """Rebuild the arguments whose positions and names are in `encoded`. Raises EncodingError."""
+
+    def rebuilt(key: int | str, value: Any) -> Any:
+        return decode(value, Hint.of_argument(function, key), place_of(key)) if key in encoded else value
+
+    return [rebuilt(*pair) for pair in enumerate(args)], {key: rebuilt(key, value) for key, value in kwargs.items()}
+
+
+def place_of(key: int | str) -> str:
+    """Return the name of an argument in messages."""
+    return f"args[{key}]" if isinstance(key, int) else f"kwargs[{key!r:.50}]"
+
+
+def encode_result(function: Any, value: Any) -> Any:
+    """Encode what a function has returned. Raises EncodingError, also if its caller would get another value."""
+    encoder = Encoder(result=True)
+    encoded = encoder.encode(value, "value")
+    if encoder.needs_annotation:
+        try:
+            rebuilt = decode(encoded, Hint.of_result(function))
+        except EncodingError:
+            # The work is done, and maybe nobody needs the value. `get` reports the missing annotation.
+            return encoded
+        check_same(value, rebuilt, "value", result=True)
+    return encoded
+
+
+def decode_result(value: Any, annotation: Any, task_id: str) -> Any:
+    """Rebuild what the function of a task has returned. Raises EncodingError."""
+    return decode(value, annotation, f"task {task_id} succeeded; its returned value") if has_marks(value) else value
