@@ -42,12 +42,12 @@ def encode_argument(value: Any, hint: Hint | None, where: str) -> tuple[Any, boo
 
 
 def encode_arguments(
-    function: object, args: Any, kwargs: Any, where: str = "", encoded: Collection[int | str] = ()
+    function: object, args: Any, kwargs: Any, where: str = "", encoded: Collection[int | str] = (), *, first: int = 0
 ) -> dict[str, Any]:
     """Return the fields `args`, `kwargs` and `encoded` of a task, or no fields if all arguments are plain JSON.
 
     Raises InvalidTask; `where` is put before the argument's name. If `function` is only a name, its annotations are
-    not checked. `encoded` lists the arguments that are encoded already.
+    not checked. `encoded` lists the arguments that are encoded already. The function gets `first` others before them.
     """
     args, kwargs = () if args is None else args, {} if kwargs is None else kwargs
     if not (isinstance(args, list | tuple) and isinstance(kwargs, Mapping) and isinstance(encoded, list | tuple)):
@@ -58,7 +58,7 @@ def encode_arguments(
     listed = dict.fromkeys(encoded)
 
     def sent(key: int | str, value: Any) -> Any:
-        hint = Hint.of_argument(called_function(function), key) if callable(function) else None
+        hint = Hint.of_argument(called_function(function), key, first) if callable(function) else None
         value, is_encoded = encode_argument(value, hint, where + place_of(key))
         listed.update({key: None} if is_encoded else {})
         return value

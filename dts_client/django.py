@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
+import logging
 import math
 import os
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from copy import copy
 from datetime import datetime
 from traceback import format_exception
 from typing import TYPE_CHECKING, Any
@@ -20,8 +21,10 @@ from django.db import connections
 from django.utils import timezone
 from django.utils.module_loading import import_string
 
-from dts_client.arguments import check_arguments
+from dts_client.arguments import encode_arguments
+from dts_client.encoding import decode, plain
 from dts_client.errors import InvalidTask
+from dts_client.hints import EncodingError, Hint
 from dts_client.options import Options, check_options, merged
 from dts_client.signatures import check_signature
 from dts_client.status import Status
@@ -65,9 +68,12 @@ class Backend(BaseTaskBackend):
             raise InvalidTask(f"agents can't import {name}: put @task of {base.__package__} above it, in a module")
         check_signature(task.func, name, [None, *args] if task.takes_context else args, kwargs)
         args, kwargs = _normalized(args), _normalized(kwargs)
-        check_arguments(args, kwargs, f"{name}: ")
+        sent = encode_arguments(task.func, args, kwargs, f"{name}: ", first=int(task.takes_context))
+        args, kwargs = sent.get("args", args), sent.get("kwargs", kwargs)
         about = {"task": name, "backend": self.alias, "queue": task.queue_name, "priority": task.priority}
         fields = {"name": name[:200], **self._fields_of(task), "type": "CALL", "args": [about, *args], "kwargs": kwargs}
+        if sent:
+            fields["encoded"] = [key + 1 if isinstance(key, int) else key for key in sent["encoded"]]
         result = _stored_result(task, self._client().submit(_RUN, **fields))
         signals.task_enqueued.send(type(self), task_result=result)
         return result
@@ -102,12 +108,10 @@ class Backend(BaseTaskBackend):
 
 def run(about: Mapping[str, Any], /, *args: Any, **kwargs: Any) -> Any:
     """Set up Django on an agent, and call the task that `about` describes. Internal."""
-    if not apps.ready:
-        django.setup()
-    task = _task_of(about)
+    task = _set_up(about)
     workers = _workers(os.environ.get("DTS_AGENT", ""), int(os.environ["TASK_ATTEMPT"]))
     result = _result(task, os.environ["TASK_ID"], args, kwargs, Status.RUNNING)
-    result = replace(result, started_at=timezone.now(), last_attempted_at=timezone.now(), worker_ids=workers)
+    result = _changed(result, started_at=timezone.now(), last_attempted_at=timezone.now(), worker_ids=workers)
     sender = type(task.get_backend())
     context = [base.TaskContext(task_result=result)] if task.takes_context else []
     _close_old_connections()
@@ -127,8 +131,23 @@ def run(about: Mapping[str, Any], /, *args: Any, **kwargs: Any) -> Any:
         _close_old_connections()
 
 
+def _set_up(about: Mapping[str, Any]) -> base.Task[..., Any]:
+    if not apps.ready:
+        django.setup()
+    return _task_of(about)
+
+
+def _target(args: Sequence[Any]) -> tuple[Any, int]:
+    """Return the function whose annotations apply to these arguments of `run`, and the offset of its positions."""
+    task = _set_up(args[0])
+    return task.func, task.takes_context - 1
+
+
+vars(run)["_dts_target"] = _target
+
+
 def _normalized(value: Any) -> Any:
-    """Convert the types that Django accepts to those of JSON. Other values stay, so that a later check names them."""
+    """Convert the types that Django accepts to those of JSON. Other values stay, to be encoded or refused."""
     try:
         return _plain(value)
     except RecursionError:
@@ -142,9 +161,9 @@ def _plain(value: Any) -> Any:
         with suppress(UnicodeDecodeError):
             return value.decode()
     elif isinstance(value, Mapping):
-        plain = {_plain_key(key): _plain(item) for key, item in value.items()}
+        items = {_plain_key(key): _plain(item) for key, item in value.items()}
         # With the keys 1 and "1", one item would be lost.
-        return plain if len(plain) == len(value) else value
+        return items if len(items) == len(value) else value
     elif isinstance(value, Sequence):
         return [_plain(item) for item in value]
     return value
@@ -169,8 +188,14 @@ def _task_of(about: Mapping[str, Any]) -> base.Task[..., Any]:
 
 def _stored_result(task: base.Task[..., Any], stored: Task) -> base.TaskResult[Any]:
     ended, started = stored.result, _time(stored.started_at)
-    result = replace(
-        _result(task, stored.task_id, stored.spec.args[1:], stored.spec.kwargs, stored.status),
+    args, kwargs = list(stored.spec.args), dict(stored.spec.kwargs)
+    for key in getattr(stored.spec, "encoded", ()):
+        if isinstance(key, int):
+            args[key] = _rebuilt(args[key], Hint.of_argument(task.func, key + task.takes_context - 1))
+        else:
+            kwargs[key] = _rebuilt(kwargs[key], Hint.of_argument(task.func, key))
+    result = _changed(
+        _result(task, stored.task_id, args[1:], kwargs, stored.status),
         enqueued_at=_time(stored.created_at),
         started_at=started,
         last_attempted_at=started,
@@ -182,23 +207,40 @@ def _stored_result(task: base.Task[..., Any], stored: Task) -> base.TaskResult[A
     elif stored.status in (Status.FAILED, Status.CANCELLED):
         why = f"{task.module_path} is {stored.status}" + (f": {ended.error}" if ended and ended.error else "")
         result.errors.append(base.TaskError(exception_class_path="dts_client.TaskFailed", traceback=why))
-    return _ended(result, result.status, _time(stored.finished_at), ended and ended.returned)
+    value = ended and _rebuilt(ended.returned, Hint.of_result(task.func))
+    return _ended(result, result.status, _time(stored.finished_at), value)
+
+
+def _rebuilt(value: Any, hint: Hint) -> Any:
+    """A task's status and errors must stay readable after a class has changed. Its values are then plain JSON."""
+    try:
+        return decode(value, hint)
+    except EncodingError as error:
+        logging.getLogger(__name__).warning("A value of a task is returned as plain JSON: %s", error)
+        return plain(value)
 
 
 def _result(
     task: base.Task[..., Any], task_id: str, args: Sequence[Any], kwargs: dict[str, Any], status: Status
 ) -> base.TaskResult[Any]:
-    return base.TaskResult(
+    result: base.TaskResult[Any] = base.TaskResult(
         task=task, id=task_id, status=base.TaskResultStatus(_STATUSES.get(status, "READY")), backend=task.backend,
-        args=list(args), kwargs=kwargs, errors=[], worker_ids=[],
+        args=[], kwargs={}, errors=[], worker_ids=[],
         enqueued_at=None, started_at=None, last_attempted_at=None, finished_at=None,
     )  # fmt: skip
+    return _changed(result, args=_normalized(args), kwargs=_normalized(kwargs))
 
 
 def _ended(result: base.TaskResult[Any], status: str, at: datetime | None, value: Any) -> base.TaskResult[Any]:
-    result = replace(result, status=base.TaskResultStatus(status), finished_at=at)
-    # Django's own backends set it this way too.
-    object.__setattr__(result, "_return_value", value)
+    return _changed(result, status=base.TaskResultStatus(status), finished_at=at, _return_value=value)
+
+
+def _changed(result: base.TaskResult[Any], **fields: Any) -> base.TaskResult[Any]:
+    """Like `replace`, but without the constructor, which refuses arguments like UUIDs."""
+    result = copy(result)
+    for name, value in fields.items():
+        # Django's own backends set fields this way too.
+        object.__setattr__(result, name, value)
     return result
 
 

@@ -291,11 +291,18 @@ _READERS: dict[str, Callable[[Any], Any]] = {
 
 def decode_arguments(function: Any, args: Any, kwargs: Any, encoded: Any) -> tuple[list[Any], dict[str, Any]]:
     """Rebuild the arguments whose positions and names are in `encoded`. Raises EncodingError."""
+    function, offset = _target(function, args)
 
     def rebuilt(key: int | str, value: Any) -> Any:
-        return decode(value, Hint.of_argument(function, key), place_of(key)) if key in encoded else value
+        return decode(value, Hint.of_argument(function, key, offset), place_of(key)) if key in encoded else value
 
     return [rebuilt(*pair) for pair in enumerate(args)], {key: rebuilt(key, value) for key, value in kwargs.items()}
+
+
+def _target(function: Any, args: Any) -> Any:
+    """Return the function whose annotations count, and the offset of its positions. Django's backend calls another."""
+    find = getattr(function, "__dict__", {}).get("_dts_target")
+    return find(args) if find else (function, 0)
 
 
 def place_of(key: int | str) -> str:
@@ -303,13 +310,13 @@ def place_of(key: int | str) -> str:
     return f"args[{key}]" if isinstance(key, int) else f"kwargs[{key!r:.50}]"
 
 
-def encode_result(function: Any, value: Any) -> Any:
+def encode_result(function: Any, args: Any, value: Any) -> Any:
     """Encode what a function has returned. Raises EncodingError, also if its caller would get another value."""
     encoder = Encoder(result=True)
     encoded = encoder.encode(value, "value")
     if encoder.needs_annotation:
         try:
-            rebuilt = decode(encoded, Hint.of_result(function))
+            rebuilt = decode(encoded, Hint.of_result(_target(function, args)[0]))
         except EncodingError:
             # The work is done, and maybe nobody needs the value. `get` reports the missing annotation.
             return encoded

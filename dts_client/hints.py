@@ -43,9 +43,9 @@ class Hint:
         return Hint(lambda: _options(annotation, scope or {}))
 
     @staticmethod
-    def of_argument(function: Any, key: int | str) -> Hint:
-        """Return the hint for the argument with this position or keyword."""
-        return Hint(lambda: _of_function(function, key))
+    def of_argument(function: Any, key: int | str, offset: int = 0) -> Hint:
+        """Return the hint for the argument with this keyword, or this position plus `offset`."""
+        return Hint(lambda: _of_function(function, key + offset if isinstance(key, int) else key))
 
     @staticmethod
     def of_result(function: Any) -> Hint:

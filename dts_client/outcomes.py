@@ -53,7 +53,7 @@ def arguments(name: str, function: Any, call: Mapping[str, Any]) -> tuple[Any, A
     return args, kwargs
 
 
-def returned(name: str, value: Any, most: int, function: Any = None) -> dict[str, Any]:
+def returned(name: str, value: Any, most: int, function: Any = None, args: Any = ()) -> dict[str, Any]:
     """Return the outcome of a function that has returned: its value as JSON, or why that can't be stored."""
     try:
         try:
@@ -61,7 +61,7 @@ def returned(name: str, value: Any, most: int, function: Any = None) -> dict[str
                 return {"returned": text}
         except _NotPlain:
             pass
-        return {"returned": returned_json(_encoding().encode_result(function, value), most)}
+        return {"returned": returned_json(_encoding().encode_result(function, args, value), most)}
     except Exception as error:  # noqa: BLE001
         why = str(error) if type(error).__name__ in ("ValueError", "EncodingError") else brief(error)
         return {"done": True, "error": f"{name} returned a value that can't be stored: {why}"}

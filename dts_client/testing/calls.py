@@ -82,7 +82,7 @@ def _attempt(task: Document) -> Document:
         error.__traceback__ = error.__traceback__ and error.__traceback__.tb_next
         traceback.print_exception(error)
         return raised(name, error, task["retryOn"])
-    return returned(name, value, WITH_RETURNS if task["returns"] else LARGEST_VALUE, function)
+    return returned(name, value, WITH_RETURNS if task["returns"] else LARGEST_VALUE, function, task["args"])
 
 
 def _awaited(coroutine: Any) -> Any:

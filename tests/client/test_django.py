@@ -24,14 +24,33 @@ async def flaky(context, about):
 @task
 def by_id(value):
     return {7: value}
+
+import dataclasses, decimal
+from django.db.models import TextChoices
+
+State = TextChoices("State", "OPEN PAID")
+
+@dataclasses.dataclass
+class Bill:
+    amount: decimal.Decimal
+    state: State = State.OPEN
+
+@task
+def pay(bill: Bill, note=None) -> Bill:
+    assert bill.state.label == "Open"
+    return Bill(bill.amount, State.PAID)
+
+@task(takes_context=True)
+def add(context, first: Bill, second: Bill):
+    return context.task_result.args[0].amount + first.amount + second.amount
 """
 PROGRAM = """
-import asyncio, collections, datetime, unittest
+import asyncio, collections, datetime, decimal, unittest, uuid
 from django.contrib.auth.models import User
 from django.tasks.exceptions import TaskResultDoesNotExist
 from django.utils import timezone
 from dts_client import Client, Rejected, TaskFailed
-from mysite.tasks import by_id, flaky, welcome
+from mysite.tasks import Bill, State, add, by_id, flaky, pay, welcome
 from django.db.models import IntegerChoices, TextChoices
 from django.utils.safestring import mark_safe
 
@@ -59,7 +78,13 @@ values = [mark_safe("<b>"), red, low, True, b"a", range(2), collections.Counter(
 plain = ["<b>", "RED", 1, True, "a", [0, 1], {"a": 1}, {"1": 2, "RED": 3, "null": 4}]
 assert repr(ended(by_id.enqueue(values)).return_value) == repr({"7": plain})
 values.insert(0, values)
-for wrong, why in (({1: 1, "1": 2}, "the key 1"), (bytes([255]), "no type bytes"), (values, "contains itself")):
+typed = [{1: 1, "1": 2}, bytes([255]), uuid.uuid4(), timezone.localtime()]
+assert repr(ended(by_id.enqueue(typed)).return_value) == repr({"7": typed})
+bill = Bill(decimal.Decimal("1.10"))
+paid = ended(pay.enqueue(bill, note=typed[2]))
+assert (paid.args, paid.kwargs, paid.return_value.state.label) == ([bill], {"note": typed[2]}, "Paid"), paid
+assert ended(add.enqueue(bill, second=bill)).return_value == decimal.Decimal("3.30")
+for wrong, why in ((bill, "Annotate its class"), (values, "contains itself")):
     with raises(Rejected, why):
         by_id.enqueue(value=wrong)
 with raises(Rejected, 'Pass "".join.value.'):
@@ -86,13 +111,14 @@ UNIT_TEST = """
 from django.contrib.auth.models import User
 from django.test import TestCase
 from dts_client.testing import LocalTasks
-from mysite.tasks import welcome
+from mysite.tasks import Bill, State, pay, welcome
 
 class Welcome(TestCase):
     def test_it_sees_the_rows_of_the_test(self):
         with LocalTasks():
             result = welcome.enqueue(User.objects.create(username="bo").pk)
             result.refresh()
+            assert pay.get_result(pay.enqueue(Bill(1)).id).return_value.state is State.PAID
         assert result.return_value == "Welcome, bo"
 """
 

@@ -100,7 +100,7 @@ def outcome_of(
     except BaseException as error:
         print_error(error)
         return 1, raised(name, error, request.get("retry_on", ())) | options
-    outcome = returned(name, value, request["most"], function)
+    outcome = returned(name, value, request["most"], function, request["args"])
     return int("error" in outcome), outcome | options
 
 
