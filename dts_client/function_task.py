@@ -7,6 +7,7 @@ from typing import Any, Generic, TypeVar, cast
 
 from dts_client.client import Client
 from dts_client.hints import Hint
+from dts_client.http import Document
 from dts_client.interception import hooks
 from dts_client.resources import item_path
 from dts_client.status import Status
@@ -23,12 +24,15 @@ class FunctionTask(Task, Generic[R_co]):
     # Not a field, so that `asdict` and `pickle` never see the client and its token.
     _client: Client | None = None
     _returns = Hint.of(Any)
+    _is_handler = False
+    """Whether it is a step with when="failure", or follows one. Its own status then says little about the work."""
 
     def get(self, timeout: Duration | None = None) -> R_co:
         """Wait for the end of the task, and return what the function returned.
 
         Raises TaskFailed, in a workflow for the step or item that is the cause. Raises TimeoutError after `timeout`
         seconds; the task then continues. Raises ValueError if the return annotation can't rebuild the value.
+        A step with when="failure" raises the failure that it has handled, and returns None if there was none.
         """
         return self._value((self._client or default_client()).wait(self.task_id, timeout), timeout)
 
@@ -54,8 +58,12 @@ class FunctionTask(Task, Generic[R_co]):
 
     def _value(self, task: Task, timeout: Duration | None) -> R_co:
         client = self._client or default_client()
-        if task.workflow and task.status.final and task.status is not Status.SUCCESS:
-            task = _first_failure(client, task)
+        is_explained = task.status is Status.SUCCESS or task.agent
+        if task.workflow and task.status.final and (self._is_handler or not is_explained):
+            steps = client._http.ask("GET", f"{item_path(PATH, task.workflow)}/steps")["steps"]  # noqa: SLF001
+            if self._is_handler and task.status is Status.CANCELLED and all(map(_went_well, steps)):
+                return cast("R_co", None)
+            task = _first_failure(client, task, steps)
         return cast("R_co", client._value_of(task, timeout, self._returns))  # noqa: SLF001
 
 
@@ -77,11 +85,12 @@ def _fields_of(task: Task) -> dict[str, Any]:
     return {field.name: getattr(task, field.name) for field in fields(Task)}
 
 
-def _first_failure(client: Client, last: Task) -> Task:
+def _went_well(step: Document) -> bool:
+    return bool(step["status"] == Status.SUCCESS or step.get("skipped") or step.get("failureAllowed"))
+
+
+def _first_failure(client: Client, last: Task, steps: list[Document]) -> Task:
     """Return the task whose failure explains why the last step of a workflow has no value."""
-    if last.agent:
-        return last
-    steps = client._http.ask("GET", f"{item_path(PATH, last.workflow)}/steps")["steps"]  # noqa: SLF001
     own = f"{last.task_id}."
     failed = [task for step in steps for task in (step, *step.get("tasks", ())) if task["status"] == Status.FAILED]
     failed = [task for task in failed if not task.get("failureAllowed") or f"{task['taskId']}.".startswith(own)]

@@ -25,8 +25,15 @@ A = TypeVar("A")
 B = TypeVar("B")
 C = TypeVar("C")
 T = TypeVar("T")
+T_co = TypeVar("T_co", covariant=True)
 _Async = Coroutine[Any, Any, T]
 """What an `async` function returns. Its task returns T, so each method has an overload for it."""
+
+
+class _List(Protocol[T_co]):
+    """A covariant list. Sequence would also accept a text for a list of texts."""
+
+    def pop(self, index: int, /) -> T_co: ...
 
 
 class Function(Wrapper, Generic[P, R]):
@@ -78,7 +85,7 @@ class Function(Wrapper, Generic[P, R]):
 
         return await asyncio.to_thread(self.submit, *args, **kwargs)
 
-    # Python's types can't say "each argument, or a step of it", so the first three are spelled out.
+    # Python's types can't say "each argument, or a step of it", so the first three are spelled out, and two for lists.
     @overload
     def step(self: Callable[..., _Async[T]], /, *args: P.args, **kwargs: P.kwargs) -> Step[T]: ...
     @overload
@@ -124,11 +131,45 @@ class Function(Wrapper, Generic[P, R]):
         *args: Q.args,
         **kwargs: Q.kwargs,
     ) -> Step[R]: ...
+    @overload
+    def step(
+        self: Callable[Concatenate[list[A], Q], _Async[T]],
+        a: _List[A | Step[A]],
+        /,
+        *args: Q.args,
+        **kwargs: Q.kwargs,
+    ) -> Step[T]: ...
+    @overload
+    def step(
+        self: Callable[Concatenate[list[A], Q], object],
+        a: _List[A | Step[A]],
+        /,
+        *args: Q.args,
+        **kwargs: Q.kwargs,
+    ) -> Step[R]: ...
+    @overload
+    def step(
+        self: Callable[Concatenate[A, list[B], Q], _Async[T]],
+        a: A | Step[A],
+        b: _List[B | Step[B]],
+        /,
+        *args: Q.args,
+        **kwargs: Q.kwargs,
+    ) -> Step[T]: ...
+    @overload
+    def step(
+        self: Callable[Concatenate[A, list[B], Q], object],
+        a: A | Step[A],
+        b: _List[B | Step[B]],
+        /,
+        *args: Q.args,
+        **kwargs: Q.kwargs,
+    ) -> Step[R]: ...
 
     def step(self: Any, /, *args: Any, **kwargs: Any) -> Step[Any]:
         """Return this call as a step of a workflow. An argument that is a step is replaced by that step's result.
 
-        Nothing is sent yet. Raises TypeError and InvalidTask, like `submit`.
+        So is each step in a list. Nothing is sent yet. Raises TypeError and InvalidTask, like `submit`.
         """
         from dts_client.steps import Step
 

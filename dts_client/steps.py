@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, Unpack, cast
 from dts_client.arguments import MAX_ITEMS, Placeholder, check_items
 from dts_client.errors import InvalidTask
 from dts_client.fields import Composed, task_document
+from dts_client.list_params import MAX_PARAMS
 from dts_client.names import call_of, options_of
 from dts_client.options import StepOptions, check_options, merged
 from dts_client.signatures import by_keyword, check_signature
@@ -47,6 +48,11 @@ class _WithDefault(Placeholder):
         return f"{self.step!r}.value_or(...)"
 
 
+class _List(Placeholder):
+    def __init__(self, elements: Sequence[object]) -> None:
+        self.elements = elements
+
+
 _ITEM = _Parameter("item")
 
 
@@ -58,7 +64,8 @@ def param(name: str) -> Any:
 class Step(Placeholder, Composed, Generic[R_co]):
     """A call that has not been submitted, from `Function.step` or `Function.map`.
 
-    As an argument of another step, it stands for its result. The last step stands for the whole workflow.
+    As an argument of another step, or in a list that is one, it stands for its result.
+    The last step stands for the whole workflow.
     """
 
     def __init__(
@@ -66,12 +73,14 @@ class Step(Placeholder, Composed, Generic[R_co]):
     ) -> None:
         name = call_of(function, args, kwargs)[0]
         check_signature(function, name, args, kwargs)
+        args, kwargs = list(map(_as_argument, args)), {key: _as_argument(value) for key, value in kwargs.items()}
         _, args, kwargs = call_of(function, *by_keyword(function, name, args, kwargs))
         self._function, self._client = name, client
-        self._params = {key: value for key, value in kwargs.items() if isinstance(value, Placeholder)}
-        if odd := [key for key in self._params if not re.fullmatch("[A-Za-z][A-Za-z0-9_]{0,62}", key)]:
+        late = {key: value for key, value in kwargs.items() if isinstance(value, Placeholder)}
+        if odd := [key for key in late if not re.fullmatch("[A-Za-z][A-Za-z0-9_]{0,62}", key)]:
             raise InvalidTask(f"{name}: {odd[0]} can't get a result or an item. Rename it to a name like page_2")
-        constants = {key: value for key, value in kwargs.items() if key not in self._params}
+        constants = {key: value for key, value in kwargs.items() if key not in late}
+        self._params = _params_of(late, f"{name}: ")
         call = {"type": "CALL", "content": name, "args": args, "kwargs": constants}
         self._task = task_document(merged(options_of(function), call))
         self._items: Placeholder | list[Any] | None = None
@@ -92,10 +101,7 @@ class Step(Placeholder, Composed, Generic[R_co]):
         The step that gets it runs after a failure only with `when="always"`.
         """
         if not isinstance(default, Step | _WithDefault):
-            check_items([default], f"{self._function}: value_or: ")
-            if isinstance(default, dict) and default.keys() & {"task", "from"}:
-                raise InvalidTask(f"{self._function}: a default can't have the key 'task' or 'from'. Rename that key")
-            default = deepcopy(default)
+            default = _constant(default, f"{self._function}: value_or: ")
         return cast("R_co", _WithDefault(self, default))
 
     def options(self, **options: Unpack[StepOptions]) -> Self:
@@ -124,7 +130,10 @@ class Step(Placeholder, Composed, Generic[R_co]):
             raise InvalidTask(f"{self._function}: its steps have different clients. Use client.submit_workflow(step)")
         client = clients.pop() if clients else default_client()
         workflow_id = client.submit_workflow(self, workflow_id)
-        return function_task(client._stored(f"{workflow_id}.{names[self]}"), client)
+        task = function_task(client._stored(f"{workflow_id}.{names[self]}"), client)
+        if hasattr(task, "_is_handler") and self in _handlers(names):
+            vars(task)["_is_handler"] = True
+        return task
 
     async def asubmit(self, *, workflow_id: str = "") -> FunctionTask[R_co]:
         """Like `submit`, for asyncio."""
@@ -169,8 +178,11 @@ class Step(Placeholder, Composed, Generic[R_co]):
             "needs": list(dict.fromkeys(names[step] for step in self._after)) or None,
         }
 
+    def _inputs(self) -> tuple[object, ...]:
+        return self._items, *self._params.values(), *self._after
+
     def _needs(self) -> list[Step[object]]:
-        return [step for value in (self._items, *self._params.values(), *self._after) for step in _steps_in(value)]
+        return [step for value in self._inputs() for step in _steps_in(value)]
 
     def _names(self) -> dict[Step[object], str]:
         """Return the steps of its workflow, each after those that it needs, with names like size and size-2."""
@@ -215,6 +227,43 @@ class Step(Placeholder, Composed, Generic[R_co]):
             )
 
 
+def _as_argument(value: Any) -> Any:
+    has_steps = type(value) in (list, tuple) and any(isinstance(element, Placeholder) for element in value)
+    return _List(value) if has_steps else value
+
+
+def _params_of(arguments: Mapping[str, Placeholder], where: str) -> dict[str, object]:
+    params: dict[str, object] = {}
+    for key, value in arguments.items():
+        if not isinstance(value, _List):
+            params[key] = value
+            continue
+        for at, part in enumerate(value.elements):
+            params[f"{key}.{at}"] = part if isinstance(part, Placeholder) else _constant(part, f"{where}{key}[{at}]: ")
+    if len(params) > MAX_PARAMS:
+        raise InvalidTask(f"{where}its lists of steps can have {MAX_PARAMS:,} elements together. For more, use `map`")
+    return params
+
+
+def _constant(value: object, where: str) -> Any:
+    check_items([value], where)
+    if isinstance(value, dict) and value.keys() & {"task", "from"}:
+        raise InvalidTask(f"{where}this dict can't have the key 'task' or 'from'. Rename that key")
+    return deepcopy(value)
+
+
+def _handlers(steps: Iterable[Step[object]]) -> set[Step[object]]:
+    """Return the steps with when="failure", and those that follow them. Each step must come after its needs."""
+    found = set[Step[object]]()
+    for step in steps:
+        when = step._task.get("when", "success")
+        # With `value_or`, the handler is a fallback whose result the caller wants.
+        follows = any(isinstance(need, Step) and need in found for need in step._inputs())
+        if when == "failure" or (when == "success" and follows):
+            found.add(step)
+    return found
+
+
 def _steps_in(value: object) -> list[Step[object]]:
     if isinstance(value, _WithDefault):
         return [value.step, *_steps_in(value.default)]
@@ -233,6 +282,9 @@ def map_step(
                 "Pass a list, or a step that returns one"
             )
         items = list(islice(items, MAX_ITEMS + 1))
+        if any(isinstance(item, Placeholder) for item in items):
+            advice = "Write [function.step(item) for item in items]"
+            raise InvalidTask(f"{step._function}: the items of `map` can't be steps. {advice}")
         check_items(items, f"{step._function}: ")
         items = deepcopy(items)
     return step._copy(_items=items)

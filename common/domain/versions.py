@@ -18,6 +18,7 @@ from common.domain.notify import NotifyValue, needs_0_3, needs_0_5, needs_0_6, s
 from common.domain.stage5.trust import REFUSE, SHARED, WITHHELD
 from common.domain.task import CALL, TaskSpec
 from common.domain.workflows.workflow import WorkflowTaskSpec
+from dts_client.list_params import is_element
 
 WAIT, USER, MAX_LOST = "onAgentLost:wait", "user", "maxLost"
 SECRETS, SECRET_FILES = "secrets", "secretFiles"
@@ -57,6 +58,8 @@ RELEASES = "releases"
 """The fields of steps, and their forms, that version 0.10.0 lacks. Agents need not know them."""
 DEFAULT = "default"
 """The `default` of a reference."""
+LISTS = "params:lists"
+"""The elements of a list in `params`, and more than 100 `params`."""
 FROM_PARAMETER = "from"
 """{from: NAME} in the env, labels or command of a job."""
 JOINED_AGENTS, JOBS, ARCHIVE = "joined-agents", "jobs", "archive"
@@ -80,7 +83,7 @@ STAGE_5_FEATURES = frozenset(
         ALLOW_EMPTY,
         PARAMS_0_7,
     }
-) | {STEPS, RELEASES, DEFAULT, SHARED, FROM_PARAMETER, PROJECTS}
+) | {STEPS, RELEASES, DEFAULT, LISTS, SHARED, FROM_PARAMETER, PROJECTS}
 """The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""
 FIELDS = (
     *(name for name in map(to_camel, TaskSpec.model_fields) if name not in {*STAGE_5_FIELDS, *SERVER_FIELDS}),
@@ -124,6 +127,7 @@ def features_used(
     for task in tasks:
         if isinstance(task, WorkflowTaskSpec) and _uses_steps(task):
             used.add(STEPS)
+            used.update([LISTS] if len(task.params) > 100 or any(map(is_element, task.params)) else [])
             used.update([RELEASES] if _runs_job_on_each(task) else [])
             used.update([RELEASES] if task.reached or isinstance(task.at_once, str | list) else [])
             used.update(DEFAULT for reference in task.references.values() if reference.has_default)

@@ -7,7 +7,7 @@ from contextvars import ContextVar
 
 from common.domain.errors import Rejected
 from common.domain.status import Answer
-from common.domain.versions import DEFAULT, FEATURES, JOINED_AGENTS, PROJECTS, RELEASES, STAGE_5_FEATURES, STEPS
+from common.domain.versions import DEFAULT, FEATURES, JOINED_AGENTS, LISTS, PROJECTS, RELEASES, STAGE_5_FEATURES, STEPS
 from common.store.clock import ClockOperations, ClockReading
 from common.store.writing import milliseconds
 from common.transports.redis.client import redis_errors
@@ -17,6 +17,7 @@ _NAMES = {
     STEPS: "a step with params, onlyIf, forEach, atOnce, stopAfter, requireAll or a list in onEach",
     RELEASES: "a field of version 0.11.0, like allowFailure, a list in atOnce, or onEach with `job` or `reached`,",
     DEFAULT: "the `default` of a reference",
+    LISTS: "a list of steps as an argument",
 }
 _marking = ContextVar("marking", default=True)
 

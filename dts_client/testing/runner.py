@@ -5,11 +5,10 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 
 from dts_client.conditions import quoted
-from dts_client.outcomes import WITH_RETURNS, to_json
 from dts_client.status import Status
 from dts_client.testing.calls import call, inside_task
 from dts_client.testing.records import STEP_FIELDS, Record, now, sources_of
-from dts_client.testing.values import BadValue, Values, how_it_ended
+from dts_client.testing.values import BadValue, Values, check_size, how_it_ended
 
 
 class NeverEnds(AssertionError):
@@ -124,9 +123,7 @@ class Runner:
             step.end(Status.FAILED, reason="EXECUTOR_ERROR", error=f"{len(failed):,} of {len(items):,} items failed")
             return
         results = [item.task.get("returned") for item in items]
-        if (size := sum(len(to_json(result).encode()) for result in results)) > WITH_RETURNS:
-            advice = "Return less, and pass large data as files in $TASK_ARTIFACTS"
-            raise BadValue(f"the values are {size:,} bytes together; at most {WITH_RETURNS:,} are taken. {advice}")
+        check_size(results)
         step.end(Status.SUCCESS, returned=results)
 
 

@@ -1,14 +1,16 @@
 """Resolves the references of a step in the test mode. Internal."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any
 
 from dts_client.arguments import MAX_ITEMS
 from dts_client.conditions import MISMATCH, NOT_MISMATCH, WRONG_SHAPE, can_have, differs, matches, quoted, type_name
 from dts_client.http import Document
+from dts_client.list_params import is_element, joined
+from dts_client.outcomes import WITH_RETURNS, to_json
 from dts_client.status import Status
-from dts_client.testing.records import Record, references_of
+from dts_client.testing.records import Record, references_of, sources_of
 
 
 class BadValue(Exception):
@@ -59,7 +61,9 @@ class Values:
         params = self._step.get("params", {})
         renamed = any(isinstance(value, dict) and value.get("from") == "item" for value in params.values())
         values = {name: self._read(value, item) for name, value in params.items()}
-        return {**self._step.get("kwargs", {}), **values, **({} if renamed else item)}
+        listed = sources_of({"params": {name: params[name] for name in filter(is_element, params)}})
+        check_size(self._sources[name].task["returned"] for name in set(listed))
+        return {**self._step.get("kwargs", {}), **joined(values), **({} if renamed else item)}
 
     def items(self) -> list[Any]:
         source = self._step["forEach"]
@@ -107,6 +111,13 @@ class Values:
         if source.status is not Status.SUCCESS:
             raise BadValue(f"{name!r} has no value, because it {how_it_ended(source)}")
         return source.task["returned"]
+
+
+def check_size(values: Iterable[Any]) -> None:
+    """Raise BadValue if these values are too large for one list."""
+    if (size := sum(len(to_json(value).encode()) for value in values)) > WITH_RETURNS:
+        advice = "Return less, and pass large data as files in $TASK_ARTIFACTS"
+        raise BadValue(f"the values are {size:,} bytes together; at most {WITH_RETURNS:,} are taken. {advice}")
 
 
 def how_it_ended(record: Record) -> str:

@@ -6,6 +6,7 @@ from common.domain.stage5.steps import FOR_EACH, JOB, StepPlan
 from common.domain.task import CALL
 from common.domain.workflows.expansion import AgentSelection
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from dts_client.list_params import is_element
 
 
 def step_fields(workflow: Workflow, each: Mapping[str, AgentSelection]) -> dict[str, list[str]]:
@@ -14,7 +15,7 @@ def step_fields(workflow: Workflow, each: Mapping[str, AgentSelection]) -> dict[
     for name, step in workflow.tasks.items():
         kind = FOR_EACH if step.for_each is not None else JOB if step.job else ""
         sources = [reference.task for reference in step.references.values() if reference.task]
-        if kind or sources or step.only_if is False or _gets_files(step):
+        if kind or sources or step.only_if is False or _gets_files(step) or any(map(is_element, step.params)):
             sizes = {
                 source: len(each[source].agents) if source in each else workflow.tasks[source].shards
                 for source in sources

@@ -1,5 +1,6 @@
 """One task of a workflow as people write it. Import it from common.domain.workflows.workflow."""
 
+from collections import Counter
 from collections.abc import Mapping
 from typing import Annotated, Any, Self
 
@@ -8,7 +9,7 @@ from pydantic.alias_generators import to_camel
 
 from common.domain.documents import BadField, checking
 from common.domain.phrases import Phrase, phrase
-from common.domain.stage5.fields import JobName, Params
+from common.domain.stage5.fields import JobName
 from common.domain.stage5.job_run import MayBeRun
 from common.domain.stage5.parameter_names import check_names, variable_of
 from common.domain.stage5.parameter_values import as_text
@@ -17,6 +18,7 @@ from common.domain.stage5.steps import JobOnEach
 from common.domain.task import CALL, TaskSpec
 from common.domain.task_spec import MAX_ARGUMENTS
 from common.domain.workflows.rollouts import AtOnce, Reached, check_at_once
+from dts_client.list_params import MAX_PARAMS, argument_of, is_element
 
 MAX_TASKS = 1000
 MAX_ITEMS = 10_000
@@ -48,7 +50,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
 
     content: str | Annotated[list[str], Field(max_length=MAX_ARGUMENTS)] = ""
     job: JobName | None = None
-    params: Params = Field(default_factory=dict)
+    params: dict[str, Any] = Field(default_factory=dict, max_length=MAX_PARAMS)
     shards: int | None = Field(None, ge=1, le=MAX_TASKS)
     on_each: bool | Annotated[list[str], Field(min_length=1, max_length=MAX_TASKS)] | Reference | Reached = False
     only_if: Condition | bool | None = Field(None, description="the step is skipped unless this holds (stage 5)")
@@ -206,6 +208,8 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
             )
         if self.job:
             return
+        if self.type == CALL:
+            names = [*(name for name in names if not is_element(name)), *self._checked_lists()]
         with checking("params"):
             check_names(names)
         for name in names:
@@ -217,6 +221,21 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
                 english = "a variable takes at most {} bytes, and no NUL; put this value into a file"
                 raise BadField(("params", name), phrase("reference.variable", english, MAX_VARIABLE))
         self.model_copy(update=fields_with(self, self.constants))._check_size()  # noqa: SLF001
+
+    def _checked_lists(self) -> list[str]:
+        """Return the names of the lists whose elements are in `params`."""
+        lengths, names = Counter(map(argument_of, filter(is_element, self.params))), self.param_names
+        references = self.param_references
+        for name, length in lengths.items():
+            for element in (f"{name}.{number}" for number in range(length)):
+                is_item = element in references and self.is_item(("params", element))
+                if name in names or element not in self.params or is_item:
+                    english = (
+                        "number the elements of a list from {}.0 on, without a gap. "
+                        "None can be the item of forEach, and no other parameter can have this name"
+                    )
+                    raise BadField(("params", name), phrase("reference.elements", english, name))
+        return list(lengths)
 
     @model_validator(mode="after")
     def _content_or_job(self) -> Self:
@@ -243,5 +262,5 @@ STEP_FIELDS = frozenset(WorkflowTaskSpec.model_fields.keys() - TaskSpec.model_fi
 def fields_with(task: TaskSpec, values: Mapping[str, Any]) -> dict[str, Any]:
     """Return the field of a task that changes if it gets these values of its `params`."""
     if task.type == CALL:
-        return {"kwargs": {**task.kwargs, **values}}
+        return {"kwargs": task.kwargs | {name: value for name, value in values.items() if not is_element(name)}}
     return {"env": task.env | {variable_of(name): as_text(value) for name, value in values.items()}}

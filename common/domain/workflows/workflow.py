@@ -22,6 +22,7 @@ from common.domain.stage5.projects import PROJECT_FIELD, project_fields
 from common.domain.task import MAX_NEEDS
 from common.domain.workflows.step_spec import BESIDE_JOB, MAX_ITEMS, MAX_TASKS, STEP_FIELDS, WorkflowTaskSpec
 from common.domain.workflows.value_types import check_use, returned_type
+from dts_client.list_params import is_element
 
 __all__ = ["BESIDE_JOB", "ID", "LARGEST", "MAX_ITEMS", "MAX_TASKS", "NAME", "STEP_FIELDS"]
 __all__ += ["Workflow", "WorkflowId", "WorkflowTaskSpec", "check_count", "check_id"]
@@ -79,7 +80,7 @@ class Workflow(MayBeRun):
     @model_validator(mode="after")
     def _connected(self) -> Self:
         for name, task in self.tasks.items():
-            if len(task.needs) > MAX_NEEDS:
+            if len(task.needs) > MAX_NEEDS and len(task.needs) - len(_in_lists(task)) > MAX_NEEDS:
                 raise ValueError(
                     Phrase(
                         f"{name}.needs: names {len(task.needs)} tasks; at most {MAX_NEEDS} are taken",
@@ -183,6 +184,12 @@ class Workflow(MayBeRun):
     def digest(self) -> str:
         """Return a short hash that is equal for workflows that say the same."""
         return hashlib.blake2b(json.dumps(self.document(), sort_keys=True).encode(), digest_size=12).hexdigest()
+
+
+def _in_lists(task: WorkflowTaskSpec) -> set[str]:
+    """Return the steps whose values are elements of its lists. Like shards, they don't count toward MAX_NEEDS."""
+    elements = (reference for name, reference in task.param_references.items() if is_element(name))
+    return {link.task for reference in elements for link in reference.chain if link.task}
 
 
 def _place_of_need(task: WorkflowTaskSpec, need: str) -> tuple[str, ...]:

@@ -19,7 +19,7 @@ from common.store.shared_values import PARTS, PLACEHOLDER
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.invariants import I22, Violation
 from dts_tools.doctor.history.reader import BATCH
-from dts_tools.doctor.history.references import ITEM, as_text, is_reference
+from dts_tools.doctor.history.references import ITEM, as_text, is_reference, with_elements
 from dts_tools.doctor.history.spellings import in_decimals
 from dts_tools.doctor.scanning import scan_members
 
@@ -122,11 +122,11 @@ def _late_params(plan: Mapping[str, Any]) -> set[str]:
 def _other_constants(task: Fields, spec: Mapping[str, Any], params: Mapping[str, Any]) -> Iterator[str]:
     """Compare the parameters of a step that are known when its run is created. I33 and I34 have the others."""
     actual = _actual(task)
-    kwargs = actual["kwargs"] or {}
     for name, written in spec.get("params", {}).items():
         if is_reference(written) and (written.get("task") or (written["from"] == ITEM and "forEach" in spec)):
             continue
         value = params[written["from"]] if is_reference(written) else written
+        kwargs = with_elements(actual["kwargs"] or {}, name)
         given = kwargs.get(name, actual["env"].get(f"PARAM_{name.upper()}"))
         same = given == value if name in kwargs else in_decimals(given) == in_decimals(as_text(value))
         if not same and not (task.get(SHARED) and given == PLACEHOLDER):
@@ -138,6 +138,8 @@ def _other_fields(task: Fields, spec: Mapping[str, Any], job: Mapping[str, Any],
     for fields in (actual, expected):
         _drop_step_params(fields, spec, late)
         fields.update(env=in_decimals(fields["env"]), content=in_decimals(fields["content"]))
+    for name in _referred_by_functions(job) - actual["kwargs"].keys() - spec.get("kwargs", {}).keys():
+        expected["kwargs"].pop(name, None)
     for part in PARTS if task.get(SHARED) else ():
         # Items share these entries of their step, which is checked itself.
         expected[part] |= {name: PLACEHOLDER for name in expected[part] if actual[part].get(name) == PLACEHOLDER}
@@ -145,6 +147,17 @@ def _other_fields(task: Fields, spec: Mapping[str, Any], job: Mapping[str, Any],
     # Only names, because the values may be long or private.
     if names := [name for name in expected if (expected[name] or None) != (actual[name] or None)]:
         yield f"the run has another {' and '.join(_WORDS.get(name, name) for name in names)}"
+
+
+def _referred_by_functions(job: Mapping[str, Any]) -> set[str]:
+    """Return the parameters that some function refers to. The other functions of the job don't get them."""
+    return {
+        written.get("from")
+        for step in job.get("workflow", {}).get("tasks", {}).values()
+        if step.get("type") == "CALL"
+        for written in (*step.get("params", {}).values(), *map(step.get, ("forEach", "onlyIf", "onEach")))
+        if is_reference(written)
+    }
 
 
 def _wrong_params(params: Mapping[str, Any], declared: Mapping[str, Any], late: Set[str]) -> Iterator[str]:
@@ -170,7 +183,8 @@ def _takes(rules: Mapping[str, Any], value: Any) -> bool:
 
 def _drop_step_params(fields: dict[str, Any], spec: Mapping[str, Any], late: Set[str]) -> None:
     """Remove the parameters that a step has beside those of its job, and the places of the `late` ones."""
-    own = {name.upper() for name in (*late, *spec.get("params", ()), *([ITEM] if "forEach" in spec else ()))}
+    names = (*late, *spec.get("params", ()), *([ITEM] if "forEach" in spec else ()))
+    own = {name.partition(".")[0].upper() for name in names}
     fields["kwargs"] = {name: value for name, value in (fields["kwargs"] or {}).items() if name.upper() not in own}
     for name in own:
         fields["env"].pop(f"PARAM_{name}", None)

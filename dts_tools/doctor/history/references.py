@@ -3,6 +3,8 @@
 import json
 from typing import Any
 
+from common.store.shared_values import PLACEHOLDER
+
 ITEM = "item"
 NOTHING = object()
 """Stands for a value that does not exist."""
@@ -32,3 +34,13 @@ def pointed_at(pointer: str, value: Any, gaps: Any = "") -> tuple[Any, Any]:
 def shows_mask(value: Any, gaps: Any) -> bool:
     """Return whether a value has a masked secret."""
     return '"masked"' in json.dumps(gaps).replace('"masked":', "") and "***" in repr(value)
+
+
+def with_elements(arguments: dict[str, Any], name: str) -> dict[str, Any]:
+    """Return the arguments of a task. For a `name` like sizes.2, they also have that element of their list."""
+    whole, _, number = name.partition(".")
+    if not number or whole not in arguments:
+        return arguments
+    # A shared list is a placeholder, which then stands for each element.
+    given = arguments[whole]
+    return arguments | {name: pointed_at(f"/{number}", given)[0] if given != PLACEHOLDER else given}

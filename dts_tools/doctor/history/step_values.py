@@ -17,7 +17,7 @@ from common.domain.timestamps import to_seconds, to_seconds_or_zero
 from common.store.shared_values import PLACEHOLDER
 from dts_tools.doctor.history.invariants import I33, I34, Violation
 from dts_tools.doctor.history.records import TaskRecords
-from dts_tools.doctor.history.references import NOTHING, as_text, pointed_at, shows_mask
+from dts_tools.doctor.history.references import NOTHING, as_text, pointed_at, shows_mask, with_elements
 from dts_tools.doctor.history.spellings import can_mean, in_decimals
 
 Fields = Mapping[str, str]
@@ -148,7 +148,7 @@ class _Step:
             value = read[name]
         unread = [PLACEHOLDER] if task[SHARED] else []
         for field in ("stepValues", "kwargs"):
-            if name in (values := json.loads(task[field] or "{}")):
+            if name in (values := with_elements(json.loads(task[field] or "{}"), name)):
                 return values[name] in (given, value, *unread)
         variable = json.loads(task["env"] or "{}").get(f"PARAM_{name.upper()}")
         return in_decimals(variable) in (in_decimals(as_text(value)), *unread)

@@ -48,6 +48,11 @@ async def refresh(row: dict[str, Any]) -> int:
     return len(row)
 
 
+@task
+async def publish(title: str, pages: Sequence[str]) -> bool:
+    return title in pages
+
+
 async def good(dts: Client) -> Task:
     assert_type(size("a"), int)
     assert_type(size.options(delay=5).submit("a", unit=2).get(timeout=30), int)
@@ -66,6 +71,12 @@ async def good(dts: Client) -> Task:
     assert_type(store.step(load.step("a")).submit().get(), dict[str, Any])
     assert_type(refresh.submit({}).get(), int)
     assert_type(urls.step(param("day")), Step[list[str]])
+    assert_type(add_up.step([size.step("a"), refresh.step({})]), Step[int])
+    assert_type(add_up.step([size.step("a"), 5, total.value_or(0)]), Step[int])
+    pages = [fetch.step(url) for url in "ab"]
+    assert_type(publish.step("news", pages), Step[bool])
+    assert_type(publish.step(fetch.step("a"), [*pages, "end"]), Step[bool])
+    assert_type(mail.step("ann", 1, pages=[page.value for page in pages]), Step[None])
     dts.put_job("total", workflow=total)
     dts.submit_workflow(total)
     return size.submit("a")
@@ -97,3 +108,7 @@ def wrong() -> None:
     size.options(retry_on=[int])  # wrong
     size.options(at_once=2)  # wrong
     size.step("a").options(task_id="a")  # wrong
+    add_up.step([size.step("a"), fetch.step("a")])  # wrong
+    add_up.step([size.step("a"), "b"])  # wrong
+    size.step([fetch.step("a")])  # wrong
+    publish.step("news", [size.step("a")])  # wrong

@@ -71,6 +71,20 @@ def with_defaults(shop: Any) -> Any:
     return always.step(shop.share.map(items).value_or(None)).submit()
 
 
+def mixed_list(shop: Any) -> Any:
+    once, failed = shop.share.step(2), shop.share.step(0).options(allow_failure=True)
+    return shop.same.step([once, None, failed.value_or("none"), shop.share.map([3, 4]), {"a": 1}, once]).submit()
+
+
+def handler(shop: Any, work: Any) -> Any:
+    return shop.same.step("handled").after(work).options(when="failure")
+
+
+def fallback(shop: Any) -> Any:
+    work = shop.share.step(0)
+    return shop.same.step(work.value_or(handler(shop, work))).options(when="always").submit()
+
+
 CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
     "a call": (lambda shop: shop.share.submit(3, of=21), "^7$"),
     "a tuple": (lambda shop: shop.same.submit((1, "é")), r"\[1, 'é'\]"),
@@ -101,6 +115,23 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
     "too many items": (lambda shop: shop.share.map(shop.repeated.step(10_001, [1])).submit(), "10,001 items"),
     "defaults": (with_defaults, r"^\[12, None, 3\]$"),
     "a default is not JSON": (lambda shop: shop.same.step(1).value_or({1}), "InvalidTask.*value_or"),
+    "a list of steps": (mixed_list, r"^\[6, None, 'none', \[4, 3\], {'a': 1}, 6\]$"),
+    "a failure in a list": (lambda shop: shop.add_up.step([1, shop.share.step(0)]).submit(), "ZeroDivisionError"),
+    "a list for items": (lambda shop: shop.repeated.map([2], (shop.share.step(2), 1)).submit(), r"\[\[6, 1, 6, 1\]\]"),
+    "a large list": (lambda shop: shop.same.step([shop.repeated.step(2_200_000) for _ in "ab"]).submit(), "4,194,304"),
+    "a handler is not needed": (lambda shop: handler(shop, shop.share.map([1])).submit(), "^None$"),
+    "a handler runs": (lambda shop: handler(shop, shop.share.map([1, 0])).submit(), r"share\.1.*ZeroDivisionError"),
+    "a handler fails": (
+        lambda shop: shop.leave.step(3).after(shop.share.step(0)).options(when="failure").submit(),
+        "ZeroDivisionError",
+    ),
+    "a handler of an allowed failure": (
+        lambda shop: handler(shop, shop.share.map([0]).options(allow_failure=True)).submit(),
+        "^None$",
+    ),
+    "two handlers are not needed": (lambda shop: shop.same.step(handler(shop, shop.share.step(1))).submit(), "^None$"),
+    "two handlers run": (lambda shop: shop.same.step(handler(shop, shop.share.step(0))).submit(), "ZeroDivisionError"),
+    "a handler as a fallback": (fallback, "^'handled'$"),
     "a stopped fan-out": (stopped, "'CANCELLED', 1.*'FAILED', 2.*'SUCCESS', 1"),
     "a step in two workflows": (step_in_two_workflows, "InvalidTask.*share.*another workflow"),
     "an id twice": (same_id_twice, "Rejected.*other fields"),
@@ -125,6 +156,16 @@ def outcome(case: str, shop: Any) -> str:
 @pytest.mark.parametrize("case", CASES)
 def test_the_test_mode_gives_the_expected_outcome(case: str, shop: Any) -> None:
     assert re.search(CASES[case][1], outcome(case, shop))
+
+
+@pytest.mark.parametrize("name", ["share", "same"])
+def test_a_handler_does_not_hide_a_cancel(name: str, shop: Any, dts_tasks: LocalTasks) -> None:
+    dts_tasks.hold()
+    task = handler(shop, shop.share.step(1)).submit()
+    default_client().cancel(f"{task.workflow}.{name}")
+    dts_tasks.run()
+    with pytest.raises(TaskFailed, match="CANCELLED"):
+        task.get()
 
 
 @pytest.mark.long

@@ -25,11 +25,15 @@ def read_values(store: TaskStore, task_ids: Sequence[str]) -> list[Any]:
 
     Raises Unavailable, and BadValue if they are too large together.
     """
-    size = returned_size(store, task_ids)
+    check_size(returned_size(store, task_ids))
+    return [json.loads(text) if text else None for text in returned_texts(store, task_ids)]
+
+
+def check_size(size: int) -> None:
+    """Raise BadValue if values with so many bytes are too large for one list."""
     if size > LARGEST_RETURN:
         english = "the values are {:,} bytes together; at most {:,} are taken. {}"
         raise BadValue(phrase("large-values", english, size, LARGEST_RETURN, _ADVICE))
-    return [json.loads(text) if text else None for text in returned_texts(store, task_ids)]
 
 
 def delivery_fields(fields: Mapping[str, str], values: Mapping[str, Any]) -> dict[str, str]:

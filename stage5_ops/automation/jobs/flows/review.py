@@ -34,7 +34,7 @@ def review_step(store: TaskStore, task_id: str) -> dict[str, object]:
                 too_long[param] = known
         return value.document()
 
-    params = {name: shortened(value) for name, value in step.values.items()}
+    params = {name: shortened(value) for name, value in step.values.items() if f"{name}.0" not in plan.params}
     params |= {name: shown(reference_in(value) or value, name) for name, value in plan.params.items()}
     only_if = plan.only_if.document() if isinstance(plan.only_if, Reference) else plan.only_if
     parts = {"job": plan.job or None, "params": params or None, "onlyIf": only_if, "forEach": shown(plan.for_each)}

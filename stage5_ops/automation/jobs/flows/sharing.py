@@ -18,6 +18,7 @@ from common.domain.versions import PARAM_FILES
 from common.domain.workflows.expansion import name_of
 from common.store.shared_values import PARTS, PLACEHOLDER
 from common.store.tasks import TaskStore
+from dts_client.list_params import argument_of
 from stage5_ops.automation.jobs.flows.delivery import delivery_fields
 from stage5_ops.automation.jobs.flows.sharing_store import has_shared, put_shared
 from stage5_ops.automation.jobs.flows.steps import Step
@@ -53,7 +54,8 @@ class Sharing:
         """Return the parameters of a step that several tasks of its workflow get, with the number of those tasks."""
         users = self.remember((step.workflow_id, step.stored.created_at), lambda: self._count_users(step.workflow_id))
         counts = {name: users[_digest([name, value])] for name, value in step.plan.params.items()}
-        return {name: count for name, count in counts.items() if count > 1}
+        own = {argument_of(name) for name, count in counts.items() if count < 2}
+        return {name: count for name, count in counts.items() if argument_of(name) not in own}
 
     def for_task(
         self, step: Step, common: Mapping[str, int], version: Hashable, read: Callable[[], Mapping[str, Any]]
@@ -68,7 +70,7 @@ class Sharing:
         if not shared:
             return {}
         # After a retry, the task still has its earlier values.
-        own = _without(step, step.plan.params)
+        own = _without(step, set(map(argument_of, step.plan.params)))
         return shared | {part: compact_json(own[part] | json.loads(shared[part])) for part in PARTS}
 
     def for_items(

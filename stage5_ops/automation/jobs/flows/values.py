@@ -15,7 +15,8 @@ from common.domain.workflows.expansion import name_of, task_id_of
 from common.store.codec import decode_error
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
-from stage5_ops.automation.jobs.flows.delivery import read_values
+from dts_client.list_params import is_element, joined
+from stage5_ops.automation.jobs.flows.delivery import check_size, read_values
 from stage5_ops.automation.jobs.flows.sharing import SMALL, Sharing
 from stage5_ops.automation.jobs.flows.sources import Skipped, Source, ended_by_items, gaps_of_task, resolve, value_for
 from stage5_ops.automation.jobs.flows.steps import End, Step
@@ -60,12 +61,14 @@ class Values:
         return None
 
     def params(self, step: Step, names: Iterable[str]) -> dict[str, Any]:
-        """Return these parameters of a step, except those that come from an item. Raises InvalidWorkflow."""
+        """Return these parameters of a step, except those from an item. Raises InvalidWorkflow and BadValue."""
         references = {name: reference_in(step.plan.params[name]) for name in names}
         constants = {name: step.plan.params[name] for name, reference in references.items() if not reference}
-        return constants | {
-            name: self.read(step, source) for name, source in references.items() if source and source.task
-        }
+        sources = {name: source for name, source in references.items() if source and source.task}
+        # Hundreds of large values must not be read before they are refused.
+        listed = {tuple(_ids(step, link)) for name in filter(is_element, sources) for link in sources[name].chain}
+        check_size(sum(map(self._size, listed)))
+        return joined(constants | {name: self.read(step, source) for name, source in sources.items()})
 
     def share(self, step: Step) -> tuple[dict[str, str], list[str]]:
         """Return the fields that give a task its shared values, and the names of the parameters that it still needs."""
