@@ -54,7 +54,7 @@ def select(selection: object, beside: Path | None = None) -> Selected:
     `beside` is the folder of the definition's file, whose `root` can't leave the git work tree. Without it, paths are
     relative to the current directory, and any `root` is allowed.
     """
-    root_name, names = _parse(selection)
+    root_name, names = parse(selection)
     with _reading(), ExitStack() as cleanup:
         root = _root(root_name, beside)
         start = _real(beside or root)
@@ -69,10 +69,11 @@ def select(selection: object, beside: Path | None = None) -> Selected:
 def root_of(selection: object) -> Path:
     """Return the folder that the paths of a selection are relative to now. Raises InvalidBundle."""
     with _reading():
-        return _real(Path(_parse(selection)[0]))
+        return _real(Path(parse(selection)[0]))
 
 
-def _parse(selection: object) -> tuple[str, list[str]]:
+def parse(selection: object) -> tuple[str, list[str]]:
+    """Return the root and the paths of a selection. Raises InvalidBundle."""
     root: object = "."
     if isinstance(selection, Mapping):
         if unknown := [key for key in selection if key not in ("root", "include")]:
@@ -103,7 +104,7 @@ def _root(name: str, beside: Path | None) -> Path:
 
 def _split(root: Path, names: Sequence[str]) -> tuple[list[str], list[str]]:
     """Return the paths to send, and the exclusions without their `!`. A name that finds a file with `!` is a path."""
-    marked = [name for name in names if name.startswith("!") and not _finds(root, PurePath(name).parts)]
+    marked = [name for name in names if name.startswith("!") and not finds(root, PurePath(name).parts)]
     if len(marked) == len(names):
         raise InvalidBundle(f"there are only exclusions; also name what to send, like ['.', {marked[0]!r}]")
     for name in marked:
@@ -112,24 +113,24 @@ def _split(root: Path, names: Sequence[str]) -> tuple[list[str], list[str]]:
     return [name for name in names if name not in marked], [name[1:] for name in marked]
 
 
-def _finds(path: Path, pattern: Sequence[str]) -> bool:
+def finds(path: Path, pattern: Sequence[str]) -> bool:
     """Return whether a pattern matches a file or folder below `path`."""
     if not pattern:
         return True
     first, *rest = pattern
     if os.path.lexists(path / first):
-        return _finds(path / first, rest)
+        return finds(path / first, rest)
     # `glob` takes ** only as a whole part.
     return any(path.glob("/".join(part if part == "**" else re.sub(r"\*+", "*", part) for part in pattern)))
 
 
-def _covers(pattern: Sequence[str], parts: Sequence[str]) -> bool:
+def covers(pattern: Sequence[str], parts: Sequence[str]) -> bool:
     """Return whether a pattern matches the path with these parts, or one of its folders."""
     if not (pattern and parts):
         return not pattern
     if pattern[0] == "**":
-        return _covers(pattern[1:], parts) or _covers(pattern, parts[1:])
-    return fnmatchcase(parts[0], pattern[0]) and _covers(pattern[1:], parts[1:])
+        return covers(pattern[1:], parts) or covers(pattern, parts[1:])
+    return fnmatchcase(parts[0], pattern[0]) and covers(pattern[1:], parts[1:])
 
 
 class _Search:
@@ -214,7 +215,7 @@ class _Search:
         """Return an exclusion that covers this path, or ''. One that ends with a slash is only for folders."""
         for name, pattern in self._exclusions.items():
             place = path.parent if name.endswith("/") and not path.is_dir() else path
-            if _covers(pattern, place.relative_to(self._root).parts):
+            if covers(pattern, place.relative_to(self._root).parts):
                 return f"!{name}"
         return ""
 

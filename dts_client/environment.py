@@ -6,22 +6,27 @@ DTS_API_URL_FILE and DTS_API_TOKEN_FILE are the paths of these files.
 import os
 from pathlib import Path
 
+from dts_client.attempt import URL
 from dts_client.errors import BadSetting
 
-_IN_A_TASK = (
-    "Tasks don't inherit the agent's settings or a saved login. Put DTS_API_URL and DTS_API_TOKEN_FILE into the "
-    "task's `env`; `dts docs cookbook` shows how, under 'Submit a task from a task'"
+_NO_OPTION = (
+    "A task can submit tasks only with the option `submits`: write @submittable(submits=True), or `dts submit "
+    "--submits`. For other requests, give it DTS_API_URL and a token. `dts docs subtasks` explains both"
+)
+_OTHER_ADDRESS = (
+    "The token of this task is sent only to $TASK_API_URL. Give the client no address, and unset DTS_API_URL"
 )
 
 
 def advice_in_task() -> str:
     """Return how a task gets the API's address and token, to append to an error; '' outside of tasks. Internal."""
-    return f". {_IN_A_TASK}" if in_task() else ""
+    return f". {_OTHER_ADDRESS if URL in os.environ else _NO_OPTION}" if in_task() else ""
 
 
 def in_task() -> bool:
     """Return whether this process is part of a task. Internal."""
-    return "TASK_ID" in os.environ and "DTS_BOOT" in os.environ
+    # A worker is replaced if an import reads TASK_ID.
+    return "DTS_BOOT" in os.environ and ("TASK_WORKER" in os.environ or "TASK_ID" in os.environ)
 
 
 def api_url() -> str:

@@ -11,6 +11,7 @@ from email.utils import parsedate_to_datetime
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
+from dts_client.attempt import TOKEN
 from dts_client.clock import Clock
 from dts_client.environment import advice_in_task
 from dts_client.errors import (
@@ -27,6 +28,7 @@ from dts_client.errors import (
     Untrusted,
 )
 from dts_client.interception import NO_SERVER, hooks
+from dts_client.login import Login, attempt_login, uses_attempt_token
 from dts_client.pool import Pool, Request, Response, without_login
 from dts_client.tls import trusting
 from dts_client.tracing import trace_headers
@@ -72,20 +74,20 @@ class Http:
     ) -> None:
         if hooks.answer and not urls:
             urls = NO_SERVER
-        self._bases = [_base(url.strip()) for url in urls.split(",") if url.strip()]
-        if not self._bases:
-            advice = advice_in_task() or ", or run `dts login URL`"
-            raise BadSetting(f"DTS_API_URL: has no address; set one like http://127.0.0.1:8080{advice}")
+        self._bases: list[str] = []
+        self._pools: dict[str, Pool] = {}
+        self._first, self._token = 0, token
+        self.urls, self.project, self.clock = urls, project, clock
+        # A module that creates a client is also imported by tasks that send nothing, and by DTS_PRELOAD.
+        if urls or "DTS_BOOT" not in os.environ:
+            self._use(urls, ca)
         if not token.isascii() or not token.isprintable():
             raise BadSetting("DTS_API_TOKEN: has characters that tokens can't have; does it have more than one line?")
-        self._headers = {"Accept": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
-        self.clock = clock
-        context = trusting(os.fspath(ca)) if ca else None
-        self._pools = {base: Pool(base, context, CONNECT_WITHIN, ANSWER_WITHIN) for base in self._bases}
-        for pool in self._pools.values():
-            pool.is_one_of_several = len(self._pools) > 1
-        self._first = 0
-        self.urls, self.project = urls, project
+
+    @property
+    def is_attempt(self) -> bool:
+        """Whether its requests have the token of the attempt that this process belongs to. Internal."""
+        return not hooks.answer and uses_attempt_token(self.urls, self._token)
 
     @property
     def answering(self) -> str:
@@ -112,7 +114,7 @@ class Http:
         `again`: whether the request can be repeated safely if its answer is lost. Raises Refused, NotAllowed,
         InvalidTask, Unavailable if it had no effect, and Unanswered if it may have had one.
         """
-        sent = self._headers | trace_headers() | dict(headers or {})
+        sent = self._headers() | trace_headers() | dict(headers or {})
         if body is not None:
             body = body if isinstance(body, bytes) else encoded(body)
             sent["Content-Type"] = "application/json"
@@ -141,6 +143,22 @@ class Http:
         """Close all connections."""
         for pool in self._pools.values():
             pool.close()
+
+    def _use(self, urls: str, ca: str | os.PathLike[str] | None) -> None:
+        if not (bases := [_base(url.strip()) for url in urls.split(",") if url.strip()]):
+            raise no_address()
+        context = trusting(os.fspath(ca)) if ca else None
+        pools = {base: Pool(base, context, CONNECT_WITHIN, ANSWER_WITHIN) for base in bases}
+        for pool in pools.values():
+            pool.is_one_of_several = len(pools) > 1
+        self.urls, self._pools, self._bases = urls, pools, bases
+
+    def _headers(self) -> dict[str, str]:
+        if not self._bases:
+            own = Login(NO_SERVER) if hooks.answer else attempt_login() or Login()
+            self._use(own.url, own.ca)
+        token = os.environ.get(TOKEN) if self.is_attempt else self._token
+        return {"Accept": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
 
     def _target(self, path: str, query: Sequence[tuple[str, str]] = ()) -> str:
         if self.project and "project" not in dict(query):
@@ -190,7 +208,7 @@ class Http:
 
     @contextmanager
     def _opened(self, path: str, headers: Mapping[str, str]) -> Iterator[Iterator[bytes]]:
-        request = Request("GET", self._target(path), None, {**self._headers, **headers})
+        request = Request("GET", self._target(path), None, {**self._headers(), **headers})
         with ExitStack() as answers:
 
             def send(base: str) -> Iterator[bytes]:
@@ -200,6 +218,12 @@ class Http:
                 return answer.body
 
             yield self._with_retries(send, again=True, reads=True)
+
+
+def no_address() -> BadSetting:
+    """Return the error for a client without an address. Internal."""
+    advice = advice_in_task() or "; set one like http://127.0.0.1:8080, or run `dts login URL`"
+    return BadSetting(f"DTS_API_URL: has no address{advice}")
 
 
 def encoded(document: Document) -> bytes:

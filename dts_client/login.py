@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from dts_client.attempt import CA, URL
 from dts_client.environment import in_task
 from dts_client.errors import BadSetting
 
@@ -33,11 +34,11 @@ class Login:
 def with_saved_login(given: Login) -> Login:
     """Fill in what is missing from the saved login. Its token and CA are used only for its own addresses.
 
-    Tasks don't use it, because it may be for another system than theirs. Raises BadSetting if it is damaged and
-    `given` has no address.
+    Tasks use `attempt_login` instead, because the saved one may be for another system. Raises BadSetting if it is
+    damaged and `given` has no address.
     """
     try:
-        saved = None if in_task() else saved_login()
+        saved = attempt_login() if in_task() else saved_login()
     except BadSetting:
         if given.url:
             return given
@@ -45,6 +46,16 @@ def with_saved_login(given: Login) -> Login:
     if saved is None or not saved.covers(given.url):
         return given
     return Login(given.url or saved.url, given.token or saved.token, given.ca or saved.ca)
+
+
+def attempt_login() -> Login | None:
+    """Return the server of this task, if it has `submits`. Its token is left out, because each call has a new one."""
+    return Login(url, "", os.environ.get(CA, "")) if (url := os.environ.get(URL)) else None
+
+
+def uses_attempt_token(url: str, token: str) -> bool:
+    """Return whether a client with these addresses and this token of its own sends the token of the attempt."""
+    return not token and (own := attempt_login()) is not None and own.covers(url)
 
 
 def login_file() -> Path | None:

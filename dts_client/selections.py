@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from copy import copy
 from typing import TYPE_CHECKING, Any
 
+from dts_client.attempt import inherited_bundle
 from dts_client.errors import InvalidTask
 
 if TYPE_CHECKING:
@@ -15,6 +16,8 @@ def uploader(http: "Http") -> Callable[[Any, bool], str]:
     ids: dict[tuple[str, bool], str] = {}
 
     def upload(selection: Any, project: bool) -> str:
+        if http.is_attempt:
+            return inherited_bundle(selection)
         from dts_client.bundles import Bundles
 
         if (key := (repr(selection), project)) not in ids:

@@ -51,6 +51,7 @@ from stage5_ops.agents.gateway.scheduling.duties import JoinedScheduling
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
 from stage5_ops.agents.sandbox.wiring import support_sandbox
 from stage5_ops.agents.secrets.wiring import support_secrets
+from stage5_ops.agents.submits.wiring import support_submits
 from stage5_ops.agents.unreachable.agent.wiring import support_wait
 from stage5_ops.agents.users.task_users import task_users
 from stage5_ops.agents.values.report import ValuesReport
@@ -85,6 +86,7 @@ def compose_agent(
     transfers = ManagerServer(resources.opened(managers.sibling()), settings.agent)
     support_values(agent_process, users)
     uploader = support_artifacts(agent_process, users, transfers, ManagerServer(managers, settings.agent))
+    support_submits(agent_process)
     support_secrets(agent_process, users)
     janitor = support_dependencies(agent_process, users)
     support_bundles(agent_process, transfers)

@@ -19,7 +19,7 @@ from common.process.environment import (
     scheme_in_lower_case,
     variable_warnings,
 )
-from dts_client.login import Login, with_saved_login
+from dts_client.login import Login, attempt_login, with_saved_login
 from dts_tools.output.console import print_note
 
 ENV_FILE = Path("cluster.run", "env")
@@ -39,7 +39,7 @@ def api_login(api_url: str | None, redis_url: str | None) -> Login | None:
         Settings.load(api_url=api_url)
     url, token = _text("api_url") if api_url is None else trimmed(api_url), _text("api_token")
     if not (url or redis_url or _text("redis_url")):
-        found = local_cluster_env(home_directory(os.environ))
+        found = {} if attempt_login() else local_cluster_env(home_directory(os.environ))
         url = found.get("DTS_API_URL", "") if found else with_saved_login(Login()).url
         token = found.get("DTS_API_TOKEN") or token
     ca = read_variable(os.environ, "DTS_API_CA") or ""

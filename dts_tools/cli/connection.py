@@ -14,7 +14,7 @@ from common.clock import Clock, SystemClock
 from common.domain.errors import BadSetting, Unready
 from dts_client.environment import advice_in_task
 from dts_client.errors import NotConnected
-from dts_client.login import Login, with_saved_login
+from dts_client.login import Login, attempt_login, uses_attempt_token, with_saved_login
 from dts_tools.cli.api_settings import ENV_FILE, api_login, local_cluster_env, warn_of_settings
 from dts_tools.cli.context_keys import API_URL, PROJECT
 from dts_tools.cli.errors import NoServer, Unreachable
@@ -106,6 +106,13 @@ def open_tasks(ctx: click.Context, redis_url: str | None) -> Iterator[TaskConnec
     else:
         with _store_connection(ctx, redis_url) as place:
             yield place
+
+
+def is_attempt() -> bool:
+    """Return whether the current command runs in a task with `submits`, and will use the token of that attempt."""
+    ctx = click.get_current_context(silent=True)
+    login = _chosen_api(ctx, ctx.params.get("redis_url")) if ctx and attempt_login() else None
+    return login is not None and uses_attempt_token(login.url, login.token)
 
 
 def _chosen_api(ctx: click.Context, redis_url: str | None) -> Login | None:

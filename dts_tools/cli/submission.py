@@ -51,7 +51,7 @@ def fields_of(options: Mapping[str, Any], task_id: str) -> dict[str, Any]:
     values |= _arguments(options["json_args"], options["kwargs"], given="args" in values)
     if values.get("type") == CALL:
         values.setdefault("name", str(values["content"])[:LONGEST_NAME])
-    values |= {name: True for name in ("reuse", "sandbox") if options[name]}
+    values |= {name: True for name in ("reuse", "sandbox", "submits") if options[name]}
     if options["limits"]:
         values["limits"] = {key: int(most) if most.isdecimal() else most for key, most in options["limits"]}
     if notify := notify_from(options["notify"], options["notify_on"], options["notify_header"]):

@@ -6,7 +6,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from common.domain.syntax.values import to_plain
+from dts_client.attempt import inherited_bundle
 from dts_client.selections import with_bundle_ids
+from dts_tools.cli.connection import is_attempt
 from dts_tools.output.console import print_note, waiting
 
 if TYPE_CHECKING:
@@ -41,6 +43,8 @@ class Uploads:
 
         if selection is None:
             return ""
+        if is_attempt():
+            return inherited_bundle(selection)
         if (key := (repr(selection), folder)) not in self._selected:
             self._selected[key] = select(selection, folder)
         for warning in (*self._selected[key].warnings, *(check_project(self._selected[key]) if project else ())):

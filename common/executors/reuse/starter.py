@@ -23,7 +23,7 @@ from common.executors.warm.interpreter import InterpreterSpec, program_for
 from common.executors.warm.program import ROOM
 from common.executors.warm.requests import needs_new_python
 
-_ADDED_TO_ENV = ("TASK_ARTIFACTS", "TASK_SCHEDULED_AT", "TASK_SHARD")
+_ADDED_TO_ENV = ("TASK_ARTIFACTS", "TASK_SCHEDULED_AT", "TASK_SHARD", "TASK_API_TOKEN")
 """The variables that dts itself adds to `env`, with another value for each attempt, run or shard."""
 WORKER = "TASK_WORKER"
 """The variable that identifies a worker and its descendants."""
@@ -60,6 +60,7 @@ def sharing_key(spec: TaskSpec) -> Hashable:
         spec.files,
         spec.dependencies,
         spec.returns,
+        spec.submits,
         spec.cwd,
         spec.user,
         spec.memory,

@@ -34,6 +34,9 @@ class ApiSettings:
         "127.0.0.1:8080", description="the address on which the REST API is served; port 0 takes a free one"
     )
     api_url: str = Field("", description="the API's URL for clients, like http://127.0.0.1:8080")
+    api_url_for_tasks: str = Field(
+        "", description="stage 5: the API's URL for tasks with `submits`, on a direct agent or a server's own agent"
+    )
     api_token: str = Field("", repr=False, description="a client's token for the API")
     api_tokens: Path | None = Field(
         None,

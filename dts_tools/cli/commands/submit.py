@@ -48,6 +48,7 @@ if TYPE_CHECKING:
 @click.option("--cwd", metavar="DIR", help="Run it in this directory on the agent's machine, not in a new one.")
 @click.option("--user", metavar="NAME", help="Run it as this user, on an agent that lists it in DTS_USERS (stage 5).")
 @click.option("--sandbox", is_flag=True, help="Run it in a sandbox; see `dts docs sandbox` (stage 5).")
+@click.option("--submits", is_flag=True, help="Let it submit tasks; see `dts docs subtasks` (stage 5).")
 @click.option(
     "--dependencies",
     type=click.Choice(["inline", "project"], case_sensitive=False),

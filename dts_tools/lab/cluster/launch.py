@@ -110,6 +110,7 @@ def environment(home: Home, state: LocalClusterState, member: ClusterMember) -> 
     else:
         # Tasks may be able to read the environment of these members, and must not find the token there.
         known["DTS_API_TOKEN"] = ""
+        own["DTS_API_URL_FOR_TASKS"] = known.get("DTS_API_URL", "")
     inherited = [name for name in given.get("DTS_ENV_PASSTHROUGH", "").split(",") if name]
     return {
         # There is no load balancer that needs time to react.

@@ -70,7 +70,9 @@ def main(directory: AgentDirectory, options: dict[str, Any]) -> None:
     servers = KnownServers(directory, member, os.environ)
     log.info("agent %s of %s, with its data in %s", member.agent, servers.routes.name, directory.path)
     try:
-        run_joined(settings, partial(HttpConnection, servers.routes, directory.credential()), servers.learn)
+        run_joined(
+            settings, partial(HttpConnection, servers.routes, directory.credential()), servers.learn, servers.for_tasks
+        )
     except Revoked as error:
         raise Revoked(f"{error}. {directory.how_to_rejoin(member.agent)}") from None
 

@@ -32,6 +32,8 @@ from stage5_ops.agents.joined.orders import OrderPoller, Orders
 from stage5_ops.agents.joined.report import GatewayReport
 from stage5_ops.agents.sandbox.wiring import support_sandbox
 from stage5_ops.agents.secrets.wiring import support_secrets
+from stage5_ops.agents.submits.executor import FindApi
+from stage5_ops.agents.submits.wiring import support_submits
 from stage5_ops.agents.unreachable.agent.wiring import support_wait
 from stage5_ops.agents.users.task_users import task_users
 from stage5_ops.agents.values.report import ValuesReport
@@ -48,6 +50,7 @@ def compose(
     on_revoked: Callable[[], None] = lambda: None,
     *,
     on_servers: Callable[[list[str]], None] = lambda _: None,
+    find_api: FindApi | None = None,
 ) -> AgentProcess:
     """Create one boot. If the agent is revoked, it calls `on_revoked`, kills its tasks, and sets both signals."""
     resources = Resources(settings, _no_redis, settings.agent)
@@ -68,6 +71,7 @@ def compose(
     transfers, questions = (resources.opened(GatewayClient(connect, clock, revoked)) for _ in range(2))
     support_values(process, users)
     uploader = support_artifacts(process, users, transfers, questions)
+    support_submits(process, find_api)
     support_secrets(process, users)
     janitor = support_dependencies(process, users)
     support_bundles(process, transfers)

@@ -90,6 +90,11 @@ class Routes:
         """All of them, for messages."""
         return ", ".join(route.name for route in self._routes)
 
+    @property
+    def urls(self) -> list[str]:
+        """Their names without the notes about proxies, in the order in which they are tried."""
+        return [route.name.partition(" ")[0] for route in self._routes]
+
     def replace(self, routes: Sequence[Route]) -> None:
         """Use only these from now on. Those that are known already keep their order, and come first."""
         with self._lock:

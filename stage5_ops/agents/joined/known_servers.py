@@ -35,6 +35,10 @@ class KnownServers:
         except BadSetting as error:
             log.warning("the servers' addresses were not saved for the next start: %s", error)
 
+    def for_tasks(self) -> tuple[str, str]:
+        """Return the addresses and the CA for tasks with `submits`. The server in use comes first. Thread-safe."""
+        return ",".join(url.replace(",", "%2C") for url in self.routes.urls), self._member.ca
+
     def _use(self, urls: Sequence[str]) -> None:
         self._learned, routes = list(urls), dict(self._joined)
         for url in urls:

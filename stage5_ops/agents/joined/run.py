@@ -16,6 +16,7 @@ from stage1_mvp.agent.safety.fence_link import start_fence
 from stage5_ops.agents.joined.boot import compose
 from stage5_ops.agents.joined.client import Revoked
 from stage5_ops.agents.joined.http import Connection
+from stage5_ops.agents.submits.executor import FindApi
 from stage5_ops.agents.users.task_users import task_users
 from stage5_ops.base.agent_api.protocol import MAX_SLOTS
 
@@ -26,13 +27,16 @@ REVOKED = 77
 
 
 def run_joined(
-    settings: Settings, connect: Callable[[], Connection], on_servers: Callable[[list[str]], None] = lambda _: None
+    settings: Settings,
+    connect: Callable[[], Connection],
+    on_servers: Callable[[list[str]], None] = lambda _: None,
+    find_api: FindApi | None = None,
 ) -> None:
     """Run the agent `settings.agent` until a signal stops it. Raises Revoked after it has ended its tasks.
 
     Call it in the main thread, before others are started. This process becomes the fence, which exits with the agent's
     exit code; the call returns only in the agent. `connect` returns a new connection, which adds the credential.
-    `on_servers` gets the servers' addresses with each renewal of the lease.
+    `on_servers` gets the servers' addresses with each renewal of the lease. `find_api` is for tasks with `submits`.
     """
     check_settings(settings)
     running.setup_logging(settings, "agent")
@@ -49,7 +53,12 @@ def run_joined(
             log.error("revoked by the server; ending all tasks", extra={"agent": settings.agent})
 
     with suppress(Revoked):
-        running.run(lambda: compose(settings, connect, signals, fence_link, on_revoked, on_servers=on_servers), signals)
+        running.run(
+            lambda: compose(
+                settings, connect, signals, fence_link, on_revoked, on_servers=on_servers, find_api=find_api
+            ),
+            signals,
+        )
     if revoked.is_set():
         raise Revoked(f"the agent {settings.agent} was revoked, and has ended its tasks")
     log.info("stopped", extra={"agent": settings.agent})

@@ -30,7 +30,7 @@ class SecretsExecutor:
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         spec, values = task.spec, task.secret_values
-        if not (spec.secrets or spec.secret_files):
+        if not (spec.secrets or spec.secret_files or spec.submits):
             return self.executor.run(task, cancelled, output)
         if missing := [name for name in spec.secret_names if name not in values]:
             return failure(Reason.SPAWN_ERROR, f"the agent did not get the secret {missing[0]} with the task")

@@ -90,6 +90,11 @@ class Endpoint:
             address = replace(address, host=_resolvable_host_name() or address.local.host)
         return f"{'https' if self._https else 'http'}://{address}"
 
+    @property
+    def local_url(self) -> str:
+        """The address for programs on this machine. A given certificate is valid only for its own names."""
+        return self.url if self._given else f"{'https' if self._https else 'http'}://{self.address.local}"
+
     def advertised(self, own_host: str) -> str:
         """Return the URL of this one server, or ''. `own_host` is the address at which the other servers reach it."""
         if self._advertise or not self.has_own_ca:

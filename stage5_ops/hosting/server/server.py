@@ -189,7 +189,8 @@ class Server:
         JoinTokens(store.redis, store.keys).announce(self._endpoint.url, self._endpoint.fingerprint)
         if self._options.agent:
             shares_user = self._runs_agent and os.geteuid() != 0
-            self._agent = enroll(self._directory.path, self._settings, store, shares_user=shares_user)
+            url = self._settings.api_url_for_tasks or self._endpoint.local_url
+            self._agent = enroll(self._directory.path, self._settings, store, url, shares_user=shares_user)
         else:
             self._agent_notes += retire(self._directory.path, store)
         if self._private or not self._embedded:

@@ -1,12 +1,14 @@
 """Enrolls the local agent at each start of the server. Internal."""
 
 import logging
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from common.domain.errors import Rejected
+from common.domain.errors import BadSetting, Rejected
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
+from dts_client.tls import certificates_in
 from stage1_mvp.agent.reporter import StoreReport
 from stage1_mvp.agent.safety.spool import Spool
 from stage5_ops.agents.enrollment.identity_store import Identities
@@ -17,8 +19,8 @@ from stage5_ops.hosting.server.local_agent.run import revoked_message
 log = logging.getLogger("dts.server")
 
 
-def enroll(data: Path, settings: Settings, store: TaskStore, *, shares_user: bool) -> LocalIdentity | None:
-    """Give the local agent its name and labels. Returns None, and logs why, if it must not run.
+def enroll(data: Path, settings: Settings, store: TaskStore, url: str, *, shares_user: bool) -> LocalIdentity | None:
+    """Give the local agent its name, its labels and the API's `url`. Returns None, and logs why, if it must not run.
 
     Can be repeated after Unavailable. Also raises BadSetting and OSError.
     """
@@ -26,7 +28,11 @@ def enroll(data: Path, settings: Settings, store: TaskStore, *, shares_user: boo
     if before is None:
         # The direct agent of release 0.3.0 may have left results. An agent in its own unit has another home.
         Spool(settings.home / "spool" / settings.agent, "none").replay(StoreReport(store, settings.agent))
-    identity = replace(before, agent=settings.agent) if before else LocalIdentity(settings.agent)
+    ca = ""
+    # Only tasks with `submits` need it, and their error says what to set.
+    with suppress(BadSetting):
+        ca = certificates_in(str(settings.api_ca)) if settings.api_ca else ""
+    identity = replace(before or LocalIdentity(settings.agent), agent=settings.agent, url=url, ca=ca)
     try:
         stored = Identities(store.redis, store.keys).enroll_local(
             identity.agent, settings.labels, credential_hash(identity.credential), shares_user=shares_user

@@ -26,6 +26,9 @@ class LocalIdentity:
 
     agent: str
     credential: str = field(default_factory=lambda: secrets.token_urlsafe(32), repr=False)
+    url: str = ""
+    ca: str = field(default="", repr=False)
+    """The API's address and its CA, for tasks with `submits`. They can't use the socket."""
 
 
 def read_identity(data: Path) -> LocalIdentity | None:
@@ -35,7 +38,8 @@ def read_identity(data: Path) -> LocalIdentity | None:
         stored = json.loads(path.read_bytes())
         # An agent that is root makes paths from this name, and the server's user can write the file.
         if NAME.fullmatch(stored["agent"]) and NAME.fullmatch(f"0{stored['credential']}"):
-            return LocalIdentity(stored["agent"], str(stored["credential"]))
+            url, ca = (str(stored.get(name, "")) for name in ("url", "ca"))
+            return LocalIdentity(stored["agent"], str(stored["credential"]), url, ca)
     except FileNotFoundError:
         return None
     except OSError as error:

@@ -54,6 +54,7 @@ def run_local_agent(data: Path, identity: LocalIdentity, settings: Settings) -> 
         run_joined(
             Settings.model_validate({"agent": identity.agent, **own}),
             partial(HttpConnection, route, identity.credential),
+            find_api=partial(_api_of, data),
         )
     except Revoked:
         log.warning("%s", revoked_message(data))
@@ -84,6 +85,13 @@ def revoked_message(data: Path) -> str:
         f"the local agent is revoked, so no tasks run on this machine. To enroll it again, delete {data / IDENTITY}, "
         "and restart the server; also dts-local-agent, if that is installed"
     )
+
+
+def _api_of(data: Path) -> tuple[str, str]:
+    # A separate agent outlives its server, which may return with another address.
+    if not ((identity := read_identity(data)) and identity.url):
+        raise BadSetting(f"{data / IDENTITY} has no address of the API; restart the server")
+    return identity.url, identity.ca
 
 
 def _is_own(path: Path) -> bool:

@@ -40,6 +40,9 @@ def read_holders(store: TaskStore, full: Sequence[AgentLoad], now: float, projec
             parts.append(phrase("team.full", "{} is full with tasks of other projects", load.name))
     if full[NAMED:]:
         parts.append(phrase("found.full-more", "further agents that fit and are full: {}", len(full) - NAMED))
+    if tasks and all(held.task.spec.submits for held in tasks):
+        text = "all these tasks have `submits`, and hang if they wait for their children (see `dts docs subtasks`)"
+        parts.append(phrase("found.full-parents", text))
     return Holders(tasks, in_sequence(parts) if parts else "")
 
 

@@ -90,3 +90,12 @@ def test_tasks_that_wait_for_their_quota_are_no_stall(system: Watched) -> None:
     assert later(system, 3600) == []
     add_projects(system.store, "default", maxRunning=2)
     assert later(system, 3600) == ["queue-stalled"]
+
+
+def test_parents_in_all_slots_are_named_as_a_cause(system: Watched) -> None:
+    for parent in system.run(4):
+        system.redis.hset(system.store.keys.task(parent.task_id), "submits", "true")
+    (child,) = system.submit()
+    assert "hang if they wait for their children" in (system.service.explain(child) or {})["heldBy"]
+    assert later(system, 400) == ["agent-full:db1"]
+    assert "dts docs subtasks" in system.only("agent-full:db1").summary

@@ -1,0 +1,1 @@
+"""Gives attempts with `submits` the way to their server."""
