@@ -17,6 +17,7 @@ from common.domain.notify_headers import check_not_hidden
 from common.domain.result import Result
 from common.domain.stage5.approval import ONLY_JOBS
 from common.domain.stage5.attempt_paths import NO_PATHS, AttemptPaths
+from common.domain.stage5.family import NO_FAMILY, Family
 from common.domain.stage5.files import check_projects
 from common.domain.stage5.job_run import JobRun, MayBeRun
 from common.domain.stage5.projects import DEFAULT_PROJECT, PROJECT_FIELD, project_fields
@@ -171,6 +172,8 @@ class Task:
     """Internal. TASK_RUN and the like. Only agents of stage 5 get this, with the permission to start."""
     paths: AttemptPaths = field(default=NO_PATHS, kw_only=True, compare=False, repr=False)
     """Internal. Only its agent sets them, for a task with `sandbox`."""
+    family: Family = field(default=NO_FAMILY, kw_only=True, compare=False, repr=False)
+    """Internal. The task that has submitted it, and what it has submitted."""
     trust: Trust = field(default=UNTRUSTED, kw_only=True, compare=False)
     """What the server has decided about it. Internal."""
 

@@ -16,6 +16,7 @@ from common.domain.output import as_bytes, is_complete
 from common.domain.phrases import decode_phrases, with_phrases
 from common.domain.result import Reason, Result
 from common.domain.stage5.approval import decode_approval, waiting_text
+from common.domain.stage5.family import NO_FAMILY, Family
 from common.domain.stage5.job_run import GRANTED_VARIABLES, JobRun
 from common.domain.stage5.projects import DEFAULT_PROJECT, project_fields, stored_key, written_limit
 from common.domain.stage5.run_warnings import task_warnings
@@ -45,6 +46,9 @@ class StoredRun:
     late = mark_field("late")
     is_stub = mark_field("stub")
     """Whether the run is in the archive, and Redis has only a few of its fields."""
+
+    ancestry = text_field("ancestry")
+    """Its path, if it submits tasks or was submitted by one (scripts/stage5/descendants.lua)."""
 
     # Only in the runs of jobs; see `encode_job`.
     job_id = text_field("job")
@@ -183,6 +187,7 @@ def decode_task(fields: dict[str, str]) -> Task:
             warnings=task_warnings(fields) if "warnings" in fields else (),
             secret_values=SecretValues(json.loads(fields[GRANTED])) if GRANTED in fields else NO_SECRETS,
             run_variables=from_json(fields[GRANTED_VARIABLES]) if GRANTED_VARIABLES in fields else {},
+            family=Family.of(fields) if "ancestry" in fields else NO_FAMILY,
             trust=Trust.of(fields),
             project=get("project") or DEFAULT_PROJECT,
         )

@@ -306,7 +306,10 @@ class WorkflowOperations(TaskWriter):
             spared = ""
         unended = [task for task in tasks if not task.status.final and task.when != spared]
         left = [task_id_of(workflow_id, task.name) for task in unended]
-        answers = self.cancel_together(left, by) if left else []
+        # A step that has ended can have descendants that have not.
+        ended = [task for task in tasks if stored.ancestry and task.status.final and task.when != spared]
+        reached = left + [task_id_of(workflow_id, task.name) for task in ended]
+        answers = self.cancel_together(reached, by) if reached else []
         self.note_cancelled(workflow_id, cancelled=True)
         if not spared and left:
             # Read again, because a step could start its child run until it was cancelled.

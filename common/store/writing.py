@@ -122,7 +122,7 @@ class TaskWriter(TaskReader):
                     yield item(submission, submission.task_id or next(new))
 
         shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring]
-        answers = self._batch("submit", by, shared, [self._limits.pending, int(quotas)], items())
+        answers = self._batch("submit", by, shared, [self._limits.pending, int(quotas), self.run_budget], items())
         return [
             Submitted(task_id, Answer(answer), quota_reason(*why) if why else "") for answer, task_id, *why in answers
         ]

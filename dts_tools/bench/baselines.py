@@ -69,7 +69,9 @@ class StoreBaseline:
         shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring]
         for part in batches(submissions, BATCH):
             its_own = [key for own, _ in part for key in own]
-            self._scripts.call("submit", BY, [*shared, *its_own], [bound, 1, *(arg for _, own in part for arg in own)])
+            self._scripts.call(
+                "submit", BY, [*shared, *its_own], [bound, 1, 0, *(arg for _, own in part for arg in own)]
+            )
 
     def _run(self, ends: list[FinishedAttempt]) -> None:
         lease, held = self.keys.agent(AGENT), self.keys.held_tasks(AGENT)

@@ -360,6 +360,9 @@ return function()
     local hash = find(key, 'hash')
     return hash and { unpack(hash.names) } or {}
   end
+  function commands.HRANDFIELD(key)
+    return commands.HKEYS(key)[1] or false
+  end
   function commands.HVALS(key)
     local values = {}
     for i, name in ipairs(commands.HKEYS(key)) do
@@ -678,6 +681,16 @@ return function()
   end
   function commands.ZRANGEBYSCORE(key, first, last, ...)
     return commands.ZRANGE(key, first, last, 'BYSCORE', ...)
+  end
+  -- Only in the form: key [FIRST (LAST LIMIT 0 COUNT
+  function commands.ZRANGEBYLEX(key, first, last, _, _, count)
+    local found = {}
+    for _, member in ipairs(commands.ZRANGE(key, 0, -1)) do
+      if member >= string.sub(first, 2) and member < string.sub(last, 2) and #found < tonumber(count) then
+        found[#found + 1] = member
+      end
+    end
+    return found
   end
   function commands.ZCOUNT(key, first, last)
     return #commands.ZRANGEBYSCORE(key, first, last)

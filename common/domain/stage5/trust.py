@@ -16,6 +16,14 @@ KINDS = frozenset({NOT_TRUSTED, WITHHELD, SHARED})
 
 
 @dataclass(frozen=True, slots=True)
+class Submitter:
+    """The attempt that submits a task or workflow with its token."""
+
+    task_id: str
+    attempt: int
+
+
+@dataclass(frozen=True, slots=True)
 class Trust:
     """What the server has decided about a task or workflow. No request can set it."""
 
@@ -29,6 +37,8 @@ class Trust:
     """Whether it has placeholders for values that it gets at its start (common.store.shared_values)."""
     guest: bool = False
     """Whether this attempt runs on a machine of another project. Only the start gate sets it."""
+    submitter: Submitter | None = None
+    """Only for new work: the store makes it a descendant of that task, or refuses it if the attempt has ended."""
 
     def also_by(self, authors: Iterable[str]) -> "Trust":
         """Return it with more authors. Only those with a token or login count: others can't approve anyway."""
@@ -39,6 +49,8 @@ class Trust:
         flat = ["trusted", "1"] if self.trusted else []
         if needs and self.input:
             flat += ["input", self.input, *(("withheld", self.withheld) if self.withheld else ())]
+        if self.submitter:
+            flat += ["submittedBy", self.submitter.task_id, "submittedIn", str(self.submitter.attempt)]
         return flat
 
     def workflow_fields(self) -> list[str]:

@@ -44,6 +44,7 @@ STAGE_5 = tuple(
         "borders",
         "budget",
         "clock",
+        "descendants",
         "ends",
         "groups",
         "items",
@@ -62,7 +63,9 @@ STAGE_5 = tuple(
     )
 )
 FOR_ALL = ("prelude", "clock", "dependencies", *STAGE_5)
-ON_DEMAND = ("stage5/allowed", "stage5/approvals", "stage5/ends", "stage5/groups", "stage5/items", "stage5/machines")
+ON_DEMAND = tuple(
+    f"stage5/{name}" for name in ("allowed", "approvals", "descendants", "ends", "groups", "items", "machines")
+)
 """Shared files that few tasks need. Their many functions are created only in a call that uses them."""
 FOR_PLUGINS = ("write_schedule", "retention", "create_task")
 """The shared files that the scripts of plug-ins can use, in addition to FOR_ALL and their own shared.lua."""

@@ -34,7 +34,7 @@ local function assign(task, history, lease, held, id, agent, boot, limit, why, w
     return { 'FENCED', 0 }
   end
   local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'taskId', 'startedAt', 'expiresAt', 'waiting', 'limits',
-    'watches', 'unapproved', 'job', 'unresolved', 'group', 'project')
+    'watches', 'unapproved', 'job', 'unresolved', 'group', 'project', 'ancestry')
   local status, attempt = found[1], tonumber(last_attempt(id, found[5], found[2]))
   if not attempt then
     forget_id(KEYS[9], id)
@@ -61,7 +61,7 @@ local function assign(task, history, lease, held, id, agent, boot, limit, why, w
   local its_turn = found[9] and redis.call('ZSCORE', KEYS[9], id)
   if redis.call('ZREM', KEYS[9], id) == 0 or stage5.keeps_waiting(id, found[11], not found[6] and found[12]) then
     return { 'STALE_STATE', attempt }
-  elseif stage5.leave_to_cancel(id) or found[14] and stage5.lacks_group_place(task, id, found[14]) then
+  elseif stage5.leave_to_cancel(id, found[16]) or found[14] and stage5.lacks_group_place(task, id, found[14]) then
     return { 'STALE_STATE', attempt }
   elseif found[13] then
     stage5.wait_for_server(id)

@@ -5,12 +5,15 @@
 -- ARGV    3 the prefix of the agents' control channels
 --         then per task: id
 -- Returns per task OK; REQUESTED: its agent will stop it; SAME: cancelled or requested before; TERMINAL; NOT_FOUND
+--         In stage 5, REQUESTED is also the answer for an ended task whose descendants are cancelled. A call without
+--         tasks cancels the next batch of such descendants.
 local answers = {}
-local k, items = 12, 0
+local k, items, paths = 12, 0, {}
 
 local function cancel(task, history, id)
-  local found = fields(task, 'status', 'attempt', 'cancelRequested', 'agent', 'linked', 'watches', 'unresolved')
+  local found = fields(task, 'status', 'attempt', 'cancelRequested', 'agent', 'linked', 'watches', 'unresolved', 'ancestry')
   local status, attempt = found[1], found[2]
+  paths[id] = found[8]
   if not status then
     return 'NOT_FOUND'
   elseif status == 'CANCELLED' then
@@ -53,8 +56,15 @@ local function cancel(task, history, id)
   return 'OK'
 end
 
+local family
 for at = 4, #ARGV do
-  answers[#answers + 1] = cancel(KEYS[k], KEYS[k + 1], ARGV[at])
-  k = k + 2
+  local answer = cancel(KEYS[k], KEYS[k + 1], ARGV[at])
+  if paths[ARGV[at]] and stage5.cancel_descendants(paths[ARGV[at]]) then
+    family, answer = paths[ARGV[at]], answer == 'TERMINAL' and 'REQUESTED' or answer
+  end
+  answers[#answers + 1], k = answer, k + 2
+end
+if family or #ARGV == 3 then
+  stage5.pass_cancels_on(cancel, family)
 end
 return answers

@@ -27,6 +27,9 @@ local function create_workflow(all, tasks, workflows, room, at, is_child_run)
   at = first + tonumber(ARGV[at + 6])
   local refusal = stage5.refuse_workflow(id, first, at, tonumber(count))
   refusal = refusal or not is_child_run and stage5.refuse_over_quota(id, first, at - 1, tonumber(count))
+  -- Only workflow.lua gets the workflows that tasks submit, so ARGV[3] and ARGV[4] are its arguments.
+  local parent, attempt = stage5.submitter_of(first, at - 1)
+  refusal = refusal or parent and stage5.admit_descendant('workflow', id, parent, attempt, count, ARGV[3], ARGV[4])
   if refusal then
     return refusal
   end
@@ -39,6 +42,9 @@ local function create_workflow(all, tasks, workflows, room, at, is_child_run)
     local task, fields_from = tasks .. ARGV[at], at + 3
     local fields_to = fields_from + tonumber(ARGV[at + 2]) - 1
     create(task, task .. ':history', ARGV[at], ARGV[at + 1], '', fields_from, fields_to)
+    if parent then
+      stage5.open_descendant(ARGV[at], parent)
+    end
     at = fields_to + 1
   end
   return { 'OK', id }

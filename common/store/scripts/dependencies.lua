@@ -88,7 +88,11 @@ end
 -- Frees a task's places under limits and, if it has ended, leaves a hint for the tasks that need it. Scripts call this
 -- for each task with the field `linked` that leaves its agent or ends.
 local function settle(task, id, after)
-  local found = fields(task, 'limits', 'limitedBy', 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed')
+  local found = fields(task, 'limits', 'limitedBy', 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed',
+    'ancestry')
+  if found[9] and final[after] then
+    redis.call('ZREM', space .. 'descendants:open', found[9] .. ' ' .. id) -- see stage5/descendants.lua
+  end
   if after == 'FAILED' and fields(task, 'allowFailure')[1] then
     stage5.allow_failure(task, id)
   end

@@ -24,7 +24,9 @@ end
 follow_hints(limit)
 local due = redis.call('ZRANGEBYSCORE', KEYS[8], '-inf', now, 'LIMIT', 0, limit)
 for _, id in ipairs(due) do
-  local found = fields(KEYS[11] .. id, 'priority', 'status', 'waitsFor', 'limitedBy', 'unapproved', 'unresolved')
+  local found = fields(KEYS[11] .. id, 'priority', 'status', 'waitsFor', 'limitedBy', 'unapproved', 'unresolved',
+    'ancestry')
+  family_paths[id] = found[7] -- for the lanes of stage 5
   if found[2] == 'PENDING' and found[3] then
     judge(id)
   elseif found[2] == 'PENDING' and found[6] then

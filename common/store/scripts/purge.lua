@@ -17,11 +17,12 @@ local KEPT_FOR = 60000
 local over = {}
 local gone = 0
 
--- Returns whether `found(status, finishedAt)` is true for one of the named tasks of a workflow that still exist.
+-- Returns whether `found(status, finishedAt, ancestry)` is true for one of the named tasks of a workflow that still exist.
 local function any_member(workflow, names, found)
   for name in string.gmatch(names or '', '%S+') do
-    local status, finished = unpack(fields(space .. 'task:' .. workflow .. '.' .. name, 'status', 'finishedAt'), 1, 2)
-    if status and found(status, finished) then
+    local status, finished, path =
+      unpack(fields(space .. 'task:' .. workflow .. '.' .. name, 'status', 'finishedAt', 'ancestry'), 1, 3)
+    if status and found(status, finished, path) then
       return true
     end
   end
@@ -31,8 +32,10 @@ end
 -- Returns whether a task of the workflow has not ended, or ended too recently to be deleted.
 local function goes_on(workflow)
   if over[workflow] == nil then
-    over[workflow] = not any_member(workflow, stage5.step_names(space .. 'workflow:' .. workflow), function(status, finished)
+    local names = stage5.step_names(space .. 'workflow:' .. workflow)
+    over[workflow] = not any_member(workflow, names, function(status, finished, path)
       return not final[status] or (instant(finished or '') or 0) >= tonumber(ARGV[3])
+        or path and stage5.has_open_descendants(path)
     end)
   end
   return not over[workflow]
@@ -41,10 +44,11 @@ end
 local k, shrunk = 10, {}
 for at = 5, #ARGV, 3 do
   local id, count, all = ARGV[at], tonumber(ARGV[at + 1]), ARGV[at + 2] == '1'
-  local status, workflow, linked, job = unpack(fields(KEYS[k], 'status', 'workflow', 'linked', 'job'), 1, 4)
+  local status, workflow, linked, job, path = unpack(fields(KEYS[k], 'status', 'workflow', 'linked', 'job', 'ancestry'), 1, 5)
   local ended = redis.call('ZSCORE', index[ARGV[4]], id)
   local due = ended and tonumber(ended) < tonumber(ARGV[3]) and (not status or status == ARGV[4])
-  if due and (workflow and goes_on(workflow) or linked and awaited(KEYS[k])) then
+  if due and (workflow and goes_on(workflow) or linked and awaited(KEYS[k])
+    or path and stage5.has_open_descendants(path)) then
     redis.call('ZADD', index[ARGV[4]], ARGV[3] + KEPT_FOR, id)
     stage5.index_by_project(KEYS[k], id, index[ARGV[4]], ARGV[3] + KEPT_FOR)
   elseif due then

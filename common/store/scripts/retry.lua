@@ -148,7 +148,7 @@ local function reopen(id, follows)
   reopened[id] = true
   local task = key_of(id)
   local found = fields(task, 'status', 'attempt', 'reason', 'exitCode', 'error', 'result', 'needs', 'workflow',
-    'returned', 'approval', 'job')
+    'returned', 'approval', 'job', 'submittedBy')
   local status, needs, workflow = found[1], found[7], found[8]
   local held_back, note = stage5.on_retry(task, workflow, found[10], found[11], ARGV[3], follows and not together,
     ARGV[count + 6])
@@ -168,7 +168,10 @@ local function reopen(id, follows)
   stage5.follow_late_run(id, workflow)
   if workflow then
     -- The next cancel is a first one again, and spares the clean-up.
-    redis.call('HDEL', space .. 'workflow:' .. workflow, 'cancelled')
+    redis.call('HDEL', space .. 'workflow:' .. workflow, 'cancelled', 'ancestorCancelled')
+  end
+  if found[12] then
+    stage5.open_descendant(id, found[12])
   end
   local group, step = unpack(fields(task, 'group', 'itemOf'), 1, 2)
   if step then

@@ -1,15 +1,15 @@
 -- submit: creates PENDING tasks. A repeated request returns the task that exists already.
 -- KEYS    8-12 as in create_task.lua
 --         then per task: hash, history, request (without a requestId: the hash again)
--- ARGV    3 the most tasks that may wait  4 '1' if the quotas of stage 5 apply
+-- ARGV    3 the most tasks that may wait  4 '1' if the quotas of stage 5 apply  5 the budget of a run
 --         then per task: id, digest, requestId or '', number of fields, field, value, ...
--- Returns per task {answer, task id}, and the reason if a quota of stage 5 answers FULL
+-- Returns per task {answer, task id}, and the reason if stage 5 answers FULL
 --         OK; SAME: it exists, with the same body; CONFLICT: it exists, with another body; FULL: too many tasks wait;
 --         NOT_FOUND: it needs a task that does not exist, and the id is that task's;
 --         STALE_STATE: from `stage5.refuse_task`
 local room = tonumber(ARGV[3]) - redis.call('ZCARD', index.PENDING)
 local answers = {}
-local at, k = 5, 13
+local at, k = 6, 13
 
 -- Returns the answer for a task that exists already, else nil.
 local function existing(task, request, digest, id, request_id, from, to)
@@ -56,6 +56,8 @@ while at <= #ARGV do
   answer = answer or stage5.refuse_task(id, request_id, at + 4, at + 3 + count)
     or unknown_need(task, id, at + 4, at + 3 + count)
   answer = answer or ARGV[4] == '1' and stage5.refuse_over_quota(id, at + 4, at + 3 + count, 1)
+  local parent, attempt = stage5.submitter_of(at + 4, at + 3 + count)
+  answer = answer or parent and stage5.admit_descendant('task', id, parent, attempt, 1, ARGV[3], ARGV[5])
   if not answer then
     create(task, history, id, digest, request_id, at + 4, at + 3 + count)
     if request_id ~= '' then

@@ -29,9 +29,20 @@ local function has_moved(name, from, to)
   return has_project_indexes() and project_by_prefix(name) ~= project_of_new(from, to)
 end
 
--- Returns whether the task or workflow with this key belongs to another project than the new work.
+-- Returns the task and the attempt that submit the new work, if a task does (descendants.lua).
+local function submitter_of(from, to)
+  for i = from, to, 2 do
+    if ARGV[i] == 'submittedBy' then
+      return ARGV[i + 1], ARGV[i + 3]
+    end
+  end
+end
+
+-- Returns whether the task or workflow with this key belongs to another project than the new work, or does not descend
+-- from the task that submits the new work.
 local function is_foreign(hash, from, to)
-  return has_project_indexes() and project_of_run(hash) ~= project_of_new(from, to)
+  local parent = submitter_of(from, to)
+  return has_project_indexes() and project_of_run(hash) ~= project_of_new(from, to) or parent and not descends(hash, parent)
 end
 
 -- Takes its requestId from a task whose project was removed, so that a later project can use it. Returns if it did.

@@ -1,57 +1,83 @@
 -- The outermost run of a task, which is the workflow around all its child runs, and the budget of tasks that it has.
 -- Its hash has `taskCount` once a step has added tasks, and in `taskLimit` the highest limit that the count was checked
 -- against. Each step that has added tasks has their number in `tasksBelow`.
+-- Descendants (descendants.lua) count in the `taskCount` of the head of their family.
+
+-- Returns the hash that counts the tasks of the family with this path. That is its head, unless a descendant was retried
+-- after the head had left Redis.
+local function family_key(path)
+  local first, kind, id, since = string.match(path, '^((%l+):([^@]+)@(%d+),)')
+  local head = space .. kind .. ':' .. id
+  return fields(head, 'ancestry')[1] == first and head or space .. 'family:' .. id .. '.' .. since
+end
 
 -- Returns where a task is, or false if it is in no workflow: `run` is the id of its outermost run and `key` its hash,
 -- `parent` the id of the step that has started its own workflow, and `depth` the number of such steps around it.
+-- `counter` is the hash with its `taskCount`.
 local nestings = {}
 local function nesting_of(id)
   local workflow = string.find(id, '.', 1, true) and fields(space .. 'task:' .. id, 'workflow')[1]
   if workflow and nestings[workflow] == nil then
     local key = space .. 'workflow:' .. workflow
-    local exists, parent = unpack(fields(key, 'workflowId', 'parent'), 1, 2)
+    local exists, parent, path = unpack(fields(key, 'workflowId', 'parent', 'ancestry'), 1, 3)
     nestings[workflow] = false -- This ends the recursion if damaged data has a circle.
     local outer = parent and nesting_of(parent)
-    nestings[workflow] = outer and { run = outer.run, key = outer.key, parent = parent, depth = outer.depth + 1 }
-      or exists and { run = workflow, key = key, depth = 0 }
+    nestings[workflow] = outer
+      and { run = outer.run, key = outer.key, counter = outer.counter, parent = parent, depth = outer.depth + 1 }
+      or exists and { run = workflow, key = key, counter = path and family_key(path) or key, depth = 0 }
   end
   return workflow and nestings[workflow]
 end
 
 -- Returns how many tasks an outermost run has, with the items that its steps are about to create.
 local function task_count(nesting)
-  local counted = tonumber(fields(nesting.key, 'taskCount')[1] or '')
+  local counted = tonumber(fields(nesting.counter, 'taskCount')[1] or '')
   if not (counted or nesting.steps) then
     nesting.steps = select(2, string.gsub(step_names(nesting.key), '%S+', ''))
   end
   return counted or nesting.steps
 end
 
--- Records that a step adds `count` tasks to its outermost run. They replace those that it has added before, so repeated
--- calls and retries cost nothing. Returns false, and changes nothing, if the run would exceed its budget.
+-- Stores the number of tasks of a run or a family, and the limit that it was checked against.
+local function store_count(counter, total, limit)
+  local highest, created = unpack(fields(counter, 'taskLimit', 'createdAt'), 1, 2)
+  limit = math.max(limit, tonumber(highest or 0))
+  redis.call('HSET', counter, 'taskCount', string.format('%d', total), 'taskLimit', string.format('%d', limit))
+  if not created then
+    delete_after(counter, 30 * 86400000) -- No retention removes the counter of a family without its head.
+  end
+end
+
+-- Returns the budget that applies to a task, and the hashes of that task and of the steps around it.
 -- Steps with `when: always`, and the steps inside them, have a reserve, so that a run without budget still cleans up.
 local CLEAN_UP_RESERVE = 10000
-local function spend_budget(id, count, budget)
-  local nesting, more = nesting_of(id), count - (fields(space .. 'task:' .. id, 'tasksBelow')[1] or 0)
-  if not nesting or more == 0 then
-    return true
-  end
-  local steps, limit, total = {}, budget, task_count(nesting) + more
+local function limit_for(id, budget)
+  local steps, limit = {}, budget
   while id do
     steps[#steps + 1] = space .. 'task:' .. id
     if fields(steps[#steps], 'when')[1] == 'always' then
       limit = budget + math.min(budget, CLEAN_UP_RESERVE)
     end
-    id = nesting_of(id).parent
+    id = (nesting_of(id) or {}).parent
   end
+  return limit, steps
+end
+
+-- Records that a step adds `count` tasks to its outermost run. They replace those that it has added before, so repeated
+-- calls and retries cost nothing. Returns false, and changes nothing, if the run would exceed its budget.
+local function spend_budget(id, count, budget)
+  local nesting, more = nesting_of(id), count - (fields(space .. 'task:' .. id, 'tasksBelow')[1] or 0)
+  if not nesting or more == 0 then
+    return true
+  end
+  local total, limit, steps = task_count(nesting) + more, limit_for(id, budget)
   if more > 0 and total > limit then
     return false
   end
   for _, step in ipairs(steps) do
     redis.call('HINCRBY', step, 'tasksBelow', string.format('%d', more))
   end
-  limit = math.max(limit, tonumber(fields(nesting.key, 'taskLimit')[1] or 0))
-  redis.call('HSET', nesting.key, 'taskCount', string.format('%d', total), 'taskLimit', string.format('%d', limit))
+  store_count(nesting.counter, total, limit)
   return true
 end
 

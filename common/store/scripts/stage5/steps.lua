@@ -106,9 +106,11 @@ local function cancel_comes(id, known)
   return outer and known[outer] or false
 end
 
--- Returns `cancel_comes` for a task that was taken from a queue, and then sets the task aside.
-local function leave_to_cancel(id)
-  return cancel_comes(id) and redis.call('ZADD', space .. 'queue:delayed', now + repair_after(id, LOOK_AGAIN), id)
+-- Returns `cancel_comes` for a task that was taken from a queue, and then sets the task aside. With the task's `ancestry`
+-- as `path`, the cancel of an ancestor counts too.
+local function leave_to_cancel(id, path)
+  return (cancel_comes(id) or path and family_cancel_comes(path))
+    and redis.call('ZADD', space .. 'queue:delayed', now + repair_after(id, LOOK_AGAIN), id)
 end
 
 -- Returns the bytes of a step or an item with its values, which can have megabytes; 0 for any other task.

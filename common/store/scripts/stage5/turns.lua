@@ -53,15 +53,19 @@ end
 -- Two large runs may share a lane. All other tasks are in lane 0.
 local LARGE, LANE, LANES = 100, 1e13, 887
 
+-- The `ancestry` of tasks by their ids, if the script has read it anyway. A family (descendants.lua) counts as one run.
+local family_paths = {}
+
 -- Returns the number of a task's lane. Stage 1 has no lanes, so a run gets one only with a sign of stage 5: steps have
 -- added tasks to it, it has a job, or the store has an archive.
 local function lane_of(id)
-  local nesting = nesting_of(id)
-  local size = nesting and not nesting.lane and fields(nesting.key, 'taskCount', 'sharesValues', 'job')
+  local nesting = nesting_of(id) or family_paths[id] and { counter = family_key(family_paths[id]), steps = 1 }
+  local size = nesting and not nesting.lane and fields(nesting.counter, 'taskCount', 'sharesValues', 'job')
   if size and (size[2] or (size[1] or size[3] or has_archive()) and task_count(nesting) > LARGE) then
+    local head = string.match(nesting.counter, ':(.*)', #space + 1)
     nesting.lane = 0
-    for at = 1, #nesting.run do
-      nesting.lane = (nesting.lane * 31 + string.byte(nesting.run, at)) % LANES + 1
+    for at = 1, #head do
+      nesting.lane = (nesting.lane * 31 + string.byte(head, at)) % LANES + 1
     end
   end
   return nesting and nesting.lane or 0

@@ -1,5 +1,6 @@
--- evict: replaces archived tasks by stubs after their retention, and counts them. It keeps tasks that others wait for or
--- whose files are being uploaded. A workflow leaves with all its steps at once; the items of `forEach` follow.
+-- evict: replaces archived tasks by stubs after their retention, and counts them. It keeps tasks that others wait for,
+-- whose descendants have not ended, or whose files are being uploaded.
+-- A workflow leaves with all its steps at once; the items of `forEach` follow.
 -- ARGV    4 the retention in ms  5 about how many tasks
 --         then per task that the caller has looked up in the database: id, its revision there or 0
 -- Returns {how many tasks it is done with, {{id, created} to look up first}, {{id, hash} of workflows to store first}}
@@ -15,7 +16,7 @@ local full = #due == tonumber(ARGV[5])
 local IN_STUB = {}
 for name in string.gmatch([[taskId workflowId tasks status digest requestId createdAt updatedAt startedAt finishedAt
   attempt agent boot reason exitCode cause workflow job jobRequest needs when linked revision archived outputLeft
-  trusted warnings steps itemOf itemsMade jobNumber project]], '%S+') do
+  trusted warnings steps itemOf itemsMade jobNumber project ancestry taskCount]], '%S+') do
   IN_STUB[name] = true
 end
 
@@ -55,11 +56,12 @@ local function leaving(ids)
   local found = {}
   for _, id in ipairs(ids) do
     local task = space .. 'task:' .. id
-    local stub, linked, uploading = unpack(fields(task, 'stub', 'linked', 'artifactsAt'), 1, 3)
+    local stub, linked, uploading, path = unpack(fields(task, 'stub', 'linked', 'artifactsAt', 'ancestry'), 1, 4)
     if not stub and redis.call('EXISTS', task) == 1 then
       local revision, created = archived_revision(id, task)
       if not revision or tonumber(redis.call('ZSCORE', archive .. 'kept', id) or now + 1) > before
-        or linked and awaited(task) or now - (tonumber(uploading or 0) or 0) < UPLOAD_WITHIN then
+        or linked and awaited(task) or now - (tonumber(uploading or 0) or 0) < UPLOAD_WITHIN
+        or path and has_open_descendants(path) then
         return
       end
       found[#found + 1] = { id, revision, created }

@@ -113,7 +113,9 @@ local function cancel_child(id, task)
     end
   end
   local chosen, more = next_to_cancel(ids)
-  cancel_for(task, chosen)
+  if chosen[1] then
+    cancel_for(task, chosen)
+  end
   redis.call('HSET', key, 'cancelled', 1)
   redis.call('ZADD', KEYS[9], now + OPEN_AGAIN, id)
   if more then

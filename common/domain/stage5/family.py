@@ -1,0 +1,44 @@
+"""The place of a task among tasks that submit each other (common/store/scripts/stage5/descendants.lua). Internal."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Self
+
+
+@dataclass(frozen=True, slots=True)
+class Family:
+    """The parent and the children of a task."""
+
+    parent: str = ""
+    """The id of the task that has submitted it or its workflow."""
+    count: int = 0
+    """How many tasks and workflows its attempts have submitted."""
+    tasks: tuple[str, ...] = ()
+    workflows: tuple[str, ...] = ()
+    """With `tasks`: the ids of the first 20 of them."""
+    path: str = ""
+    """It begins with the paths of all its ancestors. Documents don't have it."""
+
+    @classmethod
+    def of(cls, fields: Mapping[str, str]) -> Self:
+        """Read the hash of a task that has the field `ancestry`."""
+        first = [name.split(":") for name in fields.get("submittedFirst", "").split()]
+        tasks, workflows = (tuple(run for kind, run in first if kind == wanted) for wanted in ("task", "workflow"))
+        count = int(fields.get("submittedCount", 0))
+        return cls(fields.get("submittedBy", ""), count, tasks, workflows, fields["ancestry"])
+
+    def document(self) -> dict[str, Any]:
+        """Return its members of a task's document."""
+        submitted = self.count and {"count": self.count, "tasks": [*self.tasks], "workflows": [*self.workflows]}
+        return {"submittedBy": self.parent or None, "submitted": submitted or None}
+
+    @classmethod
+    def from_document(cls, task: Mapping[str, Any]) -> "Family":
+        """Read a task's document."""
+        parent = task.get("submittedBy") or ""
+        if submitted := task.get("submitted"):
+            return cls(parent, submitted["count"], tuple(submitted["tasks"]), tuple(submitted["workflows"]))
+        return cls(parent) if parent else NO_FAMILY
+
+
+NO_FAMILY = Family()

@@ -1,0 +1,1 @@
+"""Tasks that submit tasks. Internal."""
