@@ -12,7 +12,8 @@ function unpack(changes) {
     // A fault has its own stop, and nobody reads each command of a batch.
     const brief = last?.kind === "hurt" || (last?.kind === "do" && previous?.kind === "do");
     frame.hold = frame.waits ? STOP : change.lines && !brief ? LINE : 0;
-    frame.due = before ? before.due + before.hold + frame.at - before.at : 0;
+    // The difference comes first. Otherwise rounding could make a stop due before the frame that precedes it.
+    frame.due = before ? before.due + before.hold + (frame.at - before.at) : 0;
     frame.renewed = {};
     for (const { name, lease } of frame.members) frame.renewed[name] = renewed[`${name} ${lease}`] ??= frame.at;
     frames.push(frame);

@@ -10,6 +10,7 @@ from selenium.webdriver import Chrome
 from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 
+from dts_tools.demo.projector.recording import _standalone_page
 from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.until import until
 from tests.conftest import skip_or_fail
@@ -26,6 +27,17 @@ const texts = [...document.querySelectorAll("svg text")]
   .map((one) => [one.textContent, one.getBoundingClientRect()]);
 const meet = (a, b) => a.left < b.right && b.left < a.right && a.top + 2 < b.bottom && b.top + 2 < a.bottom;
 return texts.flatMap(([text, a], at) => texts.slice(at + 1).filter(([, b]) => meet(a, b)).map(([it]) => [text, it]));
+"""
+PLAY_TO_THE_NEXT_STOP = """
+const [changes, done] = arguments;
+import("playback.js").then(({ Playback }) => {
+  let shown, begun = false;
+  const show = (frame) => { shown = frame; }, tick = () => begun && !playback.timer && done(shown.waits);
+  const playback = new Playback(changes, document.createElement("input"), show, tick);
+  playback.seek(0);
+  begun = true;
+  playback.next();
+});
 """
 
 
@@ -86,6 +98,20 @@ def test_a_recording_plays_from_a_file_and_its_slider_goes_both_ways(dts: Dts, t
         _shows(chrome, ".node.agent.dead", "agent-1")
         chrome.find_element(By.ID, "time").send_keys(Keys.HOME)
         _shows(chrome, ".node.agent.running", "agent-1")
+
+
+def test_a_recording_reaches_a_stop_that_has_the_time_of_the_frame_before(tmp_path: Path) -> None:
+    file = tmp_path / "player.html"
+    file.write_text(re.sub(r'<script type="module".*?</script>', "", _standalone_page("{}")))
+    # The sums of these times have rounding errors.
+    changes = [
+        {"at": 0, "lines": [], "members": [], "waits": ""},
+        {"at": 0, "waits": "next"},
+        *({"at": at, "waits": ""} for at in (0, 0.3, 0.61, 0.92, 1.22, 1.4, 1.4)),
+        {"at": 1.4, "waits": "guess"},
+    ]
+    with _browser(file.as_uri()) as chrome:
+        assert chrome.execute_async_script(PLAY_TO_THE_NEXT_STOP, changes) == "guess"
 
 
 @contextmanager
