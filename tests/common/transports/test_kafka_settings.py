@@ -6,7 +6,15 @@ from contextlib import ExitStack, closing
 from typing import Any
 
 import pytest
-from kafka.admin import ACL, ACLOperation, ACLPermissionType, ResourcePattern, ResourceType
+from kafka.admin import (
+    ACL,
+    ACLFilter,
+    ACLOperation,
+    ACLPermissionType,
+    ResourcePattern,
+    ResourcePatternFilter,
+    ResourceType,
+)
 
 from common.domain.errors import Unready
 from common.messaging.kafka.queue import Codec, KafkaQueue
@@ -49,6 +57,10 @@ class Broker:
         rules = [(ACLOperation.ALL, ACLPermissionType.ALLOW), (operation, ACLPermissionType.DENY)]
         with self.operator.admin() as admin:
             assert not admin.create_acls([ACL("User:*", "*", *rule, topic) for rule in rules])["failed"]
+            # The controller has answered, but the broker applies the rules a little later.
+            pattern = ResourcePatternFilter(topic.resource_type, topic.resource_name, topic.pattern_type)
+            of_topic = ACLFilter(None, None, ACLOperation.ANY, ACLPermissionType.ANY, pattern)
+            until(lambda: len(admin.describe_acls(of_topic)[0]) == len(rules), WITHIN, what="the rules at the broker")
 
     def round_trip(self, messages: list[str]) -> list[str]:
         self.queue.open()
