@@ -56,7 +56,8 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
 @pytest.mark.timed
 @ONE_AT_A_TIME
 def test_a_wait_task_outlasts_a_joined_agents_outage_and_does_not_overlap_after_a_revocation(tmp_path: Path) -> None:
-    faults = ["--only", "joined away", "--only", "joined revoked", "--faults", "2", "--every", "0", "--lease", "1.5"]
+    # Joined agents get twice this lease. That outlasts a stall of the machine, which would be an unrecorded fault.
+    faults = ["--only", "joined away", "--only", "joined revoked", "--faults", "2", "--every", "0", "--lease", "6"]
     shown = CliRunner().invoke(chaos, [*SMALL, *faults, "--keep", str(tmp_path)])
     assert shown.exit_code == 0, shown.output
     assert "wait\t0 of 2" in shown.stdout

@@ -51,6 +51,7 @@ def compose(
     *,
     on_servers: Callable[[list[str]], None] = lambda _: None,
     find_api: FindApi | None = None,
+    lapsed: bool = False,
 ) -> AgentProcess:
     """Create one boot. If the agent is revoked, it calls `on_revoked`, kills its tasks, and sets both signals."""
     resources = Resources(settings, _no_redis, settings.agent)
@@ -63,7 +64,7 @@ def compose(
         signals.hurry.set()
 
     renewing, polling, asking, reporting = (resources.opened(GatewayClient(connect, clock, revoked)) for _ in range(4))
-    leases = GatewayLeases(renewing, clock, settings.weight)
+    leases = GatewayLeases(renewing, clock, settings.weight, lapsed=lapsed)
     report = ValuesReport(GatewayReport(reporting, boot), reporting)
     backend = GatewayBackend(asking, leases, agent, boot)
     users = task_users(settings, always=True)

@@ -27,10 +27,11 @@ class GatewayLeases:
     """A LeaseStore for one boot. Its client must serve nothing else, so that renewals never queue behind output.
 
     `heartbeat` returns the heartbeat with a number, for each renewal. `before_take` may raise Unavailable.
+    `lapsed` is whether the boot before has lost its lease.
     """
 
-    def __init__(self, client: GatewayClient, clock: Clock, weight: float = 1.0) -> None:
-        self._client, self._clock, self._weight = client, clock, weight
+    def __init__(self, client: GatewayClient, clock: Clock, weight: float = 1.0, *, lapsed: bool = False) -> None:
+        self._client, self._clock, self._weight, self._lapsed = client, clock, weight, lapsed
         self.heartbeat: Callable[[int], Heartbeat] | None = None
         self.failing: Callable[[], list[FailingService]] = list
         self.before_take: Callable[[], None] = lambda: None
@@ -58,7 +59,7 @@ class GatewayLeases:
         if self._clock.monotonic() > began + self._seconds / 3:
             # The caller counts the lease from before this call.
             raise Unavailable("the results of an earlier boot were reported first")
-        request = lease_request(boot, info, self._weight, self._unready)
+        request = lease_request(boot, info, self._weight, self._unready, lapsed=self._lapsed)
         try:
             answer = self._client.call(protocol.LEASE, request, max(SLOW_ANSWER, self._seconds / 5), urgent=True)
         except Refused as error:
@@ -119,7 +120,9 @@ class GatewayLeases:
         return max(timing.answer_within, min(left - timing.answer_within, max(SLOW_ANSWER, usual)))
 
 
-def lease_request(boot: str, info: Mapping[str, Any], weight: float, unready: str) -> protocol.LeaseRequest:
+def lease_request(
+    boot: str, info: Mapping[str, Any], weight: float, unready: str, *, lapsed: bool = False
+) -> protocol.LeaseRequest:
     """Convert the fields that a direct agent writes into its lease.
 
     Left out are its labels, which the server sets, and `spooled`, because those results are reported before.
@@ -136,5 +139,6 @@ def lease_request(boot: str, info: Mapping[str, Any], weight: float, unready: st
         boot=boot,
         info=AgentInfo(**plain, **lists, grace=grace, weight=max(0.001, weight)),
         ended=list(ended.values()),
+        lapsed=lapsed,
         unready=unready,
     )

@@ -1,10 +1,12 @@
 """Runs a joined agent behind its fence. Internal."""
 
+import itertools
 import logging
 import sys
 import threading
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 
 from common.domain.errors import BadSetting
 from common.executors.context import ExecutorContext
@@ -52,13 +54,13 @@ def run_joined(
             revoked.set()
             log.error("revoked by the server; ending all tasks", extra={"agent": settings.agent})
 
+    boot = partial(
+        compose, settings, connect, signals, fence_link, on_revoked, on_servers=on_servers, find_api=find_api
+    )
+    earlier_boots = itertools.count()
     with suppress(Revoked):
-        running.run(
-            lambda: compose(
-                settings, connect, signals, fence_link, on_revoked, on_servers=on_servers, find_api=find_api
-            ),
-            signals,
-        )
+        # A crash ends this process, so only a lost lease leads to another boot in it.
+        running.run(lambda: boot(lapsed=next(earlier_boots) > 0), signals)
     if revoked.is_set():
         raise Revoked(f"the agent {settings.agent} was revoked, and has ended its tasks")
     log.info("stopped", extra={"agent": settings.agent})

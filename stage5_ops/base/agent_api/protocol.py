@@ -183,6 +183,8 @@ class LeaseRequest(Model):
     """The newest comes last."""
     spooled: list[TaskId] = Field(default=[], max_length=MAX_HELD, fail_fast=True)
     """The tasks whose results earlier boots left on disk, and that this boot is about to report."""
+    lapsed: bool = False
+    """Whether the boot before has ended because it lost its lease, and not by a crash."""
     unready: Annotated[str, *_line(1000)] = ""
 
 

@@ -12,7 +12,7 @@ from common.store.tasks import TaskStore
 from dts_client import Client
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.lab.until import WaitTimeout, until
-from stage5_ops.base.problems import ProblemKind
+from stage5_ops.base.problems import ProblemKind, split_id
 from stage5_ops.system.problems.operations import LONGEST_SILENCE
 from stage5_ops.system.problems.store import ProblemStore
 from tests.chaos.faults import FaultLoop
@@ -93,7 +93,7 @@ class OnCall:
 
     def _follow_advice(self, problem: rule.Message) -> None:
         """End a quarantine, which outlasts the faults that caused it."""
-        kind, _, agent = problem.about.partition(":")
+        kind, _, agent = split_id(problem.about)[1].partition(":")
         if kind == ProblemKind.AGENT_UNREADY:
             answered(lambda: self._admin.resume(agent))
 

@@ -39,7 +39,10 @@ class JoinedLeases:
         self._store.require([JOINED_AGENTS], Rejected)
         ended = json.dumps({one.boot: one.how for one in request.ended if not one.proof or one.proof.certain})
         fields = _lease_fields(who, request)
-        if lapsed_at := self._gateway.lapsed_at(agent, LAPSES_AFTER * seconds):
+        if request.lapsed:
+            # Its renewals may all have arrived. Only the agent knows that their answers came too late.
+            fields += [StoredLease.lapsed_at_ms.name, round(1000 * self._store.now())]
+        elif lapsed_at := self._gateway.lapsed_at(agent, LAPSES_AFTER * seconds):
             fields += [StoredLease.lapsed_at_ms.name, lapsed_at]
         answer, length = self._gateway.take_lease(agent, boot, seconds, ended, fields)
         if answer == Answer.STALE_STATE:

@@ -156,3 +156,10 @@ def test_a_lease_tells_missing_renewals_from_a_crash_and_a_stop(rig: Rig, seen: 
     old, agent.boot = agent.boot, "second-boot"
     agent.ask("lease", info=INFO, ended=[{"boot": old}])
     assert rig.redis.hexists("agent:db1", "lapsedAt") == lapsed
+
+
+def test_an_agent_whose_renewals_were_answered_too_late_has_not_crashed(rig: Rig) -> None:
+    agent = rig.agent("db1")
+    old, agent.boot = agent.boot, "second-boot"
+    agent.ask("lease", info=INFO, ended=[{"boot": old, "how": "agent"}], lapsed=True)
+    assert rig.redis.hexists("agent:db1", "lapsedAt")

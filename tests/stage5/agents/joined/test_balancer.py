@@ -23,13 +23,17 @@ def port() -> int:
 
 
 @contextmanager
-def balancer(site: Site, port: int, hangs: str) -> Iterator[str]:
-    """Yield the URL of an nginx behind which the request `hangs` gets no answer."""
+def balancer(site: Site, port: int, hangs: str, *, arrives: bool = False) -> Iterator[str]:
+    """Yield the URL of an nginx behind which the request `hangs` gets no answer, even if it `arrives`."""
     with socket.create_server(("127.0.0.1", 0)) as cut_off:
         server = f"""server {{
             listen 127.0.0.1:{port};
             location / {{ proxy_pass {site.url}; }}
-            location /agent/v1/{hangs} {{ proxy_pass http://127.0.0.1:{cut_off.getsockname()[1]}; }}
+            location /agent/v1/{hangs} {{
+                proxy_pass http://127.0.0.1:{cut_off.getsockname()[1]};
+                mirror {"/copy" if arrives else "off"};
+            }}
+            location = /copy {{ proxy_pass {site.url}$request_uri; }}
         }}"""
         with run_nginx(site.home / hangs, server):
             yield f"http://127.0.0.1:{port}"
@@ -49,9 +53,14 @@ def test_a_rollout_waits_for_an_agent_whose_requests_hang(tmp_path: Path, port: 
             until(lambda: store.counts()[Status.SUCCESS] == 2, within=90, what="both tasks")
 
 
-def test_an_agent_whose_renewals_hang_is_reported_as_losing_its_lease(tmp_path: Path, port: int) -> None:
+@pytest.mark.parametrize("arrives", [False, True])
+def test_an_agent_whose_renewals_hang_is_reported_as_losing_its_lease(tmp_path: Path, port: int, arrives: bool) -> None:
     settings = {"DTS_JOINED_LEASE": "4", "DTS_PROBLEM_AFTER": "1"}
-    with Site(tmp_path, settings) as site, site.start().store() as store, balancer(site, port, hangs="renew") as url:
+    with (
+        Site(tmp_path, settings) as site,
+        site.start().store() as store,
+        balancer(site, port, hangs="renew", arrives=arrives) as url,
+    ):
         agent = site.join("db1", url=url)
         until(lambda: agent.log.count("lease lost") > BOOTS + 1, within=90, what="several boots")
         assert store.shut() == {}
