@@ -31,8 +31,9 @@ demo: linux $(RUN) ## install what is needed, then show stage 1 at work (N=5 sho
 replay: linux $(REPLAY) ## check the claims of all five stages on fakeredis, without a server, in under two minutes (N=3 chooses one)
 	@$(BIN)/dts replay $(N) $(ARGS)
 
+# At its end, pytest deletes the folders of older runs. For one of the long tests that is slow, so other runs do it.
 test: linux $(DEV) ## install what is needed, then run the tests for every change, in 5 minutes (ARGS='-k word' chooses)
-	$(PYTEST) -m 'not long' $(ARGS)
+	$(PYTEST) -m 'not long' -o tmp_path_retention_count=6 $(ARGS)
 
 test-long: linux $(DEV) ## run the tests that `make test` leaves out
 	$(PYTEST) -m long $(ARGS)

@@ -128,6 +128,7 @@ class FailsOnce:
         return [Answer.REQUESTED]
 
 
+@pytest.mark.long
 def test_the_load_repeats_a_request_until_the_answer_is_known_and_logs_each_answer(tmp_path: Path) -> None:
     moody = FailsOnce()
     load = Load(moody, Journal(tmp_path), tmp_path / "calls", rate=200, seed=1)

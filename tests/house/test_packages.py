@@ -151,6 +151,7 @@ def test_an_installed_wheel_shows_the_manual(archive: Path, tmp_path: Path) -> N
     assert text == manual.text_of("tasks")
 
 
+@pytest.mark.long
 def test_a_checkout_that_git_cannot_read_is_not_packed(archive: Path) -> None:
     (archive / ".git").write_text("gitdir: /moved/away\n")
     command = [sys.executable, "-m", "hatchling", "build"]
@@ -159,6 +160,7 @@ def test_a_checkout_that_git_cannot_read_is_not_packed(archive: Path) -> None:
     assert "build from a folder that `git archive` has filled" in done.stderr
 
 
+@pytest.mark.long
 def test_the_clients_own_packages_contain_only_its_files(archive: Path, expected: set[str], tmp_path: Path) -> None:
     litter(archive, *OPERATORS_FILES, *LIKE_OUR_FILES)
     own = {name for name in expected if name.startswith("dts_client/")}

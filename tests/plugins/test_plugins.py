@@ -40,6 +40,7 @@ def run(environ: Mapping[str, str], *argv: str) -> "subprocess.CompletedProcess[
     return subprocess.run(argv, env=inherited | environ, capture_output=True, text=True, timeout=WITHIN, check=False)
 
 
+@pytest.mark.long
 def test_the_command_of_a_plug_in_runs_its_script_and_is_audited(redis_at: RedisServer, tmp_path: Path) -> None:
     environ = install(tmp_path) | {"DTS_REDIS_URL": redis_at.url, "DTS_NAMESPACE": "team:"}
     assert run(environ, DTS, "bookmark", "wiki", WIKI).stdout == "OK\n"
@@ -48,6 +49,7 @@ def test_the_command_of_a_plug_in_runs_its_script_and_is_audited(redis_at: Redis
     assert "bookmark.put" in str(redis.xrange("team:audit"))
 
 
+@pytest.mark.long
 def test_the_doctor_knows_the_keys_of_a_plug_in(redis_at: RedisServer, tmp_path: Path) -> None:
     redis = redis_at.client()
     redis.hset("bookmark:good", "url", WIKI)

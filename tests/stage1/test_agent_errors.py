@@ -35,6 +35,7 @@ def test_without_a_work_directory_the_agent_takes_no_task_and_says_why(
     until(lambda: agent_documents(queue_client.store)[0]["state"] == "live")
 
 
+@pytest.mark.long
 def test_a_task_that_can_not_get_its_directory_is_given_up_without_using_a_retry(
     queue_client: QueueClient, thread_agents: StartThreadAgent, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -229,6 +229,7 @@ def test_invalid_messages_do_not_delay_valid_ones(queue_client: QueueClient) -> 
 
 
 @pytest.mark.parametrize("value", ["a text", b"\xff"])
+@pytest.mark.long
 def test_a_queue_of_the_wrong_type_is_logged_and_waited_for(
     queue_client: QueueClient, value: str | bytes, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -254,6 +255,7 @@ def test_a_dead_letter_list_of_the_wrong_type_is_logged_and_nothing_is_lost(
     assert letter["body"] == "bad"
 
 
+@pytest.mark.long
 def test_an_invalid_hash_does_not_delay_other_tasks(queue_client: QueueClient) -> None:
     running = [queue_client.push("sleep 60") for _ in range(4)]
     for task_id in running:

@@ -77,6 +77,7 @@ def test_ten_boots_leave_nothing_behind(server: RedisProcess, real_client: Queue
 
 
 @pytest.mark.usefixtures("frequent_renewals")
+@pytest.mark.long
 def test_an_agent_that_loses_its_lease_repeatedly_keeps_nothing_of_its_earlier_boots(
     queue_client: QueueClient, thread_agents: StartThreadAgent, tmp_path: Path
 ) -> None:

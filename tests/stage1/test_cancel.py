@@ -72,6 +72,7 @@ def test_a_running_task_with_an_invalid_field_can_be_cancelled(queue_client: Que
     assert queue_client.ended(task_id).status is Status.CANCELLED
 
 
+@pytest.mark.long
 def test_a_running_task_is_ended_without_waiting_for_a_check_or_the_grace_period(patient: QueueClient) -> None:
     task_id = patient.push(f"echo $$; exec sleep {NEVER}")
     pid = patient.pid_of(task_id)
@@ -86,6 +87,7 @@ def test_a_running_task_is_ended_without_waiting_for_a_check_or_the_grace_period
     assert gone(pid)
 
 
+@pytest.mark.long
 def test_a_task_can_clean_up_during_the_grace_period(patient: QueueClient, tmp_path: Path) -> None:
     go = tmp_path / "go"
     clean_up = f"echo asked; until [ -e {go} ]; do sleep 0.05; done; echo cleaned; exit"
@@ -160,6 +162,7 @@ def test_many_tasks_are_cancelled_at_once(queue_client: QueueClient) -> None:
     assert {queue_client.ended(task_id).status for task_id in ids} == {Status.CANCELLED}
 
 
+@pytest.mark.long
 def test_a_cancel_request_is_found_without_its_notification(queue_client: QueueClient) -> None:
     task_id = queue_client.push("sleep 60")
     queue_client.running(task_id)
@@ -167,6 +170,7 @@ def test_a_cancel_request_is_found_without_its_notification(queue_client: QueueC
     assert queue_client.ended(task_id).status is Status.CANCELLED
 
 
+@pytest.mark.long
 def test_a_cancel_request_is_found_while_other_notifications_arrive(queue_client: QueueClient) -> None:
     task_id = queue_client.push("sleep 60")
     queue_client.running(task_id)
@@ -191,6 +195,7 @@ def test_a_cancel_request_is_found_while_other_notifications_arrive(queue_client
         chattering.join()
 
 
+@pytest.mark.long
 def test_invalid_notifications_are_ignored(patient: QueueClient, caplog: pytest.LogCaptureFixture) -> None:
     """On a server of its own, because a channel reaches the agents of all databases."""
     task_id = patient.running(patient.push(f"sleep {NEVER}")).task_id
@@ -201,6 +206,7 @@ def test_invalid_notifications_are_ignored(patient: QueueClient, caplog: pytest.
     assert "Traceback" not in caplog.text
 
 
+@pytest.mark.long
 def test_a_broken_control_connection_is_opened_again(patient: QueueClient) -> None:
     task_id = patient.running(patient.push(f"sleep {NEVER}")).task_id
     assert patient.redis.client_kill_filter(_type="pubsub")
@@ -209,6 +215,7 @@ def test_a_broken_control_connection_is_opened_again(patient: QueueClient) -> No
     assert patient.ended(task_id).status is Status.CANCELLED
 
 
+@pytest.mark.long
 def test_a_task_is_cancelled_while_the_control_connection_is_broken(own_redis: OwnRedis, tmp_path: Path) -> None:
     server = own_redis()
     queue_client = QueueClient(server.client())

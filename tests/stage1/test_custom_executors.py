@@ -121,6 +121,7 @@ def test_the_executors_result_of_a_cancelled_task_counts(
 
 
 @pytest.mark.parametrize("content", ["raise", "cancelled"])
+@pytest.mark.long
 def test_a_task_that_ends_because_the_agent_stops_is_handed_back(tmp_path: Path, content: str) -> None:
     fake = FakeRedisServer()
     queue_client = QueueClient(fake.client())
@@ -164,6 +165,7 @@ def test_an_executor_that_can_not_be_loaded_is_reported_at_the_start(tmp_path: P
     assert f"executor STRANGE: {name!r} {text}" in str(agent.error)
 
 
+@pytest.mark.long
 def test_a_built_in_type_can_be_replaced(tmp_path: Path) -> None:
     fake = FakeRedisServer()
     queue_client = QueueClient(fake.client())

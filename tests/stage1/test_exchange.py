@@ -51,6 +51,7 @@ def test_a_boot_without_its_lease_reports_and_gets_nothing(queue_client: QueueCl
 
 
 @pytest.mark.parametrize("late", [False, True], ids=["lost", "late"])
+@pytest.mark.long
 def test_without_an_answer_no_task_is_lost_or_runs_twice(
     redis_at: RedisServer, queue_client: QueueClient, thread_agents: StartThreadAgent, tmp_path: Path, late: bool
 ) -> None:

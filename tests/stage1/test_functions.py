@@ -1,5 +1,7 @@
 """CALL tasks on an agent, from the submission to the stored result."""
 
+import pytest
+
 from common.domain.status import Status
 from tests.support.queue_client import QueueClient
 
@@ -11,6 +13,7 @@ def test_a_function_whose_value_cannot_be_stored_runs_once(shared_agent: QueueCl
     assert "Return its isoformat(). The task is not retried" in task.result.error
 
 
+@pytest.mark.long
 def test_a_function_that_raises_is_retried(shared_agent: QueueClient) -> None:
     task = shared_agent.ran(type="CALL", content="operator:truediv", args=[1, 0], retries=2, retryDelay=0)
     assert (task.status, task.attempt) == (Status.FAILED, 3)

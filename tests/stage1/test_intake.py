@@ -28,6 +28,7 @@ def test_if_the_queue_is_full_messages_stay_until_there_is_room(
     queue_client.settled()
 
 
+@pytest.mark.long
 def test_messages_that_wait_for_room_are_not_lost_when_the_agent_stops(
     queue_client: QueueClient, thread_agents: StartThreadAgent
 ) -> None:
@@ -57,6 +58,7 @@ def test_with_a_namespace_other_keys_are_not_touched(
     assert others == {"queue:tasks", "somebody"}
 
 
+@pytest.mark.long
 def test_it_works_on_the_embedded_server(redis_of: Callable[[str], RedisServer], tmp_path: Path) -> None:
     embedded = redis_of("embedded")
     queue_client, agent = QueueClient(embedded.client()), ThreadAgent(settings_of(tmp_path), embedded.client)

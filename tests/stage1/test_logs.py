@@ -63,6 +63,7 @@ def test_events_below_the_log_level_are_not_written(written: io.StringIO) -> Non
     assert written.getvalue() == ""
 
 
+@pytest.mark.long
 def test_an_agent_logs_each_event_in_a_line_and_nothing_of_its_tasks(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent
 ) -> None:
@@ -87,6 +88,7 @@ def test_an_agent_logs_each_event_in_a_line_and_nothing_of_its_tasks(
     assert lines[-1].endswith(" INFO dts.agent stopped agent=agent-1")
 
 
+@pytest.mark.long
 def test_normal_waiting_is_not_logged(own_redis: OwnRedis, agents: StartAgent) -> None:
     server = own_redis()
     real_client = QueueClient(server.client())

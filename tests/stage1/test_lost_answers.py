@@ -206,6 +206,7 @@ def test_a_redis_that_lost_its_last_second_causes_no_overlap(
     journal.check()
 
 
+@pytest.mark.long
 def test_if_results_can_not_be_stored_the_agent_stops_taking_tasks(
     redis_at: RedisServer, queue_client: QueueClient, thread_agents: StartThreadAgent, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -118,6 +118,7 @@ def test_each_attempt_has_its_own_log(queue_client: QueueClient) -> None:
     assert [queue_client.log(task_id, attempt) for attempt in (1, 2)] == ["attempt 1\n", "attempt 2\n"]
 
 
+@pytest.mark.long
 def test_the_outputs_of_many_simultaneous_tasks_are_complete(queue_client: QueueClient) -> None:
     limit = 3 * MIB
     ids = queue_client.push_many([f"head -c {limit} /dev/zero"] * 4, outputLimit=limit)

@@ -144,6 +144,7 @@ def test_a_task_without_remaining_processes_gets_no_signal(real_client: QueueCli
     assert set(proof_of(real_client, task_id)) == {"by"}
 
 
+@pytest.mark.long
 def test_each_task_ends_only_its_own_processes(
     real_client: QueueClient, server: RedisProcess, agents: StartAgent, tmp_path: Path
 ) -> None:
@@ -175,6 +176,7 @@ def test_without_control_groups_an_end_is_not_certain_while_there_is_an_unknown_
     assert [pid for pid in early + late if not gone(pid)] == []
 
 
+@pytest.mark.long
 def test_processes_of_a_killed_agent_and_fence_are_ended_by_the_next_boot(
     real_client: QueueClient, server: RedisProcess, agents: StartAgent, tmp_path: Path
 ) -> None:
@@ -259,6 +261,7 @@ def test_a_task_can_have_its_own_limits(real_client: QueueClient, server: RedisP
     assert real_client.ended(real_client.push(content, type="PYTHON")).status is Status.SUCCESS
 
 
+@pytest.mark.long
 def test_a_task_with_too_many_processes_gets_that_reason(
     real_client: QueueClient, server: RedisProcess, agents: StartAgent
 ) -> None:

@@ -32,6 +32,7 @@ def client_at(server: RedisProcess) -> QueueClient:
     return QueueClient(server.client())
 
 
+@pytest.mark.long
 def test_at_the_start_the_agent_waits_for_redis(own_redis: OwnRedis, bare_agents: StartAgent) -> None:
     server = own_redis()
     server.stop()
@@ -104,6 +105,7 @@ def test_in_an_outage_longer_than_the_lease_tasks_are_ended_in_time_and_run_agai
     queue_client.settled()
 
 
+@pytest.mark.long
 def test_after_a_restart_without_its_data_the_agent_continues_with_an_empty_store(
     own_redis: OwnRedis, bare_agents: StartAgent
 ) -> None:
@@ -176,6 +178,7 @@ def test_if_redis_is_frozen_longer_than_the_lease_tasks_are_ended_in_time_and_ru
     assert agent.log.count("lease lost") == 1
 
 
+@pytest.mark.long
 def test_a_redis_with_full_memory_is_waited_for(own_redis: OwnRedis, bare_agents: StartAgent, journal: Journal) -> None:
     server = own_redis()
     queue_client = client_at(server)
@@ -263,6 +266,7 @@ def test_a_redis_that_loads_its_data_is_waited_for(own_redis: OwnRedis, bare_age
     client_at(server).works()
 
 
+@pytest.mark.long
 def test_a_redis_that_became_a_replica_is_logged_and_waited_for(own_redis: OwnRedis, bare_agents: StartAgent) -> None:
     server = own_redis()
     queue_client = client_at(server)

@@ -103,6 +103,7 @@ def test_a_task_that_waits_for_a_retry_shows_until_when(shared: QueueClient) -> 
     assert shared.task(task_id).status is Status.CANCELLED
 
 
+@pytest.mark.long
 def test_a_failed_task_can_be_retried_manually(shared: QueueClient) -> None:
     task = shared.ran(content="[ $TASK_ATTEMPT = 3 ]", retries=1, retryDelay=0)
     assert (task.status, task.attempt) == (Status.FAILED, 2)

@@ -35,6 +35,7 @@ def test_free_slots_are_filled_with_one_claim(queue_client: QueueClient, thread_
     assert len({task.started_at for task in tasks}) == 1
 
 
+@pytest.mark.long
 def test_tasks_start_in_the_order_in_which_they_were_pushed(
     queue_client: QueueClient, thread_agents: StartThreadAgent, journal: Journal
 ) -> None:
@@ -57,6 +58,7 @@ def test_a_long_task_occupies_only_one_slot(
     queue_client.ended(long)
 
 
+@pytest.mark.long
 def test_a_slot_is_free_again_after_any_result(queue_client: QueueClient, thread_agents: StartThreadAgent) -> None:
     thread_agents(slots=1)
     for content in ("exit 1", "kill -9 $$", "no-such-command"):
@@ -68,6 +70,7 @@ def test_a_slot_is_free_again_after_any_result(queue_client: QueueClient, thread
 
 
 @pytest.mark.usefixtures("frequent_renewals")
+@pytest.mark.long
 def test_a_boot_without_a_lease_gets_no_tasks(queue_client: QueueClient, thread_agents: StartThreadAgent) -> None:
     agent = thread_agents()
     boot = agent.ready(queue_client)
@@ -80,6 +83,7 @@ def test_a_boot_without_a_lease_gets_no_tasks(queue_client: QueueClient, thread_
 
 
 @pytest.mark.usefixtures("frequent_renewals")
+@pytest.mark.long
 def test_a_boot_whose_lease_was_taken_by_another_gets_no_tasks_and_ends_its_own(
     queue_client: QueueClient, thread_agents: StartThreadAgent
 ) -> None:

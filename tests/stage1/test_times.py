@@ -30,6 +30,7 @@ def test_a_task_that_can_not_start_in_time_never_runs(shared: QueueClient) -> No
     assert task.result.reason is Reason.EXPIRED
 
 
+@pytest.mark.long
 def test_a_task_that_waits_for_an_agent_fails_in_time(shared: QueueClient) -> None:
     """Other tasks use all slots one after the other. The waiting ones still fail in time."""
     slots = int(until(lambda: shared.store.leases(["agent-1"])["agent-1"].get("slots")))
@@ -43,6 +44,7 @@ def test_a_task_that_waits_for_an_agent_fails_in_time(shared: QueueClient) -> No
         shared.ended(task_id)
 
 
+@pytest.mark.long
 def test_the_task_with_the_highest_priority_runs_next(shared: QueueClient) -> None:
     slots = int(until(lambda: shared.store.leases(["agent-1"])["agent-1"].get("slots")))
     long = [shared.running(shared.push("sleep 600")).task_id for _ in range(slots)]

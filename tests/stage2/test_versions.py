@@ -54,6 +54,7 @@ def test_the_version_of_each_release_is_recognised(harness: LeaderHarness) -> No
     ("field", "value"),
     [("cwd", "/srv"), ("scriptEncoding", "latin-1"), ("outputEncoding", "gbk"), ("limits", {"db": 1})],
 )
+@pytest.mark.long
 def test_a_task_waits_for_an_agent_that_understands_it_and_holds_up_no_other(
     harness: LeaderHarness, field: str, value: object
 ) -> None:
@@ -79,6 +80,7 @@ def test_an_agent_that_reports_to_a_manager_needs_no_fields_that_only_the_store_
     assert lacks == {"cwd", "scriptEncoding", "outputEncoding", "needs", WITHHELD, SHARED, *SINCE_0_5, *STAGE_5_FIELDS}
 
 
+@pytest.mark.long
 def test_an_unready_agent_gets_no_task_until_it_is_ready(harness: LeaderHarness) -> None:
     arrive(harness, "0.3.0")
     harness.assigner.step()

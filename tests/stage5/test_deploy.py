@@ -72,6 +72,7 @@ def test_files_mounted_by_compose_exist() -> None:
             assert there, (name, mount)
 
 
+@pytest.mark.long
 def test_the_steps_in_compose_create_its_files_outside_of_the_checkout(tmp_path: Path) -> None:
     steps = re.findall(r"^#   (.*)", (DEPLOY / "compose.yaml").read_text(), re.MULTILINE)
     script = "\n".join(step for step in steps if "docker" not in step)

@@ -47,6 +47,7 @@ def test_without_a_stage_it_says_what_to_start() -> None:
     assert "`dts up 5 -d` starts one" in told
 
 
+@pytest.mark.long
 def test_an_unavailable_api_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DTS_API_URL", "http://127.0.0.1:1")
     code, told = _monitor()

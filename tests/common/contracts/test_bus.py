@@ -201,6 +201,7 @@ def test_the_newest_heartbeat_of_each_agent_is_returned(backend: BusBackend) -> 
     beats.close()
 
 
+@pytest.mark.long
 def test_messages_that_a_silent_manager_did_not_settle_go_to_another(backend: BusBackend) -> None:
     updates = [StatusUpdate(f"agent-{n}", "b", n, [ReturnedAttempt(TASK)]) for n in range(1, 9)]
     backend.handle().status().put(updates)

@@ -54,6 +54,7 @@ def test_any_json_value_is_returned_unchanged(harness: QueueHarness) -> None:
     assert bodies(queue.take(1, 0)) == [body]
 
 
+@pytest.mark.long
 def test_take_waits_for_a_message_up_to_its_timeout(harness: QueueHarness) -> None:
     queue = connected(harness.handle())
     assert in_background(lambda: queue.take(1, 0)).result(SOON) == []

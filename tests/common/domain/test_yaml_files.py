@@ -235,6 +235,7 @@ def test_what_dts_writes_is_read_back(command: str, name: str) -> None:
 
 @settings(derandomize=True, max_examples=300, deadline=None)
 @given(st.sampled_from(["", "{", "content: ", "env: {A: "]), SIGNS)
+@pytest.mark.long
 def test_any_text_is_read_or_refused_with_a_line(start: str, rest: str) -> None:
     try:
         message = "line " if isinstance(parse_documents(start + rest, "f", InvalidSchedule), list) else ""

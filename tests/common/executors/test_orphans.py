@@ -32,6 +32,7 @@ pytestmark = in_each_enclosure
 
 
 @pytest.mark.timed
+@pytest.mark.long
 def test_background_processes_with_the_output_open_are_killed_after_a_short_time(start: Start, tmp_path: Path) -> None:
     attempt = start(
         f"(sleep 0.2; echo late; sleep 60; echo never) & echo $! > {tmp_path}/pid; echo first",
@@ -80,6 +81,7 @@ def test_a_process_that_left_the_group_with_the_output_open_is_found(start: Star
 HIDES = "env -i PATH=/usr/bin:/bin setsid sh -c 'echo $$ > {0}/pid; sleep 60' & until [ -s {0}/pid ]; do :; done"
 
 
+@pytest.mark.long
 def test_a_process_without_the_marks_of_its_task_does_not_block_the_slot(
     start: Start, tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:

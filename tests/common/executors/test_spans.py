@@ -67,6 +67,7 @@ def test_an_attempt_is_a_span_below_its_submission(collector: Collector, context
     assert attempt.log.strip() == f"00-{TRACE}-{span.span_id.hex()}-01"
 
 
+@pytest.mark.long
 def test_nothing_waits_for_a_collector_that_never_answers(
     context: ExecutorContext, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -83,6 +83,7 @@ def test_a_watcher_can_close_its_watch_and_a_leader_the_whole_registry(backend: 
     until(lambda: other.leader(OFFICE) is None)
 
 
+@pytest.mark.long
 def test_a_hanging_leader_loses_its_term_when_its_registry_is_closed(
     backend: RegistryServer, free: threading.Event, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -159,6 +159,7 @@ def test_unknown_nodes_in_an_election_are_ignored(in_zookeeper: RegistryServer) 
         assert registry.leader(OFFICE) == ("scheduler-1", leading.terms[0].epoch)
 
 
+@pytest.mark.long
 def test_a_key_of_another_type_is_waited_for(in_redis: RegistryServer, redis_of: object) -> None:
     redis = redis_of("real").client()  # type: ignore[operator]
     redis.set(f"office:{OFFICE}", "rubbish")

@@ -64,6 +64,7 @@ def test_large_values_are_transferred_and_encrypted(start: Start, ours: Certific
     assert b"legible" not in bytes(seen)
 
 
+@pytest.mark.long
 def test_a_provider_with_another_name_is_refused(start: Start, ours: CertificateFiles, tmp_path: Path) -> None:
     server = start(serving(ours))
     port = server.address.rpartition(":")[2]
@@ -86,6 +87,7 @@ def test_a_client_without_tls_is_refused(start: Start, ours: CertificateFiles) -
         assert opened.call("echo", {"after": "it"}, 30) == {"after": "it"}
 
 
+@pytest.mark.long
 def test_with_a_ca_a_manager_accepts_only_clients_with_a_certificate(start: Start, ours: CertificateFiles) -> None:
     both = Tls("rpc", ours.ca, ours.certificate, ours.key)
     server = start(both)

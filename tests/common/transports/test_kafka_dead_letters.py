@@ -65,6 +65,7 @@ def system(kafka: Cluster) -> Iterator[System]:
     system.bus.close()
 
 
+@pytest.mark.long
 def test_a_large_binary_message_is_stored_as_an_excerpt_and_blocks_nothing(system: System) -> None:
     system.push(b"\xff" * 600_000, b"after it")
     # They can be read in any order, because they are in different partitions.

@@ -107,6 +107,7 @@ def _answered_after_its_poll(queue: KafkaQueue[str]) -> Any:
     return member
 
 
+@pytest.mark.long
 def test_partitions_assigned_after_a_timeout_are_used_without_another_rebalance(link: KafkaConnections) -> None:
     queue = KafkaQueue(link, Topic("asked-once", 4, 60.0), "askers", FORM, shared=True)
     member = _answered_after_its_poll(queue)
@@ -143,6 +144,7 @@ def test_a_join_that_has_timed_out_is_repeated(link: KafkaConnections) -> None:
     queue.close()
 
 
+@pytest.mark.long
 def test_a_consumer_whose_partitions_come_after_a_timeout_still_receives_messages(link: KafkaConnections) -> None:
     queue = KafkaQueue(link, Topic("late-shares", 4, 60.0), "readers", FORM, shared=True)
     heard: list[str] = []

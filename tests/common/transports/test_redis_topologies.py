@@ -56,6 +56,7 @@ def test_the_scheme_ignores_case(own_redis: OwnRedis) -> None:
         assert client.ping()
 
 
+@pytest.mark.long
 def test_sentinels_must_announce_the_names_in_the_certificates(
     own_redis: OwnRedis, binary_of: BinaryOf, tmp_path: Path
 ) -> None:

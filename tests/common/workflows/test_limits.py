@@ -77,6 +77,7 @@ def test_limits_that_can_not_be_kept_are_refused(limits: dict[str, object]) -> N
         Submission.of(content="true", limits=limits)
 
 
+@pytest.mark.long
 def test_no_blow_exceeds_a_limit_or_leaks_a_place(redis: Redis) -> None:
     for number in SEEDS:
         redis.flushdb()

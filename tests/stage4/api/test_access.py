@@ -72,6 +72,7 @@ def test_all_requests_except_probes_and_pages_need_a_token(guarded: tuple[ApiCli
     assert "2026-01-01" in old.json["detail"]
 
 
+@pytest.mark.long
 def test_a_removed_token_is_refused(guarded: tuple[ApiClient, dict[str, str]], tmp_path: Path) -> None:
     api, secrets = guarded
     assert asked(api, secrets["admin"], "GET", TASKS).status == 200
@@ -167,6 +168,7 @@ def test_no_content_of_tasks_and_no_token_is_logged(
     assert lines[0].getMessage().startswith(f"POST {TASKS} 201 ")
 
 
+@pytest.mark.long
 def test_an_unreadable_token_file_is_a_server_error(
     make_api: MakeApi, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -124,6 +124,7 @@ def test_failed_handshakes_log_no_error(
     assert not [one for one in caplog.records if one.module != "certificate"]
 
 
+@pytest.mark.long
 def test_clients_that_stall_in_the_handshake_hold_up_nobody(
     api: ApiClient, files: CertificateFiles, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -142,6 +143,7 @@ def test_a_handshake_that_takes_too_long_is_cut(api: ApiClient, monkeypatch: pyt
     assert raw(api, HALF_A_HELLO).recv(100) == b""
 
 
+@pytest.mark.long
 def test_a_new_certificate_is_used_once_its_key_has_arrived_too(
     api: ApiClient, files: CertificateFiles, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:

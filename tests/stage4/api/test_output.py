@@ -179,6 +179,7 @@ def test_a_client_follows_the_output_at_another_api_if_its_own_loses_the_store(
         assert list(output) == ["two\n"]
 
 
+@pytest.mark.long
 def test_a_stream_survives_an_outage(make_api: MakeApi, backend: ApiBackend) -> None:
     service = FlakyLogService(backend.store, backend.service._ids)
     api = make_api(service)

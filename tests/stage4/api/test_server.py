@@ -127,6 +127,7 @@ def test_a_client_that_disconnects_affects_no_others(api: ApiClient, caplog: pyt
 @pytest.mark.parametrize(
     "part", [b"GET /heal", SUBMIT + b"X-Slow: ", SUBMIT + b"Content-Length: 9999\r\n\r\n{", b""], ids=repr
 )
+@pytest.mark.long
 def test_slow_clients_block_no_others_and_are_disconnected(
     make_api: MakeApi, monkeypatch: pytest.MonkeyPatch, part: bytes
 ) -> None:
@@ -157,6 +158,7 @@ def test_slow_clients_block_no_others_and_are_disconnected(
 
 
 @pytest.mark.timed
+@pytest.mark.long
 def test_a_client_that_does_not_read_is_disconnected(
     make_api: MakeApi, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -238,6 +240,7 @@ def test_a_stopping_api_still_serves_and_reports_that_it_is_not_ready(api: ApiCl
     assert served(api)
 
 
+@pytest.mark.long
 def test_an_idle_connection_is_kept_open_as_long_as_configured(make_api: MakeApi) -> None:
     assert Settings.load({}).api_keepalive > 60, "load balancers keep theirs for a minute"
     api = make_api(api_keepalive=1)
@@ -263,6 +266,7 @@ def test_a_port_in_use_is_reported(api: ApiClient) -> None:
         ApiServer(api.app, taken)
 
 
+@pytest.mark.long
 def test_a_worker_that_dies_is_replaced(
     api: ApiClient, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -35,6 +35,7 @@ def key_in(text: str) -> str:
     return text.partition('name="form_key" value="')[2].partition('"')[0]
 
 
+@pytest.mark.long
 def test_an_open_page_gets_its_content_again_after_a_change(browser: Browser, backend: ConsoleBackend) -> None:
     backend.submit("first")
     with lines(browser, "/tasks") as received:
@@ -69,6 +70,7 @@ def test_people_share_a_page_but_no_form_key(guarded: ConsoleApp, tokens: Tokens
     assert not key_in(first_content(viewer, "/tasks/t")), "viewers see no buttons"
 
 
+@pytest.mark.long
 def test_an_open_page_gets_nothing_after_its_token_was_removed(
     guarded: ConsoleApp, tokens: Tokens, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -82,6 +84,7 @@ def test_an_open_page_gets_nothing_after_its_token_was_removed(
         assert "secret" not in "".join(received)
 
 
+@pytest.mark.long
 def test_one_look_serves_all_open_pages(
     make_api: MakeApi, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -105,6 +108,7 @@ def test_one_look_serves_all_open_pages(
     until(lambda: not follower._waiting)
 
 
+@pytest.mark.long
 def test_pages_are_updated_by_task_managers_without_an_audit_log(
     browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:

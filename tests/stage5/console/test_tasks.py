@@ -249,6 +249,7 @@ def test_a_call_shows_its_arguments_and_what_it_returned(browser: Browser, backe
     assert '{"currency": "EUR"}' in html.unescape(browser.get("/tasks/new?from=call").text)
 
 
+@pytest.mark.long
 def test_all_tasks_that_match_can_be_retried(browser: Browser, backend: ConsoleBackend) -> None:
     for number in range(60):
         backend.submit(f"t{number}", name="night" if number else "day")

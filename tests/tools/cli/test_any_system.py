@@ -35,6 +35,7 @@ def test_the_help_loads_all_commands() -> None:
     assert "can't be loaded" not in dts("--help")
 
 
+@pytest.mark.long
 def test_the_python_client_uses_the_login(server: Server) -> None:
     code = "from dts_client import Client; c = Client(); print(c.submit('true').task_id, *c.follow('killed'), end='')"
     task_id, output = dts("-c", code).split(" ", 1)

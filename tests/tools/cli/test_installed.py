@@ -143,6 +143,7 @@ def test_a_terminal_shows_headings_and_colours_and_is_restored(installed: Instal
         assert "\x07" not in shown
 
 
+@pytest.mark.long
 def test_waiting_on_a_terminal_shows_the_result(installed: Installed, agent: FakeAgent) -> None:
     ended(agent, "done\n")
     shown = installed.on_a_terminal("submit", "x", "--name", "[red]name[/]", "--task-id", "t1", "--wait", NO_COLOR="1")

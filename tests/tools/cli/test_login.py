@@ -104,6 +104,7 @@ def test_commands_and_clients_use_the_login_until_the_logout(serve: Serve, saved
     assert dts("logout").stdout == "No login is saved.\n"
 
 
+@pytest.mark.long
 def test_ca_and_token_may_come_from_files_and_only_certificates_are_kept(
     serve: Serve, saved: Path, tmp_path: Path
 ) -> None:
@@ -276,6 +277,7 @@ def test_the_environment_and_a_running_stage_take_precedence(
     assert (dts("list").exit_code, server.tokens[-1], local.tokens) == (4, "Bearer from-the-environment", [])
 
 
+@pytest.mark.long
 def test_errors_say_that_the_address_is_from_the_login(serve: Serve) -> None:
     log_in(server := serve(""))
     assert "needs the store itself" in dts("redis", "ping").stderr

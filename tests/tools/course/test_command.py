@@ -40,6 +40,7 @@ def dts(tmp_path: Path, binary_of: Callable[[str], Path], monkeypatch: pytest.Mo
         yield here
 
 
+@pytest.mark.long
 def test_an_empty_folder_is_told_how_to_begin(dts: Dts) -> None:
     ended = dts("learn")
     assert ended.returncode == 2
@@ -95,6 +96,7 @@ def test_a_step_can_be_solved_before_the_earlier_ones(dts: Dts) -> None:
 
 
 @pytest.mark.parametrize("text", ["agent = python", "agent = 7", "agnt = 'x'", "agent = ' '"])
+@pytest.mark.long
 def test_a_learn_toml_that_makes_no_sense_is_named(dts: Dts, text: str) -> None:
     Path("learn.toml").write_text(text)
     ended = dts("learn")
@@ -111,6 +113,7 @@ def test_a_program_that_can_t_start_is_shown_with_what_it_printed(dts: Dts) -> N
 
 
 @pytest.mark.parametrize("words", [("9.9",), ("start", "cobol"), ("1.1", "x")])
+@pytest.mark.long
 def test_what_there_is_not_is_refused(dts: Dts, words: tuple[str, ...]) -> None:
     assert dts("learn", *words).returncode == 2
 
@@ -185,6 +188,7 @@ def test_a_person_finds_out_what_is_broken(dts: Dts) -> None:
     assert not dts.left_behind()
 
 
+@pytest.mark.long
 def test_the_damage_of_a_step_is_shown_before_its_task(dts: Dts) -> None:
     ended = dts("learn", "1.1", "--show")
     assert ended.returncode == 0, ended.stdout + ended.stderr

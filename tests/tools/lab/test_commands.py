@@ -107,6 +107,7 @@ def test_a_shell_can_evaluate_the_addresses(running: Dts) -> None:
         assert redis.hget("agent:agent-1", "pid") == str(shown(running)["agent-1"]["pid"])
 
 
+@pytest.mark.long
 def test_a_task_runs_on_the_local_stage_without_an_address(running: Dts) -> None:
     done = running("submit", "--wait", "echo hello")
     assert (done.returncode, done.stdout) == (ExitCode.OK, "hello\n")

@@ -85,6 +85,7 @@ def fork_servers() -> list[psutil.Process]:
     return [child for child in children if "dts_tools.lab.cluster.fork_server" in command_line_of(child.pid)]
 
 
+@pytest.mark.long
 def test_a_forked_role_has_its_own_command_line_arguments_environment_session_and_log(pair: Cluster) -> None:
     for member in pair.members():
         until(lambda member=member: command_line(member) == [shlex.join(member.argv)])  # type: ignore[misc]
@@ -127,6 +128,7 @@ def test_if_members_will_be_killed_the_nursery_stays_and_forks_them_again(damage
     assert command_line(second) == [shlex.join(second.argv)]
 
 
+@pytest.mark.long
 def test_the_processor_time_of_an_ended_member_still_counts_for_its_owner(home: Path, package: Path) -> None:
     (package / "__main__.py").write_text(WORKS)
     with Cluster.owned(home, roles_of(package, "one", "two")) as cluster:
@@ -156,6 +158,7 @@ def test_the_nursery_survives_the_cluster_and_does_not_count_as_a_leftover(damag
     assert fork_servers() == before
 
 
+@pytest.mark.long
 def test_clusters_share_the_nursery_and_see_only_their_own_settings(
     damaged: Cluster, package: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -170,6 +173,7 @@ def test_clusters_share_the_nursery_and_see_only_their_own_settings(
     assert [member.state for member in damaged.members()] == ["running", "running"]
 
 
+@pytest.mark.long
 def test_its_visible_environment_has_no_secrets(pair: Cluster) -> None:
     for member in pair.members():
         shown = Path(f"/proc/{member.pid}/environ").read_text()

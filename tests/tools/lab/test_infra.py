@@ -193,6 +193,7 @@ def test_an_unknown_server_is_refused(dts: Dts) -> None:
         assert f"{word} is not one of {', '.join(ROLES)}, postgres, s3" in done.stderr
 
 
+@pytest.mark.long
 def test_missing_jars_are_reported_with_the_command_to_install_them(dts: Dts, home: Path, tmp_path: Path) -> None:
     done = dts("up", "-d", "--only", "redis,zookeeper", DTS_JARS=str(tmp_path / "none"))
     assert done.returncode == ExitCode.UNREACHABLE

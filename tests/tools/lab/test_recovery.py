@@ -120,6 +120,7 @@ def test_a_state_that_a_power_failure_damaged_costs_no_data(home: Path, embedded
         assert cluster.cleared.members == []
 
 
+@pytest.mark.long
 def test_a_failed_start_keeps_the_data_that_was_there(home: Path, first: Cluster, embedded: str) -> None:
     first.down(keep_data=True)
     failing = stage_of(REDIS, shell("agent-1", "exit 3", role="agent"))
@@ -131,6 +132,7 @@ def test_a_failed_start_keeps_the_data_that_was_there(home: Path, first: Cluster
         assert cluster.cleared.members == []
 
 
+@pytest.mark.long
 def test_data_that_redis_can_not_read_is_explained_and_kept(home: Path, first: Cluster, embedded: str) -> None:
     first.down(keep_data=True)
     (snapshot,) = Home(home).data.glob("redis/appendonlydir/*.base.rdb")
@@ -204,6 +206,7 @@ def on_terminal(home: Path, *args: str) -> Screen:
     return Screen(args, {**os.environ, "DTS_HOME": str(home)}, size=(40, 400))
 
 
+@pytest.mark.long
 def test_on_a_terminal_down_asks_before_it_deletes_schedules(home: Path, first: Cluster) -> None:
     with on_terminal(home, "down") as screen:
         screen.shows("with 0 tasks and 1 schedule.\nDelete it? [y/N]")
@@ -230,6 +233,7 @@ def test_on_a_terminal_down_asks_after_a_crash(home: Path, embedded: str) -> Non
         assert cluster.cleared.members == []
 
 
+@pytest.mark.long
 def test_on_a_terminal_down_does_not_ask_without_schedules(home: Path, embedded: str) -> None:
     Cluster.up(home, SERVERS_ONLY, embedded)
     with on_terminal(home, "down") as screen:
@@ -237,6 +241,7 @@ def test_on_a_terminal_down_does_not_ask_without_schedules(home: Path, embedded:
     assert nothing_left_of(home)
 
 
+@pytest.mark.long
 def test_kept_data_is_deleted_only_on_request(home: Path, first: Cluster) -> None:
     first.down(keep_data=True)
     assert "`dts down --delete-data` deletes it" in run_dts(home, "down").stderr
@@ -245,6 +250,7 @@ def test_kept_data_is_deleted_only_on_request(home: Path, first: Cluster) -> Non
     assert nothing_left_of(home)
 
 
+@pytest.mark.long
 def test_infra_continues_with_its_data_after_a_crash(home: Path, binary_of: BinaryOf) -> None:
     binary_of("real")
     addresses = dts(home, "infra", "up", "-d", "--only", "redis")

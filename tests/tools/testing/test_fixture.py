@@ -79,6 +79,7 @@ def test_waiting_for_a_task_that_has_failed_ends_with_its_output(dts_stage: Stag
         stage.wait(stage.submit("echo no such customer; exit 3"), within=600)
 
 
+@pytest.mark.long
 def test_each_member_has_its_own_log_and_two_stages_share_nothing(dts_stage: StageFactory) -> None:
     one, other = dts_stage(2, agents=2, settings=LONG_LEASES), dts_stage(1, settings=LONG_LEASES)
     task = one.submit("true")
@@ -116,6 +117,7 @@ def test_a_stage_with_frozen_and_dead_members_leaves_no_thread() -> None:
     assert threading.Thread.start is start
 
 
+@pytest.mark.long
 def test_a_stage_with_servers_leaves_no_port_open() -> None:
     def listening() -> set[int]:
         return {port.laddr.port for port in psutil.Process().net_connections() if port.status == psutil.CONN_LISTEN}

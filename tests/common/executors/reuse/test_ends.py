@@ -128,6 +128,7 @@ def test_a_call_that_catches_sigterm_can_clean_up_and_stays_cancelled(caller: Ca
     ],
     ids=["child", "orphan", "daemon"],
 )
+@pytest.mark.long
 def test_a_process_that_a_call_leaves_behind_ends_before_the_call(caller: Caller, code: str) -> None:
     worker = caller.worker()
     result, _ = caller.call(code)
@@ -135,6 +136,7 @@ def test_a_process_that_a_call_leaves_behind_ends_before_the_call(caller: Caller
     assert (gone(result.returned), gone(worker)) == (True, True)
 
 
+@pytest.mark.long
 def test_the_end_of_a_call_is_proved_while_its_worker_lives_on(caller: Caller) -> None:
     result, _ = caller.call(PID)
     assert proved(caller)
@@ -143,6 +145,7 @@ def test_the_end_of_a_call_is_proved_while_its_worker_lives_on(caller: Caller) -
     assert caller.worker() == result.returned
 
 
+@pytest.mark.long
 def test_a_thread_that_never_ends_runs_into_the_time_limit(caller: Caller) -> None:
     worker = caller.worker()
     result, _ = caller.call("threading.Thread(target=time.sleep, args=[600]).start()", timeout=0.2)

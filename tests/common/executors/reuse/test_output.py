@@ -120,6 +120,7 @@ def test_a_module_that_a_function_imports_late_does_not_keep_the_id_of_a_task(ca
     assert [caller.outcome(one)[0].returned for one in ids] == ids
 
 
+@pytest.mark.long
 def test_a_call_without_reuse_still_has_a_process_of_its_own(caller: Caller) -> None:
     tasks = caller.succeeded(*(caller.push(**call_of(PID, reuse=reuse)) for reuse in (True, False, False, True)))
     first, one, other, last = (task.result.returned for task in tasks if task.result)

@@ -58,6 +58,7 @@ def readable(value: str, text: str, chance: random.Random) -> str:
     return re.sub(f"[^{TRACERS}]", "", log)
 
 
+@pytest.mark.long
 def test_no_quoting_leaves_a_letter_of_a_random_value() -> None:
     for seed in SEEDS:
         chance = random.Random(seed)
@@ -75,6 +76,7 @@ def test_no_quoting_leaves_a_letter_of_a_random_value() -> None:
             assert not readable(value, text, chance), (seed, text)
 
 
+@pytest.mark.long
 def test_a_random_value_is_masked_when_it_is_quoted_and_then_wrapped_or_shortened() -> None:
     for seed in SEEDS:
         chance = random.Random(seed)
@@ -104,6 +106,7 @@ def test_the_ends_of_a_shortened_token_are_masked() -> None:
     assert masked([TOKEN], f"{TOKEN[:12]}...{TOKEN[-13:]}".encode()) == b"***...***"
 
 
+@pytest.mark.long
 def test_a_value_is_still_found_after_the_log_had_its_first_words_many_times() -> None:
     value, log = f"reports-production/{PASSWORD}", [b"at reports-production\n" * 600] * 6
     last = f"{quote(value, '!$')} {value[9:25]}\n".encode()

@@ -34,6 +34,7 @@ def audited(backend: ConsoleBackend) -> list[tuple[str, list[str]]]:
     return [(entry["verb"], entry["ids"]) for entry in reversed(backend.service.audit_page(AuditQuery())[0])]
 
 
+@pytest.mark.long
 def test_a_new_token_works_at_once_on_every_api_until_it_is_revoked(
     api: ConsoleApp, make_api: MakeApi, admin: str, backend: ConsoleBackend
 ) -> None:
@@ -142,6 +143,7 @@ def test_the_api_stays_closed_without_any_token(api: ConsoleApp, admin: str) -> 
     assert listen_address(Settings.load({}, api_listen="0.0.0.0:1", api_require_token=True)) == ("0.0.0.0", 1)
 
 
+@pytest.mark.long
 def test_without_task_managers_a_stored_token_gets_503(api: ConsoleApp, admin: str, managers: Managers) -> None:
     # This route needs no task-manager, so only the check of the token can fail.
     assert ask(api, admin, "DELETE", f"{PATH}/-").status_code == 404

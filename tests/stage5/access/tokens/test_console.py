@@ -19,6 +19,7 @@ def logged_in(api: ConsoleApp, secret: str) -> Browser:
     return browser
 
 
+@pytest.mark.long
 def test_a_new_token_is_shown_once_and_can_be_revoked(api: ConsoleApp, admin: str) -> None:
     browser = logged_in(api, admin)
     created = browser.post("/tokens", name=" ci ", role="viewer", days="30")
@@ -83,6 +84,7 @@ def test_sessions_of_a_stored_token_and_a_file_token_with_one_name_keep_their_ow
     ("why", "message"),
     [("no task-manager is registered", "do not answer"), ("Redis refuses it now: MISCONF", "is full")],
 )
+@pytest.mark.long
 def test_a_session_outlasts_an_outage_and_sees_only_its_banner_meanwhile(
     api: ConsoleApp, admin: str, managers: Managers, backend: ConsoleBackend, why: str, message: str
 ) -> None:
@@ -146,6 +148,7 @@ def copy_of(browser: Browser, api: ConsoleApp) -> Browser:
 
 
 @pytest.mark.parametrize("stored", [True, False])
+@pytest.mark.long
 def test_logging_out_makes_copies_of_the_cookie_useless(
     make_api: MakeApi, admin: str, tokens: Tokens, stored: bool
 ) -> None:
@@ -168,6 +171,7 @@ def test_a_logout_that_the_store_has_missed_says_so(make_api: MakeApi, managers:
     assert "could not end the session" in browser.followed(browser.post("/logout", key)).text
 
 
+@pytest.mark.long
 def test_a_session_that_can_not_be_checked_changes_nothing(
     make_api: MakeApi, managers: Managers, tokens: Tokens
 ) -> None:

@@ -20,6 +20,7 @@ VERSION = "import greeting; print(greeting.VERSION)"
 PREFIX = "import sys; print(sys.prefix)"
 
 
+@pytest.mark.long
 def test_scripts_with_the_same_dependencies_share_one_environment(agent: UvAgent) -> None:
     first = agent.output(script("greeting<2", "tally", code=VERSION))
     assert "+ greeting==1.0" in first
@@ -30,12 +31,14 @@ def test_scripts_with_the_same_dependencies_share_one_environment(agent: UvAgent
     assert len(agent.environments()) == 2
 
 
+@pytest.mark.long
 def test_a_script_has_its_arguments_variables_and_the_programs_of_its_packages(agent: UvAgent) -> None:
     code = "import os, sys; print(sys.argv[1:], os.environ['A']); os.system('tally')"
     content = "#!/usr/bin/env -S uv run --script\n" + script("tally", code=code)
     assert agent.output(content, args=["a b"], env={"A": "1"}, cwd="/usr").endswith("['a b'] 1\ntally 1.0")
 
 
+@pytest.mark.long
 def test_a_missing_package_fails_the_task_with_the_messages_of_uv(agent: UvAgent) -> None:
     result, output = agent.run(script("absent", code="print('started')"))
     assert (result.reason, result.charged) == (Reason.SPAWN_ERROR, True)
@@ -51,6 +54,7 @@ def test_a_python_that_the_machine_lacks_is_named(agent: UvAgent) -> None:
     assert "3.99" in output
 
 
+@pytest.mark.long
 def test_in_a_workflow_only_a_failed_build_adds_to_the_output(agent: UvAgent) -> None:
     def output_of(content: str) -> str:
         task = task_of(content, type="PYTHON", dependencies="inline")
@@ -68,6 +72,7 @@ def test_a_user_that_is_not_listed_gets_no_build(agent: UvAgent) -> None:
     assert not agent.root.exists()
 
 
+@pytest.mark.long
 def test_a_failed_import_points_to_the_field(tmp_path: Path) -> None:
     with Agent(tmp_path, python="/usr/bin/python3") as plain:
         errors = [
@@ -167,6 +172,7 @@ def test_unused_environments_and_the_cache_are_removed_but_none_in_use(agent: Uv
     assert "+ tally==1.0" in agent.output(script("tally"))
 
 
+@pytest.mark.long
 def test_an_environment_whose_python_is_gone_is_built_again(agent: UvAgent) -> None:
     agent.output(script("greeting"))
     (broken,) = agent.environments()

@@ -44,6 +44,7 @@ def pair() -> Iterator[Pair]:
         yield first, second
 
 
+@pytest.mark.long
 def test_learned_addresses_outlast_a_restart_until_they_are_forgotten(directory: AgentDirectory) -> None:
     KnownServers(directory, MEMBER, {}).learn(["https://a", "https://b", "http://127.0.0.1:1", "http://c", "?"])
     servers = KnownServers(directory, MEMBER, {})

@@ -25,6 +25,7 @@ def processes_of(attempt: Attempt) -> list[psutil.Process]:
     return list({process for parent in marked for process in (parent, *parent.children(recursive=True))})
 
 
+@pytest.mark.long
 def test_a_task_sees_neither_processes_nor_files_of_a_trusted_one_with_its_user(agent: SandboxAgent) -> None:
     other = agent.start("echo hunter2 >note; sleep 600 & echo ready; wait", trusted=True, env={"KEY": "hunter2"})
     other.printed("ready")
@@ -38,6 +39,7 @@ def test_a_task_sees_neither_processes_nor_files_of_a_trusted_one_with_its_user(
 
 
 @pytest.mark.parametrize("user", ["nobody", "daemon", "root"])
+@pytest.mark.long
 def test_a_task_writes_only_to_places_of_its_own(tmp_path: Path, user: str) -> None:
     script = """id -un; test "$HOME" = "$PWD" || echo has a home
         for place in / /usr /etc /run /proc/sys/kernel/core_pattern; do test -w $place && echo $place; done
@@ -50,11 +52,13 @@ def test_a_task_writes_only_to_places_of_its_own(tmp_path: Path, user: str) -> N
             assert agent.output(script, user=user).split() == [user, "CapEff:", "0" * 16]
 
 
+@pytest.mark.long
 def test_names_are_resolved_as_outside(agent: SandboxAgent) -> None:
     command = "cat /etc/resolv.conf; getent hosts localhost; readlink /proc/self/ns/net"
     assert agent.output(command) == agent.output(command, trusted=True)
 
 
+@pytest.mark.long
 def test_variables_reach_only_the_inside_and_open_no_directory(agent: SandboxAgent, public: Path) -> None:
     env = {"KEY": "hunter2 'ä'\n--bind", **dict.fromkeys(("TMPDIR", "HOME", "TASK_ARTIFACTS"), str(public))}
     attempt = agent.start('test -e "$HOME" || echo "$KEY"; echo ready; exec sleep 600', env=env)
@@ -67,12 +71,14 @@ def test_variables_reach_only_the_inside_and_open_no_directory(agent: SandboxAge
     assert attempt.log == f"{env['KEY']}\nready\n"
 
 
+@pytest.mark.long
 def test_the_agents_token_is_not_passed_through(tmp_path: Path) -> None:
     environ = {"DTS_API_TOKEN": "token", "REGION": "eu"}
     with SandboxAgent(tmp_path, environ=environ, env_passthrough=tuple(environ)) as agent:
         assert agent.output("echo $DTS_API_TOKEN $REGION") == "eu"
 
 
+@pytest.mark.long
 def test_cwd_must_be_shown_and_files_of_dts_in_it_stay_hidden(public: Path) -> None:
     (public / "link").symlink_to("app")
     for name in ("app/open", "app/keys", "app/data/token", "app/more/file"):
@@ -94,6 +100,7 @@ def test_a_path_to_hide_must_be_absolute(monkeypatch: pytest.MonkeyPatch, path: 
         Settings.load()
 
 
+@pytest.mark.long
 def test_a_failure_names_the_sandbox(agent: SandboxAgent) -> None:
     assert agent.run("exit 1")[0].error == "exit code 1; ran as the user nobody; ran in a sandbox"
     result, output = agent.run(["no-such-program"])
@@ -101,6 +108,7 @@ def test_a_failure_names_the_sandbox(agent: SandboxAgent) -> None:
     assert "no-such-program: not found" in output
 
 
+@pytest.mark.long
 def test_a_sandbox_that_cant_start_is_no_exit_code_of_the_task(agent: SandboxAgent, public: Path) -> None:
     (public / "link").symlink_to("/usr")
     result, output = agent.run("echo ran", cwd=f"{public}/link")
@@ -108,6 +116,7 @@ def test_a_sandbox_that_cant_start_is_no_exit_code_of_the_task(agent: SandboxAge
 
 
 @in_each_enclosure
+@pytest.mark.long
 def test_a_cancelled_task_has_its_grace(agent: SandboxAgent) -> None:
     attempt = agent.start("trap 'sleep 0.3; echo cleaned; exit 7' TERM; echo ready; while :; do sleep 0.1; done")
     attempt.printed("ready")
@@ -117,6 +126,7 @@ def test_a_cancelled_task_has_its_grace(agent: SandboxAgent) -> None:
 
 
 @in_each_enclosure
+@pytest.mark.long
 def test_a_fenced_task_leaves_no_process(agent: SandboxAgent) -> None:
     attempt = agent.start("trap '' TERM; env -i setsid sh -c 'echo ready; exec sleep 600' & wait")
     attempt.printed("ready")
@@ -127,6 +137,7 @@ def test_a_fenced_task_leaves_no_process(agent: SandboxAgent) -> None:
 
 
 @in_each_enclosure
+@pytest.mark.long
 def test_a_daemon_ends_with_its_task(agent: SandboxAgent) -> None:
     attempt = agent.start("setsid sleep 600 &")
     result = attempt.result()
@@ -135,6 +146,7 @@ def test_a_daemon_ends_with_its_task(agent: SandboxAgent) -> None:
     assert processes_of(attempt) == []
 
 
+@pytest.mark.long
 def test_late_output_of_background_processes_is_kept(agent: SandboxAgent) -> None:
     task = task_of("(sleep 0.1; echo late) &", sandbox=True)
     context = agent.users.context_of(task)
@@ -143,6 +155,7 @@ def test_late_output_of_background_processes_is_kept(agent: SandboxAgent) -> Non
     assert (attempt.result().reason, attempt.log) == (None, "late\n")
 
 
+@pytest.mark.long
 def test_the_time_limit_holds(tmp_path: Path) -> None:
     with SandboxAgent(tmp_path, grace=0.1) as agent:
         attempt = agent.start("trap '' TERM; sleep 600", timeout=0.1)

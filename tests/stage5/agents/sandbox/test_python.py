@@ -20,6 +20,7 @@ def test_a_python_in_a_home_works_without_the_rest_of_the_home(tmp_path: Path, p
         assert agent.output(code, type="PYTHON") == f"2 {public} False"
 
 
+@pytest.mark.long
 def test_a_function_gets_a_new_python_and_only_the_modules_of_the_agents_directory(
     tmp_path: Path, public: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

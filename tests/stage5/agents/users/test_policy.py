@@ -107,6 +107,7 @@ def test_an_executor_that_cant_switch_runs_only_tasks_of_root(tmp_path: Path) ->
         assert agent.output("id -un", type="NEW") == "nobody"
 
 
+@pytest.mark.long
 def test_directories_are_in_the_home_only_if_users_can_enter_it(tmp_path: Path, public: Path) -> None:
     with Agent(public) as near, Agent(tmp_path) as far:
         assert near.users.work_dir == public / "work"

@@ -34,6 +34,7 @@ def hidden_python(tmp_path: Path) -> str:
     return str(tmp_path / "python")
 
 
+@pytest.mark.long
 def test_new_and_warm_scripts_run_as_their_user(agent: Agent) -> None:
     script = "import os, sys; print(os.getresuid(), '_socket' in sys.modules, file=open('/dev/stderr', 'w'))"
     for user in ("daemon", "www-data"):
@@ -42,6 +43,7 @@ def test_new_and_warm_scripts_run_as_their_user(agent: Agent) -> None:
         until(lambda user=user, ids=ids: agent.output(script, type="PYTHON", user=user) == f"{ids} True")  # type: ignore[misc]
 
 
+@pytest.mark.long
 def test_each_user_imports_the_preloaded_modules_itself(
     tmp_path: Path, public: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -65,6 +67,7 @@ def test_each_user_imports_the_preloaded_modules_itself(
     assert not (public / "__pycache__").exists()
 
 
+@pytest.mark.long
 def test_functions_work_if_dts_and_the_agents_directory_are_private(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -80,6 +83,7 @@ def test_functions_work_if_dts_and_the_agents_directory_are_private(
     assert f"the user nobody can't enter the agent's working directory {tmp_path}" in error
 
 
+@pytest.mark.long
 def test_scripts_use_the_systems_python_if_the_agents_is_private(
     tmp_path: Path, hidden_python: str, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -104,6 +104,7 @@ def test_a_command_with_files_waits_for_an_agent_that_writes_them(redis: Redis) 
     assert (rig.task("a").spec.env, rig.task("a").spec.kwargs) == ({"PARAM_X": "true"}, {})
 
 
+@pytest.mark.long
 def test_the_archive_keeps_a_large_value_and_the_console_shortens_it(system: System) -> None:
     assert system.archive
     assert Sender(system.redis).report() == LARGE

@@ -78,6 +78,7 @@ def test_changes_keep_references_and_a_pause_and_are_made_once(client: Client, t
     }
 
 
+@pytest.mark.long
 def test_a_job_and_its_schedule_change_their_parameters_together(site: Site) -> None:
     for name in ("old", "new"):
         text = job("p", more=f"params: {{{name}: {{type: integer}}}}\n")
@@ -85,6 +86,7 @@ def test_a_job_and_its_schedule_change_their_parameters_together(site: Site) -> 
         assert done(answer.json())[1].endswith("schedule p-daily")
 
 
+@pytest.mark.long
 def test_a_schedule_becomes_the_schedule_of_a_job_with_its_name(site: Site) -> None:
     post(site, "q", "scheduleId: q\nevery: 1d\ntask: {content: a}")
     text = job("q", more="schedule: {every: 1d}\n")
@@ -93,6 +95,7 @@ def test_a_schedule_becomes_the_schedule_of_a_job_with_its_name(site: Site) -> N
     assert post(site, "q", f"{text}---\nscheduleId: q\nevery: 1d\njob: q", dryRun=True).status == 422
 
 
+@pytest.mark.long
 def test_all_checks_of_the_server_come_before_the_first_change(site: Site, client: Client, tmp_path: Path) -> None:
     client.put_job("b-hand", task={"content": "true"})
     (tmp_path / "a.yaml").write_text(job("b-good") + job("b-hand"))
@@ -115,6 +118,7 @@ def test_all_checks_of_the_server_come_before_the_first_change(site: Site, clien
         assert "only an admin" in errors(operator, tmp_path / "b.yaml")[0]
 
 
+@pytest.mark.long
 def test_a_change_that_would_break_a_schedule_is_reported_with_the_way_out(site: Site, client: Client) -> None:
     schedule = "---\nscheduleId: r-daily\nevery: 1d\njob: r\n"
     post(site, "r", job("r") + schedule)
@@ -134,12 +138,14 @@ def test_a_broken_reference_from_a_task_manager_of_0_5_0_names_its_objects() -> 
     assert REFERENCE.read(message) == BrokenReference(message, "schedule", "daily", ["r"])
 
 
+@pytest.mark.long
 def test_a_file_that_is_unreadable_causes_no_errors_in_others(client: Client, tmp_path: Path) -> None:
     (tmp_path / "a.yaml").write_text("scheduleId: u-daily\nevery: 1d\njob: u\n")
     (tmp_path / "b.yaml").write_text("jobId: u\ntask: [\n")
     assert [error[:7] for error in errors(client, tmp_path, prune=True)] == ["b.yaml:"]
 
 
+@pytest.mark.long
 def test_prune_stays_inside_its_source_and_refuses_an_empty_folder(client: Client, tmp_path: Path) -> None:
     for name in ("one/c-a", "one/c-b", "two/c-c"):
         (tmp_path / name).parent.mkdir(exist_ok=True)
@@ -156,6 +162,7 @@ def test_prune_stays_inside_its_source_and_refuses_an_empty_folder(client: Clien
     assert [(one["source"], one["revision"]) for one in client.jobs("c-a")] == [("c", 1)]
 
 
+@pytest.mark.long
 def test_a_plan_is_refused_once_another_apply_has_changed_its_objects(site: Site, client: Client) -> None:
     plan = post(site, "d", job("d-a"), prune=True, dryRun=True).json()["planId"]
     post(site, "d", job("d-b"), prune=True)
@@ -164,6 +171,7 @@ def test_a_plan_is_refused_once_another_apply_has_changed_its_objects(site: Site
     assert list(commands(client, "d-")) == ["d-b"]
 
 
+@pytest.mark.long
 def test_a_dry_run_keeps_no_older_process_out(site: Site) -> None:
     text = job("watched", more="lateAfter: 1h\n")
     with site.store() as store:
@@ -173,6 +181,7 @@ def test_a_dry_run_keeps_no_older_process_out(site: Site) -> None:
         assert "lateAfter" in store.used_features()
 
 
+@pytest.mark.long
 def test_editors_get_the_schema_without_a_token(site: Site) -> None:
     with urllib3.PoolManager(ca_certs=site.ca) as pool:
         assert "Job" in pool.request("GET", f"{site.url}/api/v1/apply/schema").json()["definitions"]

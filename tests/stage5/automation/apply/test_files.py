@@ -162,6 +162,7 @@ class EditorsLoader(yaml.SafeLoader):
 EditorsLoader.add_constructor("tag:yaml.org,2002:timestamp", yaml.SafeLoader.construct_yaml_str)
 
 
+@pytest.mark.long
 def test_the_schema_accepts_the_examples() -> None:
     texts = [path.read_text() for path in EXAMPLES.rglob("*.yaml")]
     assert len(texts) >= 5

@@ -57,6 +57,7 @@ def test_the_console_does_not_change_a_calendar_from_git(browser: Browser, backe
     assert [browser.post(path).status for path in ("/calendars/cn", "/calendars/cn/delete")] == [403, 403]
 
 
+@pytest.mark.long
 def test_the_form_of_a_schedule_previews_stores_and_keeps_the_calendar(
     browser: Browser, backend: ConsoleBackend
 ) -> None:

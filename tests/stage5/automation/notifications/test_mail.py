@@ -50,6 +50,7 @@ def test_a_relay_on_this_machine_needs_no_valid_certificate(
     assert ("STARTTLS" in mailbox.commands) == (scheme == "smtp")
 
 
+@pytest.mark.long
 def test_with_a_ca_the_certificate_is_verified_and_tls_required(
     harness: NotificationHarness, mailbox: SmtpServer, tmp_path: Path
 ) -> None:

@@ -236,6 +236,7 @@ def test_only_a_test_shows_the_answer(harness: NotificationHarness, receiver: We
     assert "invalid_token" not in str(harness.sent()[-1])
 
 
+@pytest.mark.long
 def test_a_backlog_is_sent_without_waiting_for_further_steps(
     harness: NotificationHarness, receiver: WebhookReceiver
 ) -> None:

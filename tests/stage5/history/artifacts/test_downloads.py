@@ -27,6 +27,7 @@ def odd(folder: Path) -> None:
     (folder / "link").symlink_to("large")
 
 
+@pytest.mark.long
 def test_files_with_odd_names_are_saved_by_the_client_and_linked_in_the_console(system: System, tmp_path: Path) -> None:
     machine, client = system.machine(), system.serve()
     machine.ran("a", odd)

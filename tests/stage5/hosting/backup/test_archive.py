@@ -64,6 +64,7 @@ def answers(server: RedisProcess, archive: Archive) -> dict[str, Any]:
     return {"counts": store.counts(), "file": archive.objects.get(FILE), **seen}
 
 
+@pytest.mark.long
 def test_a_restored_archive_gives_the_same_answers_under_a_new_id(
     old: ArchivedSystem,
     source: RedisProcess,
@@ -83,6 +84,7 @@ def test_a_restored_archive_gives_the_same_answers_under_a_new_id(
         assert target.client().get("archive:id") == new.tables.archive_id() != old.archive.tables.archive_id()
 
 
+@pytest.mark.long
 def test_tasks_that_move_during_a_backup_are_restored_as_they_were_at_its_moment(
     old: ArchivedSystem,
     source: RedisProcess,
@@ -196,6 +198,7 @@ def test_lost_output_is_named_and_a_damaged_backup_writes_nothing(
     assert dts_json("restore", file, "--redis-url", target.url)["archive"]["missingOutput"] == ["long"]
 
 
+@pytest.mark.long
 def test_a_backup_that_lacks_an_artifact_fails_unless_that_is_allowed(
     old: ArchivedSystem, source: RedisProcess, file: Path
 ) -> None:

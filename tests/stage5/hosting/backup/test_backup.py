@@ -145,6 +145,7 @@ def test_a_server_that_writes_its_snapshot_to_disk_first_can_be_backed_up(own_re
 
 
 @pytest.mark.parametrize("own_redis", ["real", "embedded"], indirect=True)
+@pytest.mark.long
 def test_a_redis_without_sync_is_copied_in_one_step(own_redis: OwnRedis, target: RedisProcess, file: Path) -> None:
     url = own_redis(*HOSTED).url.replace("/0", "/3")
     with connect(url) as redis:
@@ -175,6 +176,7 @@ def test_a_copy_that_takes_too_long_is_ended(own_redis: OwnRedis, monkeypatch: p
     assert redis.ping()
 
 
+@pytest.mark.long
 def test_a_redis_without_snapshots_is_read_only_while_nothing_changes(
     source: RedisProcess, target: RedisProcess, file: Path
 ) -> None:
@@ -234,6 +236,7 @@ def test_wrong_usage_names_the_way_out(source: RedisProcess, file: Path) -> None
     assert list(file.parent.iterdir()) == []
 
 
+@pytest.mark.long
 def test_secret_keys_are_left_out_unless_asked_for(file: Path, tmp_path: Path) -> None:
     old, new = DataDirectory(tmp_path / "old"), DataDirectory(tmp_path / "new")
     old.create()

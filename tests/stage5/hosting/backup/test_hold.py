@@ -37,6 +37,7 @@ def held(source: RedisProcess, target: RedisProcess, file: Path) -> TaskStore:
     return driver_on(target.client()).store
 
 
+@pytest.mark.long
 def test_nothing_starts_until_the_resume(held: TaskStore, target: RedisProcess) -> None:
     def started() -> dict[str, bool]:
         (schedule,) = held.schedules(["nightly"])
@@ -76,6 +77,7 @@ def test_restore_and_resume_are_audited_once(held: TaskStore, target: RedisProce
     assert all(one["user"] for one in entries)
 
 
+@pytest.mark.long
 def test_a_system_without_a_scheduler_needs_none_after_a_restore(
     source: RedisProcess, target: RedisProcess, file: Path
 ) -> None:

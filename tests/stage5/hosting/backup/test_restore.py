@@ -138,6 +138,7 @@ def test_of_two_restores_at_once_the_first_stops(backup: Path, target: RedisProc
     assert contents(target.client()) == before
 
 
+@pytest.mark.long
 def test_a_full_redis_says_so_and_takes_the_backup_when_it_has_room(
     source: RedisProcess, target: RedisProcess, file: Path
 ) -> None:
@@ -152,6 +153,7 @@ def test_a_full_redis_says_so_and_takes_the_backup_when_it_has_room(
     assert target.client().strlen("task:t:log:1") == 12_000_000
 
 
+@pytest.mark.long
 def test_results_that_waited_in_the_redis_bus_are_stored(
     source: RedisProcess, target: RedisProcess, file: Path
 ) -> None:

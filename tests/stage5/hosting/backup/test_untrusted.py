@@ -22,6 +22,7 @@ def backup(file: Path, tmp_path: Path) -> Path:
     return file
 
 
+@pytest.mark.long
 def test_a_restore_keeps_the_value_or_names_it(backup: Path, target: RedisProcess, tmp_path: Path) -> None:
     dts("restore", backup, "--data", tmp_path / "new")
     assert keep_untrusted(Settings.load({}), tmp_path / "new").untrusted == "refuse"

@@ -104,6 +104,7 @@ def test_a_half_written_end_is_cut_after_a_copy_was_made(directory: DataDirector
     assert [copy.read_bytes() for copy in (directory.path / "damaged").iterdir()] == [damaged]
 
 
+@pytest.mark.long
 def test_damage_in_the_middle_is_cut_only_on_request(directory: DataDirectory) -> None:
     file = filled(directory)
     whole = file.read_bytes()

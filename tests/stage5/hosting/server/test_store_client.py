@@ -26,6 +26,7 @@ def valkey(tmp_path: Path) -> Iterator[Valkey]:
 
 
 @pytest.mark.parametrize(("size", "message"), [(1, "Timeout reading"), (8_000_000, "Timeout writing")])
+@pytest.mark.long
 def test_a_command_for_a_frozen_store_ends_with_a_timeout(valkey: Valkey, size: int, message: str) -> None:
     assert valkey.process
     with embedded_client(valkey, answer_within=1.0, repeats=0) as redis:

@@ -40,6 +40,7 @@ def test_what_is_true_too_briefly_too_late_or_unseen_does_not_count(inside: InPr
             player(inside, RecordingAudience()).play_beat(Beat("beat", *steps, look=()))
 
 
+@pytest.mark.long
 def test_a_held_task_runs_until_it_is_released(inside: InProcessWorld) -> None:
     beat = Beat(
         "held",

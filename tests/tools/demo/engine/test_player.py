@@ -34,6 +34,7 @@ def test_acts_and_claims_are_played_in_order(inside: InProcessWorld) -> None:
     ]
 
 
+@pytest.mark.long
 def test_a_false_claim_reports_expected_and_actual_values_and_the_command(inside: InProcessWorld) -> None:
     listener = RecordingAudience()
     wrong = Claim("wrong", fields("hello", status="FAILED", exitCode="0"), within=1.0)
@@ -106,6 +107,7 @@ def test_the_commands_of_a_killed_agent_end_with_it_and_run_again(inside: InProc
     assert observer_of(inside).look().member("agent-1")
 
 
+@pytest.mark.long
 def test_what_people_break_before_a_fault_is_repaired(inside: InProcessWorld) -> None:
     class Impatient(RecordingAudience):
         def doing(self, command: str, *, hurts: bool) -> None:

@@ -22,6 +22,7 @@ from tests.tools.demo.terminal.screen import CONTROL, Screen
 
 
 @pytest.mark.timed
+@pytest.mark.long
 def test_in_a_pipe_it_prints_what_the_readme_shows_and_leaves_nothing(dts: Dts) -> None:
     ended = dts("demo", "1", COLUMNS="100")
     assert ended.returncode == 0, ended.stdout + ended.stderr

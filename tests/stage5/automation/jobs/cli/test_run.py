@@ -111,6 +111,7 @@ def test_a_failed_workflow_names_the_task_that_failed(dts: Dts, agent: FakeAgent
     assert json.loads(dts("run", "release", "--wait", "--json").stdout)["status"] == "FAILED"
 
 
+@pytest.mark.long
 def test_the_advice_after_lost_answers_starts_no_second_run(dts: Dts, client: Client) -> None:
     with pytest.MonkeyPatch.context() as patch:
         lose_answers(patch, "POST", 100)

@@ -63,6 +63,7 @@ def test_a_viewer_sees_the_jobs_and_can_change_nothing(
     assert (StoreJobs.on(backend.service).job("tidy") or {})["runs"] == []
 
 
+@pytest.mark.long
 def test_a_runner_starts_its_job_and_follows_only_links_that_it_may_open(
     guarded: ConsoleApp, backend: ConsoleBackend
 ) -> None:

@@ -19,6 +19,7 @@ def _stage_5(backend: ConsoleBackend) -> None:
     allow_jobs(backend)
 
 
+@pytest.mark.long
 def test_each_option_is_stored_and_hidden_fields_are_not(browser: Browser, backend: ConsoleBackend) -> None:
     cases: list[tuple[dict[str, str], dict[str, Any]]] = [
         ({"machine-a": "on"}, {"task": TASK, "schedule": None}),
@@ -53,6 +54,7 @@ def test_the_receivers_of_a_scheduled_job_also_get_missed_times(browser: Browser
     assert all(word in notify for word in (URL, "failed", "missed", "succeeded"))
 
 
+@pytest.mark.long
 def test_an_error_is_shown_at_its_field(browser: Browser, backend: ConsoleBackend) -> None:
     put(backend, "tidy", PLAIN)
     for section, fields in (

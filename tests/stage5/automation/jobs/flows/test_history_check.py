@@ -169,6 +169,7 @@ def test_a_run_that_stops_and_is_cancelled_and_retried_violates_nothing(flows: F
     assert violations(flows) == []
 
 
+@pytest.mark.long
 def test_wrong_items_and_values_are_found(flows: Flows) -> None:
     run = start(flows)
     flows.finish_all(7)

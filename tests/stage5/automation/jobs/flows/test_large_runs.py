@@ -97,6 +97,7 @@ def test_a_long_queue_of_steps_that_moves_is_no_problem(flows: Flows) -> None:
     assert system.only("steps-stuck")
 
 
+@pytest.mark.long
 def test_large_runs_take_turns_with_other_tasks_for_slots(flows: Flows) -> None:
     for run in ("first", "second"):
         flows.submit({"each": items(1001, atOnce=20)}, run)
@@ -140,6 +141,7 @@ def test_a_run_leaves_room_in_the_queue_and_still_ends(flows: Flows, shape: str)
 
 
 @pytest.mark.parametrize("shape", ["doubling", "items in items"])
+@pytest.mark.long
 def test_a_cancelled_run_does_not_grow_and_a_retry_completes_it(flows: Flows, shape: str) -> None:
     flows.put_flow("inner", {"each": items(3)}, part={})
     flows.submit({"go": {"job": flows.put_doubling_jobs(5)} if shape == "doubling" else items(8, job="inner")})
@@ -181,6 +183,7 @@ def test_a_clean_up_inside_a_cancelled_run_creates_its_items_and_child_runs(flow
     assert (flows.store.workflow_status("w"), violations(flows)) == (Status.CANCELLED, [])
 
 
+@pytest.mark.long
 def test_many_items_are_cancelled_in_batches_and_none_starts_meanwhile(flows: Flows) -> None:
     flows.submit({"each": items(350, atOnce=250)})
     running = [flows.backend.run(task_id) for task_id in flows.ready()[::80]]
@@ -228,6 +231,7 @@ def test_no_script_is_long_when_many_tasks_need_many(flows: Flows, same_needs: b
     assert flows.redis.keys("*:needed") == []
 
 
+@pytest.mark.long
 def test_one_turn_cancels_many_small_child_runs(flows: Flows) -> None:
     flows.submit({"go": {"job": flows.put_doubling_jobs(5)}})
     innermost, *_ = flows.ready()

@@ -49,6 +49,7 @@ def test_each_retry_redoes_the_machines_that_were_rolled_back(flows: Flows, turn
     assert flows.store.workflow_status("w") == "SUCCESS"
 
 
+@pytest.mark.long
 def test_child_runs_begin_at_their_first_step_after_a_rollback(flows: Flows) -> None:
     flows.put_flow("two", {"a": {}, "b": {"needs": "a"}})
     flows.submit({"deploy": DEPLOY | {"job": "two", "atOnce": [1, 2]}, "undo": UNDO | {"job": "two"}})

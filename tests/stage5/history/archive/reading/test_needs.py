@@ -45,6 +45,7 @@ def _restore(history: History, store: ArchivedStore) -> None:
 
 
 @pytest.mark.parametrize("step", ["drop_output", "evict"])
+@pytest.mark.long
 def test_needs_come_back_before_a_task_is_ready_and_stay_until_it_has_ended(
     history: History, local_archive: Archive, step: str, tmp_path: Path
 ) -> None:
@@ -66,6 +67,7 @@ def test_needs_come_back_before_a_task_is_ready_and_stay_until_it_has_ended(
     assert history.service.read_log("large", 1, 0, 10**6).data == NOISE
 
 
+@pytest.mark.long
 def test_a_retried_workflow_gets_the_output_of_its_tasks_that_succeeded(
     history: History, archive: Archive, tmp_path: Path
 ) -> None:

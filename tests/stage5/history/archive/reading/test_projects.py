@@ -230,6 +230,7 @@ def test_the_runs_of_a_removed_project_go_neither_to_default_nor_to_its_successo
     assert [who.count(FAILED)[0] for who in (teams.of("billing"), teams.of("default"), teams.service)] == [1, 0, 3]
 
 
+@pytest.mark.long
 def test_a_job_does_not_show_the_deleted_run_of_its_earlier_owner(redis: Redis) -> None:
     teams = Teams(redis)
     teams.fail(teams.start("billing-export"))

@@ -176,6 +176,7 @@ def test_reads_stay_the_same_after_retries_of_archived_tasks(history: History, l
         _differences(reader.read(["admin"]), wanted)
 
 
+@pytest.mark.long
 def test_the_comparison_has_every_route_that_reads_runs(history: History) -> None:
     adapter = history.app.url_map.bind("localhost")
     read = {
@@ -212,6 +213,7 @@ def test_commands_on_redis_read_the_archive_with_its_settings(
     assert _dts("retry cut", redis_at, archive_settings)[0] == 0
 
 
+@pytest.mark.long
 def test_commands_without_its_settings_say_so(
     history: History, local_archive: Archive, redis_at: RedisServer, tmp_path: Any
 ) -> None:

@@ -40,6 +40,7 @@ def _take_away(archive: Archive, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return asked
 
 
+@pytest.mark.long
 def test_live_tasks_are_read_and_started_without_sql(
     history: History, local_archive: Archive, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -55,6 +56,7 @@ def test_live_tasks_are_read_and_started_without_sql(
     assert asked == []
 
 
+@pytest.mark.long
 def test_without_the_archive_nothing_is_missing_silently_and_live_pages_work(
     history: History, local_archive: Archive, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -85,6 +87,7 @@ def test_without_the_archive_nothing_is_missing_silently_and_live_pages_work(
     assert history.service.run_schedule("nightly", "ada").answer is Answer.OK
 
 
+@pytest.mark.long
 def test_dts_list_prints_the_tasks_in_redis_before_it_fails(
     history: History, local_archive: Archive, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -97,6 +100,7 @@ def test_dts_list_prints_the_tasks_in_redis_before_it_fails(
     assert result.stderr.endswith("dts: the archive's database is unavailable: connection refused.\n")
 
 
+@pytest.mark.long
 def test_a_missing_object_is_reported(history: History, archive: Archive) -> None:
     history.use(archive)
     history.moves.drop_output()
@@ -110,6 +114,7 @@ def test_a_missing_object_is_reported(history: History, archive: Archive) -> Non
     assert admin.call("/api/v1/tasks/large/history").status == 200
 
 
+@pytest.mark.long
 def test_a_stream_goes_on_while_its_log_leaves_redis(history: History, local_archive: Archive) -> None:
     history.use(local_archive)
     steps = iter((history.moves.drop_output, history.moves.drop_stubs))
