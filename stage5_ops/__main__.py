@@ -40,7 +40,6 @@ from stage4_api.gate_check import GateCheck
 from stage4_api.manager.cluster_state import ClusterState, Sources
 from stage4_api.manager.service import ManagerClient, RemoteService, methods
 from stage4_api.manager.services import MetricsRecorder, plugin_services, rpc_services
-from stage5_ops.access.secrets.gate import SecretGate
 from stage5_ops.access.secrets.keyring import Keyring, Members
 from stage5_ops.access.secrets.placement import SecretLabels
 from stage5_ops.agents.artifacts.server import ManagerServer
@@ -56,6 +55,7 @@ from stage5_ops.agents.unreachable.agent.wiring import support_wait
 from stage5_ops.agents.users.task_users import task_users
 from stage5_ops.agents.values.report import ValuesReport
 from stage5_ops.agents.values.wiring import support_values
+from stage5_ops.automation.descendants.gate import TokenGate
 from stage5_ops.automation.jobs.flows.run_variables import add_run_variables
 from stage5_ops.base.overview import full_cluster
 from stage5_ops.base.work_watch import WorkWatch
@@ -172,7 +172,7 @@ def compose_manager(
     cluster = ClusterState(Sources(resources.registry, resources.bus, letters, settings, joined), resources.clock)
     exchange = members(resources) if members else None
     keyring = Keyring(store, settings.secret_keys, name, exchange)
-    store.secret_gate = SecretGate(store, keyring)
+    store.secret_gate = TokenGate(store, keyring)
     store.add_run_variables = partial(add_run_variables, store, settings.console_url)
     state = with_late_runs(cluster.latest, store, resources.used_features)
     vitals = full_cluster(cluster.vitals)

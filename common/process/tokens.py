@@ -29,6 +29,8 @@ from common.domain.text import decode_by_bom, trimmed
 log = logging.getLogger("dts.tokens")
 
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
+ATTEMPT_PREFIX = "dts_attempt_"
+"""How the token of an attempt with `submits` begins (stage 5). Internal."""
 POLL_INTERVAL = 1.0
 """How often, in seconds, to check whether the file has changed."""
 
@@ -47,6 +49,8 @@ class Token:
     """The patterns of a runner's jobs."""
     grants: tuple[Grant, ...] = ()
     """Its roles, if one of them holds only in a project. `role` is then the highest of them. Internal."""
+    task_id: str = ""
+    """The task, if this is the token of one of its attempts. Internal."""
 
     @property
     def rights(self) -> Rights:

@@ -65,7 +65,7 @@ def admit_schedule(store: TaskStore, schedule_id: str, schedule: Schedule) -> No
 def admit_retry(store: TaskStore, task_ids: Sequence[str], way: Way = Way.RETRY) -> None:
     """Call `admit` for those of these tasks that a retry would run again."""
     again = [
-        task.as_submission()
+        task.as_submission().with_trust(task.trust)
         for task in store.each(task_ids)
         if isinstance(task, Task) and task.status in (Status.FAILED, Status.CANCELLED)
     ]

@@ -168,7 +168,7 @@ class StoreWorkflows(Operations):
         (stored,) = self._store.workflows([workflow_id])
         if stored is None:
             return ""
-        if stored.project != DEFAULT_PROJECT or stored.job_id or stored.workflow.jobs:
+        if stored.project != DEFAULT_PROJECT or stored.job_id or stored.origin_json or stored.workflow.jobs:
             stage5.admission(self._store).check_copy(stored)
         first, number = self._series(stored)
         for following in range(number + 1, number + 1 + TRIES):

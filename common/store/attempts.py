@@ -19,7 +19,7 @@ from common.domain.phrases import encode_phrases, values_of
 from common.domain.result import Result
 from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.run_warnings import encode_warnings
-from common.domain.stage5.trust import SHARED, gives
+from common.domain.stage5.trust import ORIGIN, SHARED, gives
 from common.domain.status import ANSWERS, IN_PROGRESS, STATUSES, Answer, Status
 from common.domain.task import DependencyResult, Task
 from common.domain.task_spec import MAX_TIMEOUT
@@ -76,6 +76,10 @@ class Deferral:
     task_id: str
     why: str
     aside: float = 0.0
+
+
+_GATED = ("secrets", "secretFiles", "submits", ORIGIN)
+"""The fields of the tasks that must pass `secret_gate`."""
 
 
 class LeaderOperations(TaskWriter):
@@ -296,7 +300,7 @@ class AttemptOperations(TaskWriter):
                 remember_trace(one.task_id, trace_id_of(traceparent))
         if self.add_run_variables:
             self.add_run_variables([fields for _, fields in granted if fields])
-        if self.secret_gate and any("secrets" in fields or "secretFiles" in fields for _, fields in granted):
+        if self.secret_gate and not all(fields.keys().isdisjoint(_GATED) for _, fields in granted):
             return self.secret_gate([Attempt(one.task_id, one.attempt, agent, boot) for one in attempts], granted)
         return granted
 

@@ -22,7 +22,7 @@ from common.domain.stage5.projects import DEFAULT_PROJECT, project_fields, store
 from common.domain.stage5.run_warnings import task_warnings
 from common.domain.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
 from common.domain.stage5.steps import OPEN, UNRESOLVED, VALUES, step_text
-from common.domain.stage5.trust import SHARED, Trust, callers_trust
+from common.domain.stage5.trust import ORIGIN, SHARED, Trust, callers_trust
 from common.domain.status import FINAL, STATUSES, Status
 from common.domain.task import OUTPUT_LIMIT, Submission, Task, TaskSpec
 from common.domain.tracing import caller, remember_trace, trace_id_of
@@ -64,6 +64,8 @@ class StoredRun:
     """In a follower: the name of the run that it follows, like release#42. Versions before 0.11.0 did not store it."""
     untrusted_params = text_field("untrustedParams")
     """In a follower or a child run: the parameters whose values come from untrusted tasks, separated by blanks."""
+    origin_json = text_field(ORIGIN)
+    """In a descendant of a job's run; see `Origin`."""
     project_text = text_field("project")
 
     @property

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from common.contracts import Candidate
 from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, guest_limit
 from common.domain.task import Task
-from common.domain.versions import fields_used
+from common.domain.versions import SUBMITS, fields_used
 
 MOST_VIEWS = 64
 """For how many kinds of tasks the candidates are cached."""
@@ -233,6 +233,9 @@ def fits(candidate: Candidate, asked: Requirements) -> bool:
     type_, labels, fields, user, project = parts
     is_guest = project != candidate.ownership.owner
     if is_guest and (user or not candidate.takes_guests or project not in candidate.ownership.guests):
+        return False
+    if is_guest and SUBMITS in fields:
+        # With the token, the owner of the machine could run commands on the machines of its guest.
         return False
     if not candidate.lacks.isdisjoint(fields) or (user and user not in candidate.users):
         return False

@@ -327,8 +327,8 @@ def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
             if name in one.labels:
                 return short, phrase("agent.other-label", "has {}={}", name, one.labels[name])
             return short, phrase("agent.no-label", "has no label {}", name)
-    if task.project != one.ownership.owner and (task.spec.user or not one.takes_guests):
-        return _why_no_guest(one)
+    if task.project != one.ownership.owner and (task.spec.user or task.spec.submits or not one.takes_guests):
+        return _why_no_guest(one, task)
     if lacks := one.lacks & (fields_used(task.spec) | task.trust.kinds):
         return _why_lacking(lacks)
     if (user := task.spec.user) and user not in one.users:
@@ -337,7 +337,11 @@ def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
     return _why_no_room(one, task.project)
 
 
-def _why_no_guest(lent: Candidate) -> tuple[str, str]:
+def _why_no_guest(lent: Candidate, task: Task) -> tuple[str, str]:
+    if task.spec.submits:
+        english = "is borrowed, and a task with `submits` needs a machine of its own project"
+        short = phrase("agents.guest-submits", "are borrowed, and so run no task with `submits`")
+        return short, phrase("agent.guest-submits", english)
     if lent.takes_guests:
         english = "is borrowed, and a guest can't choose its user; leave `user` out"
         return phrase("agents.guest-user", "don't let guests choose a user"), phrase("agent.guest-user", english)

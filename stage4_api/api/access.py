@@ -17,8 +17,9 @@ from common.domain.rights import EVERYWHERE, Grant
 from common.domain.text import trimmed
 from common.process.plugins import Hook
 from common.process.settings import Settings
-from common.process.tokens import Role, Token, Tokens
+from common.process.tokens import ATTEMPT_PREFIX, Role, Token, Tokens
 from common.service.tasks import TaskService
+from dts_client.inheritance import ONLY_DESCENDANTS
 from stage4_api.api.hosts import is_local as is_local  # noqa: PLC0414  a released name
 from stage4_api.api.problems import (
     FORBIDDEN,
@@ -80,6 +81,20 @@ class RunnerRules(Protocol):
         """Return the context for a request that is limited to some jobs or projects, or that has chosen a project."""
 
 
+class _Attempts(Protocol):
+    """The tokens of attempts with `submits`, which stage 5 provides."""
+
+    def of_attempt(self, secret: str) -> Token | None:
+        """Return the token with this secret while its attempt runs, and otherwise None. Raises Unavailable."""
+
+    def allows_attempts(self, route: str) -> bool:
+        """Return whether such tokens may use a route."""
+
+
+class _Rules(RunnerRules, _Attempts, Protocol):
+    """One object provides both, because it must confine the tokens that it accepts."""
+
+
 class AccessControl:
     """Checks requests, and raises Problem if they are refused. Thread-safe."""
 
@@ -92,10 +107,11 @@ class AccessControl:
         runners: RunnerRules | None = None,
         *,
         logins: Logins | None = None,
+        attempts: _Attempts | None = None,
     ) -> None:
         """`refused` is called with the code of each refusal, and the name of the token if it is known."""
         self._refused, self._stored, self._required = refused, stored, settings.api_require_token
-        self._runners, self.logins = runners, logins
+        self._runners, self.logins, self._attempts = runners, logins, attempts
         self._tokens = Tokens(settings.api_tokens, settings.api_token, clock)
         self._rates = RateLimiter(settings.api_rate, clock)
         self._origins, self._clock = frozenset(settings.api_origins), clock
@@ -150,10 +166,14 @@ class AccessControl:
 
         Raises Problem if the token is missing or invalid, or if `allow` refuses the request.
         """
+        secret = bearer_token(headers)
+        # Also in an open API, because the token decides what the new tasks inherit.
+        if self._attempts and secret.startswith(ATTEMPT_PREFIX):
+            return self._of_attempt(self._attempts, secret, route)
         if self.open:
             self._count(address, "")
             return None
-        if not (secret := bearer_token(headers)):
+        if not secret:
             raise self._refusal(UNAUTHENTICATED, "send the header `Authorization: Bearer <token>`")
         token = self._whose(secret)
         self.allow(token, role, route)
@@ -213,6 +233,15 @@ class AccessControl:
             return self._person(self.logins, secret)
         return self._holding(token or self._from_store(lambda stored: stored.whose(secret)))
 
+    def _of_attempt(self, attempts: _Attempts, secret: str, route: str) -> Token:
+        if not (token := self._from_store(lambda _: attempts.of_attempt(secret))):
+            why = "the token of a task is valid only while its attempt runs and is not being cancelled"
+            raise self._refusal(UNAUTHENTICATED, why, advised=True)
+        self._count(token.name, token.name)
+        if not attempts.allows_attempts(route):
+            raise self._refusal(FORBIDDEN, ONLY_DESCENDANTS, token.name, advised=True)
+        return token
+
     def _person(self, logins: Logins, secret: str) -> Token:
         try:
             token = logins.whose(secret)
@@ -257,15 +286,15 @@ class AccessControl:
 _Refused = Callable[[str, str], object]
 _STORED_TOKENS = Hook[Callable[[TaskService, Clock], StoredTokens]]("stored_tokens")
 _LOGINS = Hook[Callable[[Path, TaskService, Settings, Clock, _Refused], Logins]]("logins")
-_RUNNER_RULES = Hook[Callable[[], RunnerRules]]("runner_rules")
+_RUNNER_RULES = Hook[Callable[[TaskService], _Rules]]("runner_rules")
 
 
 def create_access_control(service: TaskService, settings: Settings, clock: Clock, refused: _Refused) -> AccessControl:
     """Create the AccessControl, with the stored tokens, runner rules and logins of stage 5. Raises BadSetting."""
     config = settings.oidc_config
     logins = _LOGINS.target(config, service, settings, clock, refused) if config else None
-    stored = _STORED_TOKENS.target(service, clock)
-    return AccessControl(settings, clock, refused, stored, _RUNNER_RULES.target(), logins=logins)
+    stored, rules = _STORED_TOKENS.target(service, clock), _RUNNER_RULES.target(service)
+    return AccessControl(settings, clock, refused, stored, rules, logins=logins, attempts=rules)
 
 
 class RateLimiter:

@@ -211,7 +211,7 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
         context = access.context_for(token, app.context, project)
         # Health checks are answered even if the API is busy.
         with context.working if route.role else nullcontext():
-            answer = _handle(app, route, request, context)
+            answer = _handle(app, route, request, context, token)
         if not isinstance(answer, Response):
             return make_response(answer)
         return output.end_with_session(answer, access.logins, bearer_token(sent.headers))
@@ -231,13 +231,16 @@ def _set_caller(token: Token | None, route: Route, access: AccessControl) -> boo
     return admin
 
 
-def _handle(app: Api, route: Route, request: Request, context: Context) -> Reply | Response:
+def _handle(app: Api, route: Route, request: Request, context: Context, token: Token | None) -> Reply | Response:
     """Call the route's handler. A refusal at the border of a project goes into the audit log."""
     try:
         return route.handler(context, request)
-    except NeedsAdmin:
+    except NeedsAdmin as error:
         if request.rights and request.rights.limited:
             app.refusals.note(FORBIDDEN.code, request.token)
+        if token and token.task_id:
+            # A client would add the advice to get another role.
+            raise Problem(FORBIDDEN, str(error), advised=True) from error
         raise
 
 

@@ -2,10 +2,11 @@
 
 from functools import cache
 
-from common.domain.errors import NeedsAdmin
+from common.domain.errors import InvalidWorkflow, NeedsAdmin
 from common.domain.notify import secrets_of_receivers
 from common.domain.phrases import phrase
 from common.domain.stage5.budget import check_budget
+from common.domain.stage5.job_run import JobRun, MayBeRun, Origin
 from common.domain.task import Submission, TaskSpec
 from common.domain.tracing import caller
 from common.domain.versions import STEPS
@@ -17,6 +18,7 @@ from common.store.workflows import StoredWorkflow
 from stage5_ops.access.secrets.checks import check_receivers, check_secrets, why_outdated
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.borders import Borders
+from stage5_ops.automation.descendants.token_store import approval_refusal
 from stage5_ops.automation.jobs.agent_values import check_agents
 from stage5_ops.automation.jobs.changes import JobChange
 from stage5_ops.automation.jobs.child_retry import why_not_alone
@@ -46,6 +48,7 @@ class Admission(stage5.Admission):
         SecretStore(self._store).read_for(work.project, _secrets_of_definition(work), work.refusal)
         if not caller.get().trusted and (why := self._why_only_admins(work)):
             raise NeedsAdmin(why)
+        _check_submits(work)
         check_agents(self._store, work)
         self._check_machines(work)
         named = {task.job for task in work.tasks if isinstance(task, WorkflowTaskSpec) and task.job}
@@ -60,12 +63,15 @@ class Admission(stage5.Admission):
         # Nobody waits for the answer at a schedule's time. Its run fails at the start gate, and so sends notifications.
         if work.way not in (Way.TIME, Way.DRAFT):
             check_secrets(self._store, [(task, _job_of(task, work)) for task in work.tasks], work.refusal, work.project)
-        # A receiver that was removed later must not keep the work from running.
-        if work.way in (Way.SUBMIT, Way.DEFINE):
+        # A receiver that was removed later must not keep the work from running, nor a task from passing it on.
+        if work.way in (Way.SUBMIT, Way.DEFINE) and not _is_by_task(work):
             check_receivers(self._store, work.notify, work.job, work.refusal, work.project)
 
     def check_copy(self, stored: StoredWorkflow) -> None:
         Borders(self._store).check_copy(stored)
+        if run := Origin.of(stored.origin_json).job:
+            english = "a run of the job {0} has submitted it, so it can't be copied. Start a new run: `dts run {0}`"
+            raise InvalidWorkflow(phrase("job.copy-descendant", english, run.job_id))
 
     def decide_inputs(self, workflow: Workflow) -> Workflow:
         if not any(task.job_run or task.job for task in workflow.tasks.values()):
@@ -99,7 +105,7 @@ class Admission(stage5.Admission):
             return phrase("secret.schedule", english, secret)
         for task in work.tasks if work.way is Way.RETRY else ():
             if isinstance(task, Submission) and (
-                why := why_outdated(self._store, task.task_id or "", task, task.job_run)
+                why := why_outdated(self._store, task.task_id or "", task, _run_of(task))
             ):
                 return why
         return ""
@@ -114,5 +120,25 @@ def _secrets_of_definition(work: Work) -> list[str]:
 
 
 def _job_of(task: TaskSpec, work: Work) -> str:
-    run = task.job_run if isinstance(task, Submission | WorkflowTaskSpec) else None
+    run = _run_of(task) or next(map(_run_of, work.around), None)
     return run.job_id if run else work.job
+
+
+def _run_of(part: object) -> JobRun | None:
+    """Return the run that a task or workflow is, or that it descends from."""
+    if not isinstance(part, MayBeRun):
+        return None
+    return part.job_run or Origin.of(part.trust.origin if part.trust else "").job
+
+
+def _is_by_task(work: Work) -> bool:
+    parts = work.around or work.tasks
+    return all(isinstance(part, MayBeRun) and part.trust and part.trust.submitter for part in parts) and bool(parts)
+
+
+def _check_submits(work: Work) -> None:
+    """Refuse `submits` under an approval as early as possible. The start gate finds the inherited and later ones."""
+    whole = isinstance(work, JobChange) and work.new and work.new.approval
+    for task in work.tasks if work.way not in (Way.TIME, Way.RETRY_MANY) else ():
+        if task.submits and (whole or vars(task).get("approval") or ((run := _run_of(task)) and run.approval)):
+            raise work.refusal(approval_refusal(work.job or _job_of(task, work)))

@@ -4,7 +4,6 @@ Names are judged by their prefix alone, so no refusal shows what exists in anoth
 their own checks, and common/store/scripts/stage5/borders.lua has those that must be atomic.
 """
 
-import re
 from collections.abc import Iterable, Iterator
 
 from common.domain.errors import InvalidWorkflow
@@ -19,12 +18,10 @@ from common.store.codec import StoredRun
 from common.store.names import Names
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
+from dts_client.inheritance import RANDOM_ID
 from stage5_ops.automation.jobs.changes import JobChange
 from stage5_ops.base import project_refusals as refusals
 from stage5_ops.history.runs.reader import RunReader
-
-RANDOM_ID = re.compile(r"[0-7][0-9A-HJKMNP-TV-Z]{25}|[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
-"""A ULID or a UUID. It has no dot, so it is never the id of a step, an item or a scheduled run."""
 
 
 class Borders:

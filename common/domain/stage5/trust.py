@@ -13,6 +13,8 @@ RUN, REFUSE, SANDBOX = "run", "refuse", "sandbox"
 NOT_TRUSTED, WITHHELD, SHARED = "untrusted", "withheld", "sharedValues"
 """The kinds of tasks that some agents can't take. The scheduler treats them like fields that an agent lacks."""
 KINDS = frozenset({NOT_TRUSTED, WITHHELD, SHARED})
+ORIGIN = "jobOrigin"
+"""The field of a hash that has `Trust.origin`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +41,8 @@ class Trust:
     """Whether this attempt runs on a machine of another project. Only the start gate sets it."""
     submitter: Submitter | None = None
     """Only for new work: the store makes it a descendant of that task, or refuses it if the attempt has ended."""
+    origin: str = ""
+    """For a descendant of a job's run: the text of its `Origin` (common.domain.stage5.job_run)."""
 
     def also_by(self, authors: Iterable[str]) -> "Trust":
         """Return it with more authors. Only those with a token or login count: others can't approve anyway."""
@@ -51,7 +55,7 @@ class Trust:
             flat += ["input", self.input, *(("withheld", self.withheld) if self.withheld else ())]
         if self.submitter:
             flat += ["submittedBy", self.submitter.task_id, "submittedIn", str(self.submitter.attempt)]
-        return flat
+        return [*flat, ORIGIN, self.origin] if self.origin else flat
 
     def workflow_fields(self) -> list[str]:
         """The same for the hash of a workflow."""
@@ -61,9 +65,10 @@ class Trust:
     def of(cls, fields: Mapping[str, str]) -> "Trust":
         """Read the hash of a task. One of an earlier release is not trusted."""
         trusted = fields.get("trusted") == "1"
-        if fields.get("input") or fields.get("withheld") or fields.get(SHARED) or "guest" in fields:
+        if fields.get("input") or fields.get("withheld") or fields.get(SHARED) or "guest" in fields or ORIGIN in fields:
             shared, guest = bool(fields.get(SHARED)), "guest" in fields
-            return cls(trusted, fields.get("input", ANY), fields.get("withheld", ""), shared=shared, guest=guest)
+            withheld, origin = fields.get("withheld", ""), fields.get(ORIGIN, "")
+            return cls(trusted, fields.get("input", ANY), withheld, shared=shared, guest=guest, origin=origin)
         return TRUSTED if trusted else UNTRUSTED
 
     @property

@@ -10,6 +10,8 @@ from redis import Redis
 
 from common.domain.attempt import Attempt
 from common.domain.stage5.job_patterns import matches
+from common.domain.stage5.job_run import Origin
+from common.domain.stage5.trust import ORIGIN
 from common.domain.status import Verb
 from common.domain.timestamps import to_seconds
 from common.domain.workflows.expansion import AGENT_LABEL
@@ -27,7 +29,7 @@ USED = "secret.use"
 The use of a receiver has other ids: notify, perhaps a job, and the secret. It gives nothing to a task.
 """
 PAGE = 1000
-_FIELDS = ("job", "jobRevision", "vouched", "workflow", "trusted", "createdAt", "secrets", "secretFiles")
+_FIELDS = ("job", "jobRevision", "vouched", "workflow", "trusted", "createdAt", "secrets", "secretFiles", ORIGIN)
 
 
 def check_secret_uses(redis: Redis, keys: Keys, archive: ArchiveRecords | None = None) -> Iterator[Violation]:
@@ -73,6 +75,8 @@ def _wrong(place: tuple[Redis, Keys, ArchiveRecords | None], at: float, to: Atte
     if archive and not history and (task := archive.newest([task_id]).get(task_id)):
         values, history = [task.fields.get(name) for name in _FIELDS], task.history
     fields = {name: value or "" for name, value in zip(_FIELDS, values, strict=True)}
+    if run := Origin.of(fields[ORIGIN]).job:
+        fields |= {"job": run.job_id, "jobRevision": str(run.revision)}
     entries = [entry for entry in entries_of(history) if entry.at <= at + 0.001]
     if not entries:
         # The task was deleted after its retention.

@@ -7,7 +7,8 @@ from collections.abc import Mapping, Sequence
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.errors import CorruptTask
 from common.domain.result import Reason, Result
-from common.domain.stage5.secret_values import GRANTED, SecretValues
+from common.domain.stage5.job_run import Origin
+from common.domain.stage5.secret_values import ATTEMPT_TOKEN, GRANTED, SecretValues
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.domain.tracing import caller
@@ -49,7 +50,8 @@ class SecretGate:
                 answers[at] = Answer.TERMINAL, {}
                 continue
             if values:
-                given[attempt] = values
+                if stored := {name: value for name, value in values.items() if name != ATTEMPT_TOKEN}:
+                    given[attempt] = SecretValues(stored)
                 answers[at] = answer, fields | {GRANTED: json.dumps(dict(values), ensure_ascii=False)}
         if failed:
             self._store.report(failed, self.keyring.manager)
@@ -75,10 +77,12 @@ class SecretGate:
                 f"the secret {names[0]} can't be sent to {agent}, because a connection on the way has no TLS. "
                 "`dts docs secrets` says where it is needed"
             )
-        why = why_outdated(self._store, task.task_id, task.spec, task.job, task.created_at)
+        origin = Origin.of(task.trust.origin)
+        run, created_at = (origin.job, origin.runs[0].created_at) if origin.runs else (task.job, task.created_at)
+        why = why_outdated(self._store, task.task_id, task.spec, run, created_at)
         if why and not self._may_be_outdated(task, StoredTask(fields)):
             raise SecretError(why)
-        return self._vault.reveal(names, task.job.job_id if task.job else "", agent, labels, project=task.project)
+        return self._vault.reveal(names, run.job_id if run else "", agent, labels, project=task.project)
 
     def _may_be_outdated(self, task: Task, stored: StoredTask) -> bool:
         """Return whether no operator has brought an old revision back, or has kept it waiting."""

@@ -13,6 +13,7 @@ from typing import Any
 
 from common.domain.notify import Notify, NotifyValue, check_notify, list_receivers
 from common.domain.schedules.runs import TAG
+from common.domain.stage5.job_run import Origin
 from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
 from common.store.projects import read_projects
 from common.store.tasks import TaskStore
@@ -80,13 +81,14 @@ def find_subject(store: TaskStore, note: Mapping[str, Any]) -> Subject:
         data |= {"name": task.spec.name, "workflow": task.workflow, "job": task.job and task.job.job_id}
         if task.job and note["event"] in ("approval", "rejected"):
             data |= {"params": dict(task.job.params), "startedBy": task.job.started_by}
-        notify.append((task.spec.notify, data["job"] or ""))
+        notify.append((task.spec.notify, data["job"] or Origin.of(task.trust.origin).notifier))
         workflow_id, schedule_id = task.workflow, _schedule_of(own_id, task.spec.tags)
     run_of = "" if workflow_id else data.get("job")
     if workflow_id and (stored := store.workflows([workflow_id])[0]):
         written, job, project = json.loads(stored.spec_json or "{}"), stored.job_id, stored.project
         data["job"], run_of = data.get("job") or job or None, job
-        whole = [(one, job) for one in (written.get("notify"), *_of_tasks(written))]
+        owner = job or Origin.of(stored.origin_json).notifier
+        whole = [(one, owner) for one in (written.get("notify"), *_of_tasks(written))]
         if (note.get("data") or {}).get("scope") == "workflow" and (run := stored.job):
             # The approval is for the whole workflow. The task only names it, and may be a run of another job.
             data |= {"name": run.job_id, "job": run.job_id, "params": dict(run.params), "startedBy": run.started_by}

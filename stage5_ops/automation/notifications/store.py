@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 from common.domain.notify import SINCE_0_6, needs_0_3
 from common.domain.phrases import decode_phrases, encode_phrases, phrases_in, with_phrases
+from common.domain.stage5.job_run import Origin
 from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Answer
 from common.store.agents import scored_members
@@ -149,9 +150,10 @@ class NotificationStore:
         return None if found is None else str(found)
 
     def job_of(self, key: str) -> str:
-        """Return the id of the job in the hash of a task or workflow; '' if it is not the run of a job."""
+        """Return the id of the job whose receivers the task or workflow with this key has, or ''."""
         with redis_errors():
-            return str(self._redis.hget(key, StoredRun.job_id.name) or "")
+            job_id, origin = self._redis.hmget(key, StoredRun.job_id.name, StoredRun.origin_json.name)
+        return str(job_id or Origin.of(str(origin or "")).notifier)
 
     def notice(self, note: str, outcome: Outcome, by: str) -> Answer:
         """Remove the oldest note and store what follows from it. SAME if somebody else did. '' is no note."""

@@ -32,6 +32,7 @@ class StoredTask(StoredRun):
     needs_json = text_field("needs")
     when = text_field("when")
     tags_json = text_field("tags")
+    submits = mark_field("submits")
     files = text_field("files")
     output_limit = number_field("outputLimit")
     output_encoding = text_field("outputEncoding")
@@ -54,6 +55,8 @@ class StoredTask(StoredRun):
     unreachable_since = text_field("unreachableSince")
     wait_until = text_field("waitUntil")
     approval_json = text_field("approval")
+    tokens = text_field("tokens")
+    """With `submits`: the hashes of its newest tokens, each like ATTEMPT:HASH."""
     vouched = text_field("vouched")
     """After a retry, '1' if an admin has named it, and otherwise '0'."""
     vouched_revision = optional_field("vouchedRevision")

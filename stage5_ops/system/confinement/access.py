@@ -1,11 +1,16 @@
-"""Internal. Gives an API the rules for runners and projects."""
+"""Internal. Gives an API the rules for runners, projects and the tokens of attempts."""
 
 from dataclasses import replace
 
+from common.domain.errors import NeedsAdmin
 from common.domain.rights import Grant, Rights, Role
 from common.process.tokens import Token
+from common.service.tasks import TaskService
 from stage4_api.api.access import RunnerRules
 from stage4_api.api.routes import Context
+from stage5_ops.automation.descendants.submitting import StoreSubmitting
+from stage5_ops.automation.descendants.token_store import Proof
+from stage5_ops.system.confinement.attempts import ATTEMPT_ROUTES, AttemptService
 from stage5_ops.system.confinement.service import ConfinedService
 from stage5_ops.system.confinement.streams import ProjectStreams
 from stage5_ops.system.confinement.workers import ProjectWorkers
@@ -13,7 +18,21 @@ from stage5_ops.system.runners.rules import PAGES, ROUTES
 
 
 class Rules(RunnerRules):
-    """Opens some routes and pages to runners, and gives handlers a ConfinedService."""
+    """Opens some routes and pages to runners, and gives handlers a ConfinedService or an AttemptService."""
+
+    def __init__(self, service: TaskService) -> None:
+        self._service = service
+
+    def of_attempt(self, secret: str) -> Token | None:
+        proof = Proof.of(secret)
+        if not (proof and (project := StoreSubmitting.on(self._service).project_of_attempt(proof))):
+            return None
+        # The role opens no route. It hides the URLs of receivers, and counts the requests for the project.
+        grants = (Grant(Role.VIEWER, project),)
+        return Token(f"task:{proof.task_id}", Role.VIEWER, proof.digest, grants=grants, task_id=proof.task_id)
+
+    def allows_attempts(self, route: str) -> bool:
+        return route in ATTEMPT_ROUTES
 
     def allows(self, route: str) -> bool:
         return route in ROUTES or route in PAGES
@@ -24,6 +43,10 @@ class Rules(RunnerRules):
             projects = {grant.project for grant in rights.grants if grant.project}
             working, streams = ProjectWorkers(context.working, projects), ProjectStreams(context.streams, projects)
             context = replace(context, working=working, streams=streams)
+        if token and token.task_id:
+            if project not in ("", token.grants[0].project):
+                raise NeedsAdmin("a task can use only its own project; leave out --project and DTS_PROJECT")
+            return replace(context, service=AttemptService(context.service, Proof(token.task_id, token.digest)))
         own = rights.projects(Role.OPERATOR) or frozenset()
         service = ConfinedService(context.service, rights, project, token.name if token else "")
         return replace(context, service=service, project=project or (min(own) if len(own) == 1 else ""))

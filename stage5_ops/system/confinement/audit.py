@@ -101,6 +101,8 @@ class _EntryOwners:
 
     def _of_caller(self, name: str) -> list[str]:
         """Return the project of a token or a person, unless they also have a role elsewhere."""
+        if name.startswith("task:"):
+            return list(self._owners("task", [name.removeprefix("task:")]))
         if person := person_id(name):
             sessions = SessionStore(self._store).newest(person)[:1]
             projects = list({grant.project for session in sessions for grant in grants_of(session)})

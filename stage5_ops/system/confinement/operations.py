@@ -8,6 +8,7 @@ from common.process.tokens import Role
 from common.service.codecs import Codec, many
 from common.service.operations import From, Operations, reads
 from common.store.projects import Project, read_ownerships, read_projects
+from stage5_ops.automation.descendants.submitting import StoreSubmitting
 from stage5_ops.history.runs.reader import RunReader
 
 
@@ -47,4 +48,4 @@ def _owner_of_run(project: str, created_at: str, projects: Mapping[str, Project]
     return Owner(project if project in projects and created_at > projects[project].since else "")
 
 
-OPERATIONS = [StoreOwners]
+OPERATIONS = [StoreOwners, StoreSubmitting]

@@ -159,10 +159,9 @@ local function note_people(task)
   redis.call('HSET', task, 'approval', cjson.encode(approval))
 end
 
--- Returns the rule of the job that a task or workflow is a run of, if it has an approval and has changed since the run.
+-- Returns the rule of a job, if it has an approval and has changed since a run of this revision was created.
 -- With the name of a `step`, returns nil if the job has that step, and it needs no approval.
-local function newer_rule(run, step)
-  local job, revision, created = unpack(fields(run, 'job', 'jobRevision', 'createdAt'), 1, 3)
+local function rule_since(job, revision, created, step)
   local current = job and fields(space .. 'job:' .. job, 'revision', 'summary', 'updatedAt') or {}
   -- After a restore, a number can be used again while the archive has runs of it.
   if not job or current[1] == revision and (current[3] or '') <= (created or '') then
@@ -175,6 +174,12 @@ local function newer_rule(run, step)
     summary = (tonumber(revision) or 0) < (removed.revision or 0) and removed or summary
   end
   return not (step and (summary.freeSteps or {})[step]) and summary.approval or nil
+end
+
+-- Like rule_since, for the task or workflow with the key `run`.
+local function newer_rule(run, step)
+  local job, revision, created = unpack(fields(run, 'job', 'jobRevision', 'createdAt'), 1, 3)
+  return rule_since(job, revision, created, step)
 end
 
 -- Returns how strict a rule is: 0 without one, 1 if an operator may decide, and 2 if only an admin may.
@@ -345,6 +350,10 @@ end
 local function on_retry(task, workflow, text, job, named, follows, with_step)
   note_retry(task, workflow)
   if not job then
+    if fields(task, 'jobOrigin')[1] then
+      -- It has inherited the secrets of a job.
+      redis.call('HSET', task, 'vouched', named)
+    end
     return
   end
   if follows and not (workflow and fields(space .. 'workflow:' .. workflow, 'job')[1] == job) then

@@ -15,12 +15,12 @@ from common.domain.versions import FEATURES, STAGE_5_FEATURES
 from common.service.store_service import StoreService
 from common.store.attempts import Assignment
 from common.store.leases import Leases
-from stage5_ops.access.secrets.gate import SecretGate
 from stage5_ops.access.secrets.key_file import add_keys, new_key
 from stage5_ops.access.secrets.keyring import Keyring
 from stage5_ops.access.secrets.models import SecretChange
 from stage5_ops.access.secrets.operations import StoreSecrets
 from stage5_ops.access.secrets.vault import Vault
+from stage5_ops.automation.descendants.gate import TokenGate
 from tests.stage4.api.conftest import ApiBackend, api, make_api
 
 __all__ = ["api", "make_api"]
@@ -37,7 +37,7 @@ def key_file(path: Path) -> Path:
 def add_keyring(store: Any, keys: Path | None, name: str = "m1") -> Keyring:
     """Make a store that of a task-manager of stage 5."""
     keyring = Keyring(store, keys, name)
-    store.secret_gate = SecretGate(store, keyring)
+    store.secret_gate = TokenGate(store, keyring)
     store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
     keyring.step()
     return keyring

@@ -8,9 +8,11 @@ from common.domain.errors import NeedsAdmin, NeedsProject
 from common.domain.stage5.projects import Ownership
 from common.domain.versions import WAIT
 from stage2_zk.scheduler.placement import PrefetchCredits
+from stage5_ops.access.secrets.keyring import Keyring
 from stage5_ops.agents.enrollment.operations import Enrollment
 from stage5_ops.agents.ownership.operations import MachineOwners, change_machine
 from stage5_ops.agents.unreachable.operations import LostAgents
+from stage5_ops.automation.descendants.gate import TokenGate
 from tests.stage5.agents.ownership.conftest import Teams, start
 from tests.stage5.projects import member
 
@@ -35,6 +37,15 @@ def test_a_guest_runs_in_the_sandbox_once_both_sides_have_agreed(teams: Teams) -
     assert teams.task("a").trusted
     teams.submit("root", "shop", user="root")
     assert "a guest can't choose its user" in teams.placed()["root"]
+
+
+def test_the_owner_of_a_lent_machine_gets_no_token_of_a_guest(teams: Teams) -> None:
+    build1 = teams.machine("build1", "billing", "shop")
+    teams.store.secret_gate = TokenGate(teams.store, Keyring(teams.store, None, "m1"))
+    teams.submit("a", "shop", submits=True)
+    assert "needs a machine of its own project" in teams.placed()["a"]
+    assert teams.assign("a", build1) == "OK"
+    assert (start(build1, "a")["answer"], teams.task("a").status) == ("FENCED", "FAILED")
 
 
 @pytest.mark.parametrize("info", [{"fields": ["sandbox"]}, {"untrusted": "refuse"}])

@@ -1,0 +1,82 @@
+"""What a task passes on to the tasks that it submits. The server and the test mode share these rules. Internal.
+
+Everything here is JSON with the names of the REST API. `parent` has the fields of the submitting task, with its
+`taskId` and `project`. If it has no `notify` of its own, it has that of its workflow.
+"""
+
+import hashlib
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from dts_client.errors import NotAllowed
+
+Fields = Mapping[str, Any]
+ONLY_DESCENDANTS = "the token of a task can only submit tasks and workflows, and read them and their descendants by id"
+RANDOM_ID = re.compile(r"[0-7][0-9A-HJKMNP-TV-Z]{25}|[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+"""A ULID or a UUID. It has no dot, so it is never the id of a step, an item or a scheduled run."""
+_OF_TASK = ("user", "labels", "sandbox", "secrets", "secretFiles")
+_OF_RUN = ("project", "files", "notify")
+_FREE = frozenset({
+    "name", "type", "content", "args", "kwargs", "encoded", "env", "cwd", "reuse", "submits", "returns", "requestId",
+    "timeout", "retries", "retryOn", "retryDelay", "maxRetryDelay", "backoff", "onAgentLost", "maxLost", "lateAfter",
+    "outputLimit", "outputEncoding", "scriptEncoding", "memory", "processes", "limits", "strategy",
+    "startAt", "delay", "startBy", "startWithin", "needs", "when",
+    "tasks", "params", "shards", "onlyIf", "forEach", "atOnce", "stopAfter", "allowFailure",
+})  # fmt: skip
+"""The fields that a task may choose freely. A new field is refused until it is listed."""
+_USUAL_PRIORITY, _LONGEST_REQUEST_ID = 4, 200
+
+
+def child_task(parent: Fields, task: Fields) -> dict[str, Any]:
+    """Return a task with the fields that it inherits. Raises NotAllowed if it asks for more."""
+    child = _inherit(parent, task, (*_OF_TASK, *_OF_RUN))
+    if task.get("requestId"):
+        # Each parent has its own request ids, so it can't take one that somebody else will use.
+        own = f"{parent['taskId']}/{task['requestId']}"
+        child["requestId"] = own if len(own) <= _LONGEST_REQUEST_ID else hashlib.sha256(own.encode()).hexdigest()
+    return child
+
+
+def child_workflow(parent: Fields, workflow: Fields) -> dict[str, Any]:
+    """Return a workflow with the fields that it and its steps inherit. Raises NotAllowed if it asks for more."""
+    steps = {name: _inherit(parent, step, _OF_TASK, f"{name}.") for name, step in workflow["tasks"].items()}
+    return _inherit(parent, workflow, _OF_RUN) | {"tasks": steps}
+
+
+def _inherit(parent: Fields, child: Fields, inherited: tuple[str, ...], place: str = "") -> dict[str, Any]:
+    for name, value in child.items():
+        if value and name not in _FREE and (why := _why_refused(name, value, parent.get(name))):
+            raise NotAllowed(f"{place}{name}: {why}")
+    return dict(child) | {name: parent[name] for name in inherited if parent.get(name)}
+
+
+def _why_refused(name: str, value: Any, of_parent: Any) -> str:
+    if name in (*_OF_TASK, *_OF_RUN):
+        allowed = _is_part(name, value, of_parent)
+        why = "is inherited from the task that submits this one. Leave it out, or give that task the same"
+    elif name == "dependencies":
+        # A build can read the agent's passwords for indexes, so it must not run packages that the token has chosen.
+        allowed, why = value in ("project", of_parent), "can be `inline` only if the submitting task has that too"
+    elif name == "priority":
+        highest = max(of_parent or 0, _USUAL_PRIORITY)
+        allowed, why = value <= highest, f"can be at most {highest}; give the submitting task a higher priority"
+    elif name == "tags":
+        allowed = not {"schedule", "workflow"} & set(value)
+        why = "a task can't give others the tags `schedule` and `workflow`; choose another name"
+    elif name in ("taskId", "workflowId"):
+        allowed = bool(RANDOM_ID.fullmatch(value))
+        why = "a task can only choose ids that are UUIDs. Leave it out, or make one from your text with uuid.uuid5"
+    else:
+        allowed, why = False, "a task can't submit work with this field; use it in a job or workflow around that task"
+    return "" if allowed else why
+
+
+def _is_part(name: str, value: Any, whole: Any) -> bool:
+    if name == "notify":
+        return all(receiver in _as_list(whole) for receiver in _as_list(value))
+    return bool(value.items() <= (whole or {}).items() if isinstance(value, Mapping) else value == whole)
+
+
+def _as_list(value: Any) -> list[Any]:
+    return value if isinstance(value, list) else [value]

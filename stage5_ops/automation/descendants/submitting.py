@@ -1,0 +1,102 @@
+"""The operations behind the token of an attempt. Each one checks the token again, in the store. Internal."""
+
+import json
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from functools import cached_property
+
+from common.clock import SystemClock
+from common.domain.errors import NeedsAdmin, NotAllowed
+from common.domain.ids import IdGenerator
+from common.domain.notify import NotifyValue
+from common.domain.stage5.job_run import Origin
+from common.domain.stage5.trust import Submitter, Trust, trust_of
+from common.domain.task import Submission
+from common.domain.tracing import called_by, caller
+from common.domain.workflows.workflow import Workflow
+from common.process.tokens import Role
+from common.service.codecs import SUBMISSION, SUBMITTED, WORKFLOW, Codec, many
+from common.service.operations import Document, From, Operations, changes, reads
+from common.service.store_service import StoreService
+from dts_client.inheritance import child_task, child_workflow
+from dts_client.status import Submitted
+from stage5_ops.automation.descendants.family_store import descends
+from stage5_ops.automation.descendants.token_store import AttemptTokens, Proof
+from stage5_ops.base.store.tasks import StoredTask
+
+_FORMS = {"proof": Codec(list, lambda payload: Proof(*payload)), "submissions": many(SUBMISSION), "workflow": WORKFLOW}
+_ENDED = "the attempt of this token has ended, or is being cancelled"
+
+
+class StoreSubmitting(Operations):
+    """Only stage5_ops.system.confinement calls these. They raise NeedsAdmin for what the token may not do."""
+
+    @cached_property
+    def _tokens(self) -> AttemptTokens:
+        return AttemptTokens(self._store)
+
+    @cached_property
+    def _service(self) -> StoreService:
+        """Its operations admit and audit the work like that of any other caller."""
+        return StoreService(self._store, IdGenerator(SystemClock()))
+
+    @reads(Role.ADMIN, project=From.SERVER, forms=_FORMS)
+    def project_of_attempt(self, proof: Proof) -> str:
+        """Return the project of the attempt that has this token; '' if the token is not valid."""
+        task = self._tokens.holder(proof)
+        return task.project if task else ""
+
+    @reads(Role.ADMIN, project=From.SERVER, forms=_FORMS)
+    def attempt_may_read(self, proof: Proof, kind: str, ids: Sequence[str]) -> list[bool]:
+        """Return for each task or workflow whether it descends from the token's task. `kind` is a value of From."""
+        tasks, workflows = (ids, ()) if kind == From.TASK else ((), ids)
+        return descends(self._store, self._holder(proof).task_id, tasks=tasks, workflows=workflows)
+
+    @changes(None, None, forms=_FORMS, result=many(SUBMITTED))
+    def submit_children(self, proof: Proof, submissions: Sequence[Submission], by: str) -> list[Submitted]:
+        """Like `submit_all`, for tasks that have their ids already."""
+        with self._as_parent(proof) as (parent, trust):
+            children = [Submission.of(**child_task(parent, SUBMISSION.write(task))) for task in submissions]
+            return self._service.submit_all([child.with_trust(trust) for child in children], by)
+
+    @changes(None, None, forms=_FORMS, result=SUBMITTED)
+    def submit_child_workflow(self, proof: Proof, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
+        """Like `submit_workflow`."""
+        with self._as_parent(proof) as (parent, trust):
+            child = Workflow.of(child_workflow(parent, WORKFLOW.write(workflow) | {"workflowId": workflow_id}))
+            return self._service.submit_workflow(workflow_id, child.with_trust(trust), by)
+
+    def _holder(self, proof: Proof) -> StoredTask:
+        if not (task := self._tokens.holder(proof)):
+            raise NeedsAdmin(_ENDED)
+        if why := self._tokens.why_needs_approval(task):
+            raise NeedsAdmin(why)
+        return task
+
+    @contextmanager
+    def _as_parent(self, proof: Proof) -> Iterator[tuple[Document, Trust]]:
+        """Yield the fields of the token's task, and the trust of its children. The block runs in its project."""
+        stored = self._holder(proof)
+        if not (task := self._store.get(proof.task_id)):
+            raise NeedsAdmin(_ENDED)
+        notify, notifier = (task.spec.notify, stored.job_id) if task.spec.notify else self._outer_receivers(stored)
+        origin = stored.origin_json or Origin(self._tokens.runs_behind(stored), notifier).text()
+        trust = replace(
+            trust_of(by_admin=task.trusted), submitter=Submitter(task.task_id, stored.attempt), origin=origin
+        )
+        parent = task.spec.model_dump(by_alias=True, exclude={"args", "kwargs"})
+        with called_by(replace(caller.get(), admin=False, scope=frozenset([task.project]))):
+            try:
+                yield parent | {"taskId": task.task_id, "project": task.project, "notify": notify}, trust
+            except NotAllowed as error:
+                # RPC and the API know only this kind of NotAllowed.
+                raise NeedsAdmin(*error.args) from None
+
+    def _outer_receivers(self, task: StoredTask) -> tuple[NotifyValue | None, str]:
+        """Return the `notify` of the nearest workflow around a task that has one, and the job of that workflow."""
+        ids = [step.workflow_id for step, workflow in self._tokens.steps_around(task) if workflow]
+        for workflow in filter(None, self._store.workflows(ids)):
+            if notify := json.loads(workflow.spec_json or "{}").get("notify"):
+                return notify, workflow.job_id
+        return None, ""

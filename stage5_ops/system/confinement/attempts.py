@@ -1,0 +1,65 @@
+"""Internal. The routes and operations that the token of an attempt may use. All others are refused."""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any
+
+from common.domain.errors import NeedsAdmin
+from common.domain.task import Submission
+from common.domain.workflows.workflow import Workflow
+from common.service.operations import Document, Operation
+from common.service.store_service import OPERATIONS
+from common.service.tasks import ServiceProxy, TaskService
+from dts_client.inheritance import ONLY_DESCENDANTS
+from dts_client.status import Submitted
+from stage5_ops.automation.descendants.submitting import StoreSubmitting
+from stage5_ops.automation.descendants.token_store import Proof
+from stage5_ops.system.confinement.service import NOTHING
+from stage5_ops.system.runners import views
+
+_OF_TASK = ("", "/log", "/log/raw", "/log/stream", "/history", "/attempts", "/explain", "/artifacts")
+ATTEMPT_ROUTES = frozenset(
+    {
+        *("POST /api/v1/tasks", "POST /api/v1/tasks:batch", "POST /api/v1/workflows"),
+        *("GET /api/v1/tasks/{taskId}" + part for part in (*_OF_TASK, "/artifacts/{path}")),
+        *("GET /api/v1/workflows/{workflowId}" + part for part in ("", "/steps")),
+    }
+)
+_READS = frozenset({
+    "get", "document", "progress", "read_log", "history", "explain", "workflow", "workflow_steps",
+    "artifacts", "artifact", "artifact_data",
+})  # fmt: skip
+"""Each has the ids of its tasks or workflow in its first argument."""
+
+
+class AttemptService(ServiceProxy):
+    """The service for one request with the token of an attempt. Nothing is cached, so streams end with the attempt."""
+
+    def __init__(self, service: TaskService, proof: Proof) -> None:
+        self._service, self._submitting, self._proof = service, StoreSubmitting.on(service), proof
+
+    def submit_all(self, submissions: Sequence[Submission], by: str) -> list[Submitted]:
+        return self._submitting.submit_children(self._proof, submissions, by)
+
+    def submit_workflow(self, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
+        return self._submitting.submit_child_workflow(self._proof, workflow_id, workflow, by)
+
+    # The scheduler's reasons name other machines and tasks, so the token sees as little of them as a runner.
+    def history(self, task_id: str) -> list[Document]:
+        return views.history_view(self._read(OPERATIONS["history"], task_id))
+
+    def explain(self, task_id: str) -> Document | None:
+        task, decision = self.get(task_id), self._read(OPERATIONS["explain"], task_id)
+        return views.decision_view(decision, task) if task and decision else None
+
+    def _method(self, operation: Operation) -> Callable[..., Any]:
+        return partial(self._read, operation)
+
+    def _read(self, operation: Operation, /, *given: Any, **named: Any) -> Any:
+        if operation.name not in _READS:
+            raise NeedsAdmin(ONLY_DESCENDANTS)
+        first, *others = operation.values(given, named)
+        ids = [first] if isinstance(first, str) else list(first)
+        allowed = self._submitting.attempt_may_read(self._proof, operation.project, ids)
+        ids = [thing if descends else NOTHING for thing, descends in zip(ids, allowed, strict=True)]
+        return getattr(self._service, operation.name)(ids[0] if isinstance(first, str) else ids, *others)
