@@ -82,11 +82,3 @@ def _check_size(args: list[Any], kwargs: dict[str, Any], where: str) -> None:
             f"{where}the arguments have {size:,} bytes as JSON; at most {MAX_BYTES:,} are taken. "
             "Store the data where the function can read it, and pass its id or path"
         )
-
-
-def check_items(items: list[Any], where: str) -> None:
-    """Like `check_arguments`, for the items of `map`."""
-    if len(items) > MAX_ITEMS:
-        raise InvalidTask(f"{where}`map` takes at most {MAX_ITEMS:,} items. Pass lists of several values as items")
-    if encode_argument(items, None, f"{where}items")[1]:
-        raise InvalidTask(f"{where}items: must be plain JSON")

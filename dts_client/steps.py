@@ -11,13 +11,16 @@ from copy import copy, deepcopy
 from itertools import count, islice
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, Unpack, cast
 
-from dts_client.arguments import MAX_ITEMS, Placeholder, check_items
+from dts_client.arguments import MAX_ITEMS, Placeholder, encode_argument, encode_arguments
+from dts_client.encoding import MARK, encode
 from dts_client.errors import InvalidTask
 from dts_client.fields import Composed, task_document
-from dts_client.list_params import MAX_PARAMS
-from dts_client.names import call_of, options_of
+from dts_client.hints import Hint
+from dts_client.list_params import MAX_PARAMS, argument_of
+from dts_client.names import call_of, called_function, options_of
 from dts_client.options import StepOptions, check_options, merged
 from dts_client.signatures import by_keyword, check_signature
+from dts_client.step_marks import is_marked, item_names
 
 if TYPE_CHECKING:
     from dts_client.client import Client
@@ -75,13 +78,14 @@ class Step(Placeholder, Composed, Generic[R_co]):
         check_signature(function, name, args, kwargs)
         args, kwargs = list(map(_as_argument, args)), {key: _as_argument(value) for key, value in kwargs.items()}
         _, args, kwargs = call_of(function, *by_keyword(function, name, args, kwargs))
-        self._function, self._client = name, client
+        self._function, self._called, self._client = name, called_function(function), client
         late = {key: value for key, value in kwargs.items() if isinstance(value, Placeholder)}
         if odd := [key for key in late if not re.fullmatch("[A-Za-z][A-Za-z0-9_]{0,62}", key)]:
             raise InvalidTask(f"{name}: {odd[0]} can't get a result or an item. Rename it to a name like page_2")
         constants = {key: value for key, value in kwargs.items() if key not in late}
-        self._params = _params_of(late, f"{name}: ")
+        self._params = _params_of(self._called, late, f"{name}: ")
         call = {"type": "CALL", "content": name, "args": args, "kwargs": constants}
+        call |= encode_arguments(function, args, constants, f"{name}: ")
         self._task = task_document(merged(options_of(function), call))
         self._items: Placeholder | list[Any] | None = None
         self._after: tuple[Step[object], ...] = ()
@@ -100,9 +104,9 @@ class Step(Placeholder, Composed, Generic[R_co]):
         For a `map`, it replaces the result of each such item. It can be the `value` of another step.
         The step that gets it runs after a failure only with `when="always"`.
         """
-        if not isinstance(default, Step | _WithDefault):
-            default = _constant(default, f"{self._function}: value_or: ")
-        return cast("R_co", _WithDefault(self, default))
+        if isinstance(default, _Parameter):
+            raise InvalidTask(f"{self._function}: value_or takes a constant or a step, not {default!r}")
+        return cast("R_co", _WithDefault(self, _checked(default, None, f"{self._function}: value_or")))
 
     def options(self, **options: Unpack[StepOptions]) -> Self:
         """Return a copy with other options, like `size.map(urls).options(at_once=20)`."""
@@ -130,7 +134,8 @@ class Step(Placeholder, Composed, Generic[R_co]):
             raise InvalidTask(f"{self._function}: its steps have different clients. Use client.submit_workflow(step)")
         client = clients.pop() if clients else default_client()
         workflow_id = client.submit_workflow(self, workflow_id)
-        task = function_task(client._stored(f"{workflow_id}.{names[self]}"), client)
+        stored, returns = client._stored(f"{workflow_id}.{names[self]}"), Hint.of_result(self._called)
+        task = function_task(stored, client, returns if self._items is None else returns.in_list())
         if hasattr(task, "_is_handler") and self in _handlers(names):
             vars(task)["_is_handler"] = True
         return task
@@ -167,14 +172,18 @@ class Step(Placeholder, Composed, Generic[R_co]):
                 return {"from": value.name}
             if isinstance(value, _WithDefault):
                 return {"task": names[value.step], "default": written(value.default)}
-            return {"task": names[value]} if isinstance(value, Step) else value
+            return {"task": names[value]} if isinstance(value, Step) else _as_constant(value)
 
         for field, advice in _ONLY_FOR_TASKS.items():
             if field in self._task:
                 raise InvalidTask(f"{self._function}: a step can't have the option {field}. {advice}")
+        params, items = {name: written(value) for name, value in self._params.items()}, written(self._items)
+        constants = (*params.items(), (item_names(params)[0], items))
+        encoded = dict.fromkeys(argument_of(name) for name, value in constants if is_marked(value))
         return self._task | {
-            "params": {name: written(value) for name, value in self._params.items()} or None,
-            "forEach": written(self._items),
+            "params": params or None,
+            "forEach": items,
+            "encoded": [*self._task.get("encoded", ()), *encoded] or None,
             "needs": list(dict.fromkeys(names[step] for step in self._after)) or None,
         }
 
@@ -232,24 +241,35 @@ def _as_argument(value: Any) -> Any:
     return _List(value) if has_steps else value
 
 
-def _params_of(arguments: Mapping[str, Placeholder], where: str) -> dict[str, object]:
+def _params_of(function: object, arguments: Mapping[str, Placeholder], where: str) -> dict[str, object]:
     params: dict[str, object] = {}
     for key, value in arguments.items():
-        if not isinstance(value, _List):
-            params[key] = value
-            continue
-        for at, part in enumerate(value.elements):
-            params[f"{key}.{at}"] = part if isinstance(part, Placeholder) else _constant(part, f"{where}{key}[{at}]: ")
+        hint = Hint.of_argument(function, key)
+        if isinstance(value, _List):
+            for at, element in enumerate(value.elements):
+                params[f"{key}.{at}"] = _checked(element, hint.item(at), f"{where}{key}[{at}]")
+        else:
+            params[key] = _checked(value, hint, where + key)
     if len(params) > MAX_PARAMS:
         raise InvalidTask(f"{where}its lists of steps can have {MAX_PARAMS:,} elements together. For more, use `map`")
     return params
 
 
-def _constant(value: object, where: str) -> Any:
-    check_items([value], where)
-    if isinstance(value, dict) and value.keys() & {"task", "from"}:
-        raise InvalidTask(f"{where}this dict can't have the key 'task' or 'from'. Rename that key")
+def _checked(value: object, hint: Hint | None, where: str) -> object:
+    """Return a placeholder, or a copy of a constant. Raises InvalidTask if `hint` would not rebuild a constant."""
+    if isinstance(value, _WithDefault) and hint:
+        _checked(value.default, hint if value.step._items is None else hint.item(0), where)
+    if isinstance(value, Placeholder):
+        return value
+    encode_argument(value, hint, where)
     return deepcopy(value)
+
+
+def _as_constant(value: object) -> object:
+    """Return a value as JSON that the server does not read as a reference."""
+    if isinstance(sent := encode(value), dict) and sent.keys() & {"task", "from"}:
+        return {MARK: "dict", "value": list(map(list, sent.items()))}
+    return sent
 
 
 def _handlers(steps: Iterable[Step[object]]) -> set[Step[object]]:
@@ -285,6 +305,8 @@ def map_step(
         if any(isinstance(item, Placeholder) for item in items):
             advice = "Write [function.step(item) for item in items]"
             raise InvalidTask(f"{step._function}: the items of `map` can't be steps. {advice}")
-        check_items(items, f"{step._function}: ")
-        items = deepcopy(items)
-    return step._copy(_items=items)
+        if len(items) > MAX_ITEMS:
+            advice = "Pass lists of several values as items"
+            raise InvalidTask(f"{step._function}: `map` takes at most {MAX_ITEMS:,} items. {advice}")
+    hint = Hint.of_argument(step._called, next(name for name, value in step._params.items() if value is _ITEM))
+    return step._copy(_items=_checked(items, hint.in_list(), f"{step._function}: items"))

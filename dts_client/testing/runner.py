@@ -98,13 +98,13 @@ class Runner:
         elif "forEach" in record.sent:
             self._run_items(record, values)
         else:
-            record.update(kwargs=values.kwargs(), startedAt=now())
+            record.update(**values.arguments(), startedAt=now())
             call(record, self._needs(record.step or record), self.folder)
 
     def _run_items(self, step: Record, values: Values) -> None:
         shared = {name: value for name, value in step.sent.items() if name not in (*STEP_FIELDS, "needs", "when")}
         items = [
-            Record(f"{step.task_id}.{number}", shared | {"kwargs": values.kwargs(item=item)}, step.task["workflow"])
+            Record(f"{step.task_id}.{number}", shared | values.arguments(item=item), step.task["workflow"])
             for number, item in enumerate(values.items())
         ]
         for item in items:

@@ -6,10 +6,12 @@ from typing import Any
 
 from dts_client.arguments import MAX_ITEMS
 from dts_client.conditions import MISMATCH, NOT_MISMATCH, WRONG_SHAPE, can_have, differs, matches, quoted, type_name
+from dts_client.encoding import plain
 from dts_client.http import Document
 from dts_client.list_params import is_element, joined
 from dts_client.outcomes import WITH_RETURNS, to_json
 from dts_client.status import Status
+from dts_client.step_marks import encoded_with, escaped, escaped_constants
 from dts_client.testing.records import Record, references_of, sources_of
 
 
@@ -29,7 +31,8 @@ class Values:
     """`sources` are the ended steps that the step refers to, by their names. All methods raise BadValue."""
 
     def __init__(self, step: Document, sources: Mapping[str, Record]) -> None:
-        self._step, self._sources = step, sources
+        params, items = escaped_constants(step.get("params", {}), step.get("forEach"), step.get("encoded", ()))
+        self._step, self._sources = step | {"params": params, "forEach": items}, sources
 
     def skipped_source(self) -> Record | None:
         """Return a skipped step whose value no default replaces."""
@@ -43,7 +46,7 @@ class Values:
         return None
 
     def condition(self) -> Any:
-        return self._read(self._step.get("onlyIf", True), {})
+        return plain(self._read(self._step.get("onlyIf", True), {}))
 
     def condition_holds(self) -> bool:
         condition, value = self._step.get("onlyIf"), self.condition()
@@ -56,14 +59,16 @@ class Values:
             raise BadValue(f"{_written(condition)} is not a boolean; to compare another value, add `equals`")
         return value
 
-    def kwargs(self, **item: Any) -> Document:
-        """Return the keyword arguments of the step, or of one of its items."""
+    def arguments(self, **item: Any) -> Document:
+        """Return the fields `kwargs` and `encoded` of the step, or of one of its items."""
         params = self._step.get("params", {})
         renamed = any(isinstance(value, dict) and value.get("from") == "item" for value in params.values())
         values = {name: self._read(value, item) for name, value in params.items()}
         listed = sources_of({"params": {name: params[name] for name in filter(is_element, params)}})
         check_size(self._sources[name].task["returned"] for name in set(listed))
-        return {**self._step.get("kwargs", {}), **joined(values), **({} if renamed else item)}
+        values = joined(values) | ({} if renamed else item)
+        encoded = encoded_with(self._step.get("encoded", ()), values)
+        return {"kwargs": self._step.get("kwargs", {}) | values, "encoded": encoded}
 
     def items(self) -> list[Any]:
         source = self._step["forEach"]
@@ -80,7 +85,8 @@ class Values:
         if "from" in reference and name not in given:
             raise BadValue(f"{_written(reference)}: only jobs have parameters; pass the value itself")
         try:
-            return self._select(reference, name, self._returned(reference) if "task" in reference else given[name])
+            value = self._returned(reference) if "task" in reference else given[name]
+            return escaped(self._select(reference, name, plain(value))) if reference.get("at") else value
         except BadValue as error:
             if "default" in reference and not isinstance(error, WrongShape):
                 with suppress(Skipped):

@@ -5,6 +5,7 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
+from dts_client.encoding import plain
 from dts_client.outcomes import LARGEST_VALUE, to_json
 from dts_client.status import Status
 from dts_client.testing.records import Record
@@ -37,9 +38,9 @@ def _write_result(need: Record, folder: Path) -> None:
     (folder / "artifacts").mkdir(parents=True, exist_ok=True)
     if need.artifacts and need.artifacts.is_dir():
         shutil.copytree(need.artifacts, folder / "artifacts", symlinks=True, dirs_exist_ok=True)
-    returned = to_json(need.task["returned"]) if need.status is Status.SUCCESS else None
+    returned = to_json(plain(need.task["returned"])) if need.status is Status.SUCCESS else None
     files = {"status": need.status, "exitCode": need.task["exitCode"], "output": None, "returned": returned}
-    if returned and len(returned.encode()) > LARGEST_VALUE:
+    if returned and len(to_json(need.task["returned"]).encode()) > LARGEST_VALUE:
         del files["returned"]
     for name, value in files.items():
         (folder / name).write_bytes(b"" if value is None else f"{value}\n".encode())

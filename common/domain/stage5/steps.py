@@ -58,11 +58,13 @@ class StepPlan:
     """`atOnce` and `stopAfter` for the items of `forEach`."""
     revisions: Mapping[str, KeptRevision] = field(default_factory=dict)
     """If it starts the child run of one machine: the revisions that all machines get, by their jobs."""
+    encoded: Sequence[int | str] = ()
+    """The field `encoded` as it was sent. That of the task changes with the values that it gets."""
 
     def fields(self) -> list[str]:
         """Return the names and values for the hash of a new task."""
-        plain = {"kind": self.kind, "job": self.job, "named": self.named, "params": self.params, "groups": self.groups}
-        plain |= {"rollout": self.rollout, "revisions": self.revisions}
+        plain: dict[str, object] = {"kind": self.kind, "job": self.job, "named": self.named, "params": self.params}
+        plain |= {"groups": self.groups, "rollout": self.rollout, "revisions": self.revisions, "encoded": self.encoded}
         document: dict[str, object] = {name: value for name, value in plain.items() if value}
         for name, value in (("onlyIf", self.only_if), ("forEach", self.for_each)):
             if value is not None:

@@ -35,6 +35,7 @@ def step_fields(workflow: Workflow, each: Mapping[str, AgentSelection]) -> dict[
                 groups,
                 rollout,
                 revisions=revisions,
+                encoded=step.encoded,
             ).fields()
         if step.allow_failure:
             found[name] = [*found.get(name, ()), "allowFailure", "1", "linked", "1", "stage5", "1"]

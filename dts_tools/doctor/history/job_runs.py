@@ -17,6 +17,7 @@ from common.domain.workflows.expansion import MACHINE, SHARD, SHARDS
 from common.store.keys import Keys
 from common.store.shared_values import PARTS, PLACEHOLDER
 from common.transports.redis.client import redis_errors
+from dts_client.encoding import plain
 from dts_tools.doctor.history.invariants import I22, Violation
 from dts_tools.doctor.history.reader import BATCH
 from dts_tools.doctor.history.references import ITEM, as_text, is_reference, with_elements
@@ -128,7 +129,7 @@ def _other_constants(task: Fields, spec: Mapping[str, Any], params: Mapping[str,
         value = params[written["from"]] if is_reference(written) else written
         kwargs = with_elements(actual["kwargs"] or {}, name)
         given = kwargs.get(name, actual["env"].get(f"PARAM_{name.upper()}"))
-        same = given == value if name in kwargs else in_decimals(given) == in_decimals(as_text(value))
+        same = value in (given, plain(given)) if name in kwargs else in_decimals(given) == in_decimals(as_text(value))
         if not same and not (task.get(SHARED) and given == PLACEHOLDER):
             yield f"the step has another value for its parameter {name}"
 

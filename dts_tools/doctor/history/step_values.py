@@ -1,6 +1,7 @@
 """Checks the items and the values that task-managers have given to steps: I33 and I34. Internal.
 
 It does not use the code that resolves steps. A value that is no longer stored, or was replaced since, proves nothing.
+Encoded values are compared without their marks, so a mark shows as a difference if its task would not decode it.
 """
 
 import json
@@ -15,6 +16,7 @@ from common.domain.stage5.trust import SHARED
 from common.domain.status import FINAL, Status, Verb
 from common.domain.timestamps import to_seconds, to_seconds_or_zero
 from common.store.shared_values import PLACEHOLDER
+from dts_client.encoding import plain
 from dts_tools.doctor.history.invariants import I33, I34, Violation
 from dts_tools.doctor.history.records import TaskRecords
 from dts_tools.doctor.history.references import NOTHING, as_text, pointed_at, shows_mask, with_elements
@@ -23,8 +25,8 @@ from dts_tools.doctor.history.spellings import can_mean, in_decimals
 Fields = Mapping[str, str]
 ReadTasks = Callable[[Sequence[str], Sequence[str]], Sequence[Fields]]
 """Gets ids of tasks and names, and returns those fields of each task; '' for missing ones. Raises Unavailable."""
-_RESULT = ("status", "createdAt", "finishedAt", "returned")
-_ITEM = (*_RESULT, "itemOf", "env", "kwargs", "stepValues", "workflow", "jobParams", SHARED)
+_RESULT = ("status", "createdAt", "finishedAt", "returned", "type")
+_ITEM = (*_RESULT, "itemOf", "env", "kwargs", "encoded", "stepValues", "workflow", "jobParams", SHARED)
 _SOURCE = (*_RESULT, "gaps", "reason", "itemsMade")
 _STEP = (*_ITEM, "step", "itemsMade")
 
@@ -148,10 +150,18 @@ class _Step:
             value = read[name]
         unread = [PLACEHOLDER] if task[SHARED] else []
         for field in ("stepValues", "kwargs"):
-            if name in (values := with_elements(json.loads(task[field] or "{}"), name)):
-                return values[name] in (given, value, *unread)
+            if name in (values := with_elements(self._plain_arguments(task, field), name)):
+                # Defaults and constant items still have the marks of their sender.
+                sent = plain(value) if name.partition(".")[0] in self.plan.encoded else value
+                return values[name] in (given, value, sent, *unread)
         variable = json.loads(task["env"] or "{}").get(f"PARAM_{name.upper()}")
         return in_decimals(variable) in (in_decimals(as_text(value)), *unread)
+
+    def _plain_arguments(self, task: Fields, field: str) -> dict[str, Any]:
+        values = json.loads(task[field] or "{}")
+        for_items = field == "stepValues" and task["type"] == "CALL" and not self.plan.named
+        encoded = values if for_items else json.loads(task["encoded"] or "[]")
+        return {name: plain(value) if name in encoded else value for name, value in values.items()}
 
 
 def _holds(condition: Condition, value: Any) -> bool:
@@ -172,4 +182,5 @@ def _of_item(reference: Reference, item: Any) -> Any:
 
 
 def _returned(task: Fields) -> Any:
-    return json.loads(task["returned"] or "null")
+    value = json.loads(task["returned"] or "null")
+    return plain(value) if task["type"] == "CALL" else value

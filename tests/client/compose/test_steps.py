@@ -86,7 +86,7 @@ MISTAKES: dict[str, Callable[[], object]] = {
     "as a whole argument": lambda: pair.step([[scale.step(1)]], 2),
     "scale: the items of `map` can't be steps": lambda: scale.map([scale.step(1)]),
     "can have 1,000 elements together": lambda: pair.step([scale.step(1)] * 1001, 2),
-    "[1]: this dict can't have the key": lambda: pair.step([scale.step(1), {"task": "scale"}], 2),
+    "scale: value_or takes a constant or a step": lambda: scale.step(1).value_or(param("n")),
     "scale> has no value yet": lambda: f"total: {scale.step(1).value}",
     "numbers> has no value yet": lambda: bool(numbers.step(1)),
     "builtins:len: results and items are passed by keyword": lambda: submittable(len).step(numbers.step(1)),

@@ -4,7 +4,9 @@ import asyncio
 import os
 import re
 import sys
+from dataclasses import dataclass
 from datetime import date
+from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
@@ -84,3 +86,18 @@ def surroundings(size: int) -> list[Any]:
     needs = Path(os.environ["TASK_NEEDS"])
     files = {str(path.relative_to(needs)): path.read_text() for path in sorted(needs.rglob("*")) if path.is_file()}
     return [size, files, sorted(name for name in os.environ if re.match("TASK_|PARAM_|DTS_(AGENT|BOOT)$", name))]
+
+
+@dataclass
+class Price:
+    amount: Decimal
+
+
+@task
+def split(price: Price, people: int = 2) -> Price:
+    return Price(price.amount / people)
+
+
+@task
+def total(prices: list[Price]) -> Price:
+    return Price(sum((price.amount for price in prices), Decimal()))

@@ -3,6 +3,7 @@
 import asyncio
 import re
 from collections.abc import Callable
+from decimal import Decimal
 from typing import Any
 
 import pytest
@@ -76,6 +77,21 @@ def mixed_list(shop: Any) -> Any:
     return shop.same.step([once, None, failed.value_or("none"), shop.share.map([3, 4]), {"a": 1}, once]).submit()
 
 
+def typed_steps(shop: Any) -> Any:
+    one = shop.Price(Decimal(1))
+    quarters = shop.split.map(shop.split.map([one, one]))
+    failed = shop.split.step(one, 0).options(allow_failure=True)
+    no_items = shop.split.map([one], 0).options(allow_failure=True)
+    sums = [shop.total.step(quarters), shop.total.step(no_items.value_or(one))]
+    return shop.total.step([*sums, one, failed.value_or(one)]).submit()
+
+
+def lookalikes(shop: Any) -> Any:
+    mark, mail = {"$dts": "decimal", "value": "1"}, {"from": "ann"}
+    got = shop.same.step([shop.same.step(mark), shop.same.map([mark]), mark, mail, Decimal(1)]).submit().get(120)
+    return got == [mark, [mark], mark, mail, Decimal(1)]
+
+
 def handler(shop: Any, work: Any) -> Any:
     return shop.same.step("handled").after(work).options(when="failure")
 
@@ -114,7 +130,14 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
     "not a list": (lambda shop: shop.share.map(shop.same.step(1)).submit(), "is not a list"),
     "too many items": (lambda shop: shop.share.map(shop.repeated.step(10_001, [1])).submit(), "10,001 items"),
     "defaults": (with_defaults, r"^\[12, None, 3\]$"),
-    "a default is not JSON": (lambda shop: shop.same.step(1).value_or({1}), "InvalidTask.*value_or"),
+    "a default is not JSON": (lambda shop: shop.same.step(1).value_or(range(1)), "InvalidTask.*value_or"),
+    "typed steps": (typed_steps, r"^Price\(amount=Decimal\('3.50'\)\)$"),
+    "a typed map": (lambda shop: shop.split.map([shop.Price(Decimal(4))]).submit(), r"^\[Price.*'2'"),
+    "a date in TASK_NEEDS": (lambda shop: shop.surroundings.step(shop.new_year.step()).submit(), "returned': '\"2030"),
+    "values like marks": (lookalikes, "^True$"),
+    "an item without a class": (lambda shop: shop.same.map([shop.Price(1)]), r"InvalidTask.*items\[0\].*nnotat"),
+    "a default without a class": (lambda shop: shop.same.step(shop.share.step(1).value_or(shop.Price(1))), "nnotat"),
+    "a result without a class": (lambda shop: shop.same.step(shop.total.step([])).submit(), "TaskFailed.*nnotat"),
     "a list of steps": (mixed_list, r"^\[6, None, 'none', \[4, 3\], {'a': 1}, 6\]$"),
     "a failure in a list": (lambda shop: shop.add_up.step([1, shop.share.step(0)]).submit(), "ZeroDivisionError"),
     "a list for items": (lambda shop: shop.repeated.map([2], (shop.share.step(2), 1)).submit(), r"\[\[6, 1, 6, 1\]\]"),

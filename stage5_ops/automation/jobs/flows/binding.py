@@ -1,7 +1,7 @@
 """Puts values into the task of a step: into its environment and keyword arguments, never into a script. Internal."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -12,7 +12,11 @@ from common.domain.stage5.references import BadValue
 from common.domain.stage5.trust import SHARED
 from common.domain.task import Submission
 from common.domain.timestamps import to_seconds
+from common.domain.versions import ENCODED
+from common.domain.work import Way
+from common.service.admission import admit
 from common.store.codec import encode_submission
+from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.flows.delivery import delivery_fields
 from stage5_ops.automation.jobs.flows.steps import Step
@@ -22,6 +26,14 @@ from stage5_ops.automation.jobs.values import read_params
 
 BOUND = ("content", "env", "kwargs", "labels", "jobParams")
 """The fields of a task's hash that the parameters of a named job can change."""
+
+
+def admit_bound(store: TaskStore, tasks: Sequence[Submission]) -> None:
+    """Admit tasks that have got their values. Raises Rejected and Unavailable."""
+    # Nobody knew at submission that a result would have marks. An older scheduler would choose any agent.
+    if any(task.encoded for task in tasks):
+        store.require([ENCODED], InvalidWorkflow)
+    admit(store, tasks, Way.TIME)
 
 
 class Binder:
@@ -43,7 +55,8 @@ class Binder:
         if self._job and task.job_run:
             return self._run_of(self._job, task.job_run, values)
         changes = self._delivered(values)
-        return task.model_copy(update={name: json.loads(changes[name]) for name in changes.keys() & {"env", "kwargs"}})
+        names = changes.keys() & {"env", "kwargs", ENCODED}
+        return task.model_copy(update={name: json.loads(changes[name]) for name in names})
 
     def fields(self, values: Mapping[str, Any]) -> dict[str, str]:
         """Return the fields of the step's hash that differ with these parameters. Raises InvalidWorkflow."""

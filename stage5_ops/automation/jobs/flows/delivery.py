@@ -10,8 +10,9 @@ from common.domain.result import LARGEST_RETURN
 from common.domain.stage5.parameter_values import as_text
 from common.domain.stage5.references import BadValue
 from common.domain.task_limits import CALL
-from common.domain.versions import PARAM_FILES
+from common.domain.versions import ENCODED, PARAM_FILES
 from common.store.tasks import TaskStore
+from dts_client.step_marks import encoded_with
 from stage5_ops.automation.jobs.flows.store import returned_size, returned_texts
 
 LARGEST_VARIABLE, ALL_VARIABLES = 65_536, 524_288
@@ -39,7 +40,7 @@ def check_size(size: int) -> None:
 def delivery_fields(fields: Mapping[str, str], values: Mapping[str, Any]) -> dict[str, str]:
     """Return the fields to set in a task's hash, so that the task gets these parameters. Raises BadValue.
 
-    `fields` has the task's `type`, `env` and `kwargs`. Earlier values with the same names are replaced.
+    `fields` has the task's `type`, `env`, `kwargs` and `encoded`. Earlier values with the same names are replaced.
     """
     if not values:
         return {}
@@ -48,7 +49,9 @@ def delivery_fields(fields: Mapping[str, str], values: Mapping[str, Any]) -> dic
         raise BadValue(phrase("large-params", english, size, ALL_PARAMS, _ADVICE))
     kwargs = json.loads(fields.get("kwargs") or "{}") | dict(values)
     if fields["type"] == CALL:
-        return {"kwargs": compact_json(kwargs)}
+        before = json.loads(fields.get(ENCODED) or "[]")
+        encoded = encoded_with(before, values)
+        return {"kwargs": compact_json(kwargs)} | ({ENCODED: compact_json(encoded)} if encoded or before else {})
     return _for_command(fields, values, kwargs)
 
 

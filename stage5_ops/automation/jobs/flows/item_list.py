@@ -14,15 +14,13 @@ from common.domain.stage5.parameter_values import as_text
 from common.domain.stage5.references import ITEM, BadValue, Reference, reference_in
 from common.domain.stage5.steps import JOB, StepPlan
 from common.domain.task import Submission
-from common.domain.work import Way
 from common.domain.workflows.rollouts import turn_fields
 from common.domain.workflows.step_spec import MAX_ITEMS
-from common.service.admission import admit
 from common.store.codec import encode_submission
 from common.store.fields import names_of
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
-from stage5_ops.automation.jobs.flows.binding import Binder
+from stage5_ops.automation.jobs.flows.binding import Binder, admit_bound
 from stage5_ops.automation.jobs.flows.sources import Source, value_for, with_advice
 from stage5_ops.automation.jobs.flows.steps import Step, Wait
 from stage5_ops.automation.jobs.flows.usage import references_of
@@ -118,7 +116,7 @@ class ItemList:
             size += batch[-1].size
             if size >= BATCH_SIZE:
                 break
-        admit(self._store, [item.task for item in batch], Way.TIME)
+        admit_bound(self._store, [item.task for item in batch])
         return batch
 
     def _check_budget(self) -> None:
@@ -140,8 +138,8 @@ class ItemList:
         return True
 
     def _item(self, number: int) -> Item:
-        value, job = self._items[number], self._step.plan.job
-        of_item = {name: value_for(to, lambda _: self._list.part(number)) for name, to in self._references.items()}
+        item, job, marks = self._list.part(number), self._step.plan.job, self._step.takes_marks
+        of_item = {name: value_for(to, lambda _: item, marks=marks) for name, to in self._references.items()}
         values = {**self._params, **of_item}
         task = self._binder.bind({} if job else values)
         if task.job_run and task.job_run.approval:
@@ -150,7 +148,7 @@ class ItemList:
         flat = encode_submission(task)
         own = dict(zip(flat[::2], flat[1::2], strict=True)) | self._binder.fields({} if job else values)
         fields = [text for pair in own.items() if pair[0] not in _OF_STEP_ONLY for text in pair]
-        fields += [*self._shared, StoredTask.title.name, _title(value)]
+        fields += [*self._shared, StoredTask.title.name, _title(item.as_plain().value)]
         if job:
             # Not in the plan's `params`, where an item could look like a reference.
             fields += [*StepPlan(JOB, job).fields(), StoredTask.values_json.name, compact_json(values)]
@@ -159,7 +157,7 @@ class ItemList:
 
 def _read_list(step: Step, values: Values) -> Source:
     source = step.plan.for_each
-    found = values.resolve(step, source) if isinstance(source, Reference) else Source(source)
+    found = values.resolve(step, source) if isinstance(source, Reference) else Source(source, "", step.takes_marks)
     if not isinstance(items := found.value, list):
         english = "forEach: {} is not a list; return a JSON list, or use `returns: lines`"
         raise InvalidWorkflow(phrase("items-no-list", english, str(source)))

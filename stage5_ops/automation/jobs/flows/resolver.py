@@ -14,13 +14,11 @@ from common.domain.stage5.references import BadValue, Reference, reference_in
 from common.domain.stage5.steps import FOR_EACH, OPEN
 from common.domain.status import Status
 from common.domain.versions import STEPS
-from common.domain.work import Way
 from common.process.failpoints import failpoint
 from common.process.service import LONG_WAIT, UNTIL_WOKEN, Service, interrupt_of
-from common.service.admission import admit
 from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal
-from stage5_ops.automation.jobs.flows.binding import Binder
+from stage5_ops.automation.jobs.flows.binding import Binder, admit_bound
 from stage5_ops.automation.jobs.flows.item_list import ItemList
 from stage5_ops.automation.jobs.flows.sharing import Sharing
 from stage5_ops.automation.jobs.flows.skips import Skips
@@ -118,7 +116,7 @@ class StepResolver(Service):
         # The run of a named job has its constants already, with `today` as a date.
         shared, names = ({}, list(_late(step))) if step.plan.named else values.share(step)
         binder, params = Binder(step, shared), values.params(step, names)
-        admit(self._store, binder.bind(params), Way.TIME)
+        admit_bound(self._store, [binder.bind(params)])
         return Resolved(binder.fields(params))
 
 

@@ -9,9 +9,11 @@ from common.domain.errors import InvalidWorkflow, Unavailable
 from common.domain.phrases import phrase
 from common.domain.result import LARGEST_RETURN
 from common.domain.stage5.gaps import Gaps, gaps_of_parts
+from common.domain.task_limits import CALL
 from common.domain.workflows.expansion import task_id_of
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
+from dts_client.step_marks import is_marked
 from stage5_ops.automation.jobs.flows.sources import Source, gaps_of_task
 
 AT_ONCE = 20
@@ -25,7 +27,7 @@ class TooLarge(InvalidWorkflow):
 
 @dataclass(frozen=True, slots=True)
 class RunValues:
-    """The values of steps by their names, without those that returned none."""
+    """The plain values of steps by their names, without those that returned none."""
 
     values: dict[str, Any]
     trusted: bool
@@ -55,7 +57,9 @@ def read_run_values(store: TaskStore, sources: Sources, created_at: str) -> RunV
             reason, stored_gaps = (task.result.reason, task.result.gaps_json) if task.result else (None, "")
             gaps[task_id] = gaps_of_task(task.status, reason, stored_gaps)
             if task.result and task.result.returned_json:
-                found[task_id] = json.loads(task.result.returned_json)
+                value = json.loads(task.result.returned_json)
+                plain = Source(value, gaps[task_id], task.spec.type == CALL and is_marked(value)).as_plain()
+                found[task_id], gaps[task_id] = plain.value, plain.gaps
                 size += len(task.result.returned_json.encode()) + len(task_id)
                 trusted &= task.trust.trusted
         if size > LARGEST_RETURN:

@@ -14,7 +14,7 @@ from common.domain.errors import InvalidWorkflow
 from common.domain.formatting import compact_json
 from common.domain.stage5.trust import SHARED
 from common.domain.task_limits import CALL
-from common.domain.versions import PARAM_FILES
+from common.domain.versions import ENCODED, PARAM_FILES
 from common.domain.workflows.expansion import name_of
 from common.store.shared_values import PARTS, PLACEHOLDER
 from common.store.tasks import TaskStore
@@ -70,7 +70,11 @@ class Sharing:
         if not shared:
             return {}
         # After a retry, the task still has its earlier values.
-        own = _without(step, set(map(argument_of, step.plan.params)))
+        names = set(map(argument_of, step.plan.params))
+        own = _without(step, names)
+        if before := step.task.spec.encoded:
+            encoded = [*(key for key in before if key not in names), *json.loads(shared.get(ENCODED, "[]"))]
+            shared = shared | {ENCODED: compact_json(encoded)}
         return shared | {part: compact_json(own[part] | json.loads(shared[part])) for part in PARTS}
 
     def for_items(
@@ -87,6 +91,7 @@ class Sharing:
 
         def share() -> dict[str, str]:
             fields = {part: compact_json(entries) for part, entries in _without(step, of_item).items()}
+            fields |= {ENCODED: compact_json(encoded)} if (encoded := step.task.spec.encoded) else {}
             common = {name: value for name, value in read().items() if name not in of_item}
             return self._share(
                 step, fields | delivery_fields({"type": step.stored.type, **fields}, common), count, stored_as

@@ -20,6 +20,8 @@ from common.domain.stage5.gaps import (
 )
 from common.domain.stage5.references import BadValue, Reference, children_at, unescaped
 from common.domain.status import Status
+from dts_client.encoding import kind_of, plain
+from dts_client.step_marks import escaped, is_marked
 
 
 class NoValue(BadValue):
@@ -36,13 +38,15 @@ class Source:
 
     value: Any
     gaps: Gaps = ""
+    encoded: bool = False
+    """Whether it may have the marks of a function's result."""
 
     @classmethod
     def of_list(cls, parts: Sequence["Source"]) -> "Source":
         """Join the values of shards, machines or items. If all of them were skipped, their step was."""
         skipped = parts and all(part.gaps == SKIPPED for part in parts)
         gaps = SKIPPED if skipped else gaps_of_parts(enumerate(part.gaps for part in parts))
-        return cls([part.value for part in parts], gaps)
+        return cls([part.value for part in parts], gaps, any(part.encoded for part in parts))
 
     def gaps_at(self, key: str | int) -> Gaps:
         """Return the gaps of one of its parts."""
@@ -50,7 +54,29 @@ class Source:
 
     def part(self, key: str | int) -> "Source":
         """Return the part with this key or position, which must exist."""
-        return Source(self.value[key], self.gaps_at(key))
+        return Source(self.value[key], self.gaps_at(key), self.encoded)
+
+    def as_plain(self) -> "Source":
+        """Return it as commands, jobs, pointers and conditions see it."""
+        return self._converted(plain) if self.encoded else self
+
+    def as_encoded(self) -> "Source":
+        """Return it as a function gets it."""
+        found = self._converted(escaped) if not self.encoded and is_marked(self.value) else self
+        return Source(found.value, found.gaps, encoded=True)
+
+    def _converted(self, convert: Callable[[Any], Any]) -> "Source":
+        if not (self.gaps and isinstance(self.gaps, dict) and isinstance(self.value, list | dict)):
+            return Source(convert(self.value), self.gaps)
+        if kind_of(self.value):
+            # Its parts move, so the places of its masks no longer apply.
+            return Source(convert(self.value), MASKED)
+        value: Any = self.value.copy()
+        gaps = dict(self.gaps)
+        for key in self.value if isinstance(self.value, dict) else range(len(value)):
+            part = self.part(key)._converted(convert)  # noqa: SLF001
+            value[key], gaps[str(key)] = part.value, part.gaps
+        return Source(value, gaps_of_parts(gaps.items()))
 
     @property
     def is_masked(self) -> bool:
@@ -77,16 +103,16 @@ def ended_by_items(reason: str | None) -> bool:
     return reason in (Reason.EXECUTOR_ERROR, Reason.CANCELLED)
 
 
-def value_for(reference: Reference, read: Read) -> Any:
-    """Return the value that a reference stands for. Raises BadValue, which may be Skipped."""
-    if (found := resolve(reference, read, whole=True)).is_masked:
+def value_for(reference: Reference, read: Read, *, marks: bool = False) -> Any:
+    """Return the value that a reference stands for, encoded if `marks`. Raises BadValue, which may be Skipped."""
+    if (found := resolve(reference, read, whole=True, marks=marks)).is_masked:
         raise _masked(reference)
     return found.value
 
 
-def resolve(reference: Reference, read: Read, *, whole: bool = False) -> Source:
+def resolve(reference: Reference, read: Read, *, whole: bool = False, marks: bool = False) -> Source:
     """Like `value_for`, but parts of the result may be masked. With `whole`, those of a default may not."""
-    default = cache(lambda: _default(reference, read, whole=whole))
+    default = cache(lambda: _default(reference, read, whole=whole, marks=marks))
 
     def instead(missing: NoValue) -> Source:
         if not reference.has_default:
@@ -98,9 +124,11 @@ def resolve(reference: Reference, read: Read, *, whole: bool = False) -> Source:
             raise missing from None
 
     try:
-        found = _select(reference, read(reference))
+        source = read(reference)
+        found = _select(reference, source if marks and not reference.at else source.as_plain())
     except NoValue as error:
         return instead(error)
+    found = found.as_encoded() if marks else found
     if whole:
         found = _without_failures(found, lambda at: instead(_failed_part(reference, at)))
     if not (found.gaps and isinstance(found.gaps, dict) and isinstance(found.value, list)):
@@ -142,10 +170,10 @@ def _failed_part(reference: Reference, at: str) -> NoValue:
     return NoValue(phrase("flow.failed-part", english, str(reference), at))
 
 
-def _default(reference: Reference, read: Read, *, whole: bool) -> Source:
+def _default(reference: Reference, read: Read, *, whole: bool, marks: bool) -> Source:
     if not (fallback := reference.fallback):
-        return Source(reference.default)
-    return Source(value_for(fallback, read)) if whole else resolve(fallback, read)
+        return Source(reference.default, encoded=marks)
+    return Source(value_for(fallback, read, marks=marks)) if whole else resolve(fallback, read, marks=marks)
 
 
 def _select(reference: Reference, source: Source) -> Source:

@@ -2,16 +2,19 @@
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, Protocol
 
 from common.domain.result import Reason
 from common.domain.stage5.gaps import Gaps
+from common.domain.stage5.references import Reference
 from common.domain.stage5.steps import StepPlan
 from common.domain.status import Status
-from common.domain.task import Task
+from common.domain.task import CALL, Task
 from common.store.codec import decode_task
+from dts_client.encoding import MARK
+from dts_client.step_marks import escaped_constants
 from stage5_ops.base.store.tasks import StoredTask
 
 
@@ -33,7 +36,21 @@ class Step:
 
     @cached_property
     def plan(self) -> StepPlan:
-        return StepPlan.parse(self.stored.plan_json)
+        """If the step `takes_marks`, all constants in this plan are encoded."""
+        plan = StepPlan.parse(self.stored.plan_json)
+        if MARK not in self.stored.plan_json or not self._takes_marks(plan):
+            return plan
+        items = plan.for_each.document() if isinstance(plan.for_each, Reference) else plan.for_each
+        params, items = escaped_constants(plan.params, items, plan.encoded)
+        return replace(plan, params=params, for_each=Reference.of(items) if isinstance(items, dict) else items)
+
+    @property
+    def takes_marks(self) -> bool:
+        """Whether it gets encoded values (dts_client/step_marks.py). Commands and jobs get plain JSON."""
+        return self._takes_marks(self.plan)
+
+    def _takes_marks(self, plan: StepPlan) -> bool:
+        return self.stored.type == CALL and not (plan.named or plan.job)
 
     @cached_property
     def values(self) -> Mapping[str, Any]:

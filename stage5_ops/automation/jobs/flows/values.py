@@ -8,14 +8,16 @@ from common.domain.errors import InvalidWorkflow, Unavailable
 from common.domain.phrases import phrase
 from common.domain.result import Reason
 from common.domain.stage5.gaps import SKIPPED
-from common.domain.stage5.references import BadValue, Reference, reference_in
+from common.domain.stage5.references import BadValue, Condition, Reference, reference_in
 from common.domain.stage5.trust import FROM_TRUSTED, NOTHING, gives
 from common.domain.status import FINAL, Status
+from common.domain.task_limits import CALL
 from common.domain.workflows.expansion import name_of, task_id_of
 from common.store.codec import decode_error
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from dts_client.list_params import is_element, joined
+from dts_client.step_marks import is_marked
 from stage5_ops.automation.jobs.flows.delivery import check_size, read_values
 from stage5_ops.automation.jobs.flows.sharing import SMALL, Sharing
 from stage5_ops.automation.jobs.flows.sources import Skipped, Source, ended_by_items, gaps_of_task, resolve, value_for
@@ -29,7 +31,7 @@ from stage5_ops.base.store.tasks import StoredTask, read_tasks
 _OF_SOURCE = (
     *(StoredTask.status, StoredTask.reason, StoredTask.cause, StoredTask.error, StoredTask.error_ids),
     *(StoredTask.trusted, StoredTask.is_stub, StoredTask.finished_at, StoredTask.gaps_json, StoredTask.items_made),
-    StoredTask.child_id,
+    *(StoredTask.child_id, StoredTask.type),
 )
 
 
@@ -94,13 +96,13 @@ class Values:
     def read(self, step: Step, reference: Reference) -> Any:
         """Return the value that a reference points at. Raises InvalidWorkflow if the step can't have it."""
         try:
-            return value_for(reference, partial(self._source, step))
+            return value_for(reference, partial(self._source, step), marks=_keeps_marks(step, reference))
         except BadValue as error:
             raise InvalidWorkflow(*error.args) from None
 
     def resolve(self, step: Step, reference: Reference) -> Source:
         """Like `read`, but parts of the value may be masked. It also raises BadValue."""
-        return resolve(reference, partial(self._source, step))
+        return resolve(reference, partial(self._source, step), marks=_keeps_marks(step, reference))
 
     def _source(self, step: Step, reference: Reference) -> Source:
         """Return the whole value of a step. That of a group is the list of its tasks' values."""
@@ -123,8 +125,7 @@ class Values:
     def _of_tasks(self, step: Step, task_ids: Sequence[str], wanted: str | None) -> list[Source]:
         self._check_all(step, task_ids, wanted)
         if (key := tuple(task_ids)) not in self._values:
-            gaps = [gaps_of_task(task.status, task.reason, task.gaps_json) for task in self._read(task_ids)]
-            self._values[key] = list(map(Source, self._returned(step, task_ids), gaps))
+            self._values[key] = list(map(_source_of, self._read(task_ids), self._returned(step, task_ids)))
         return self._values[key]
 
     def _check_all(self, step: Step, task_ids: Sequence[str], wanted: str | None) -> None:
@@ -147,6 +148,14 @@ class Values:
 def _ids(step: Step, reference: Reference) -> list[str]:
     task_id, size = task_id_of(step.workflow_id, reference.task), step.plan.groups.get(reference.task)
     return [task_id] if size is None else [f"{task_id}.{number}" for number in range(size)]
+
+
+def _source_of(task: StoredTask, value: Any) -> Source:
+    return Source(value, gaps_of_task(task.status, task.reason, task.gaps_json), task.type == CALL and is_marked(value))
+
+
+def _keeps_marks(step: Step, reference: Reference) -> bool:
+    return step.takes_marks and not isinstance(reference, Condition)
 
 
 def _skipped_like(source: StoredTask) -> End:
