@@ -55,17 +55,20 @@ def encode_arguments(
         return {}
     if odd := [key for key in kwargs if type(key) is not str]:
         raise InvalidTask(f"{where}kwargs: the key {odd[0]!r:.50} is not plain text. Use the name of a parameter")
-    listed = dict.fromkeys(encoded)
+    listed = list(encoded)
 
     def sent(key: int | str, value: Any) -> Any:
+        if type(value) is int or (type(value) is str and value.isascii()):
+            return value
         hint = Hint.of_argument(called_function(function), key, first) if callable(function) else None
         value, is_encoded = encode_argument(value, hint, where + place_of(key))
-        listed.update({key: None} if is_encoded else {})
+        if is_encoded and key not in encoded:
+            listed.append(key)
         return value
 
     args, kwargs = [sent(*pair) for pair in enumerate(args)], {key: sent(key, value) for key, value in kwargs.items()}
     _check_size(args, kwargs, where)
-    return {"args": args, "kwargs": kwargs, "encoded": list(listed)} if listed else {}
+    return {"args": args, "kwargs": kwargs, "encoded": listed} if listed else {}
 
 
 def check_arguments(args: Any, kwargs: Any, where: str = "") -> None:

@@ -17,7 +17,7 @@ from .outcomes import to_json
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
     from typing import Any
 
 MARK = "$dts"
@@ -65,6 +65,17 @@ def plain(value: Any) -> Any:
     return [plain(item) for item in value] if isinstance(value, list) else value
 
 
+def readable(task: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the document of a task with plain arguments and a plain returned value, to show to people."""
+    shown = dict(task)
+    if encoded := shown.pop("encoded", None):
+        shown["args"] = [plain(value) if at in encoded else value for at, value in enumerate(task["args"])]
+        shown["kwargs"] = {key: plain(value) if key in encoded else value for key, value in task["kwargs"].items()}
+    if task.get("type") == "CALL" and task.get("returned"):
+        shown["returned"] = plain(task["returned"])
+    return shown
+
+
 def _plain_mark(kind: str, inner: Any) -> Any:
     if kind == "dict":
         by_text = {key if isinstance(key, str) else to_json(key): item for key, item in inner}
@@ -108,7 +119,7 @@ class Encoder:
 
     def _any(self, value: Any, where: str, exact: bool) -> Any:
         kind = type(value)
-        if value is None or kind in (int, bool):
+        if value is None or kind in (int, bool) or (kind is str and value.isascii()):
             return value
         if kind in (str, float):
             return self._checked(value, where)
@@ -129,6 +140,8 @@ class Encoder:
         return value
 
     def _dict(self, value: Any, where: str, exact: bool) -> Any:
+        if MARK not in value and all(type(key) is str for key in value):
+            return {key: self._any(item, f"{where}[{key!r:.50}]", exact) for key, item in value.items()}
         pairs = [
             [self._any(key, f"{where}, a key", exact or not isinstance(key, (str, int))),
              self._any(item, f"{where}[{key!r:.50}]", exact)]

@@ -7,6 +7,7 @@ so names under TYPE_CHECKING in other places do no harm, and most calls import n
 from __future__ import annotations
 
 import sys
+from functools import lru_cache
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -70,7 +71,7 @@ class Hint:
     def entry(self, key: Any) -> Hint:
         """Return the hint for a value of a dict or TypedDict."""
         return self._inner(
-            lambda kind, args: [_fields(kind, args).get(key)] if hasattr(kind, "__total__") else args[1:]
+            lambda kind, args: [_fields(kind, *args).get(key)] if hasattr(kind, "__total__") else args[1:]
         )
 
     def _inner(self, choose: Callable[[Any, list[Hint]], Iterable[Hint | None]]) -> Hint:
@@ -108,18 +109,17 @@ class Hint:
         """Return a dataclass or model with these fields. As with `copy`, no __init__ or validator changes them."""
         values = {name: value for name, value in sent.items() if name != UNSET}
         classes = self._classes(lambda kind: _declared(kind) is not None, "a dataclass or model", where)
-        if len(classes) > 1:
-            classes = [option for option in classes if _has_literals(option, values)] or classes
-        if not (fitting := [option for option in classes if not _misfit(option[0], values)]):
-            raise EncodingError(where, f"{'; '.join(_misfit(kind, values) for kind, _ in classes)}. {_CHANGED}")
+        if not (fitting := [option for option in classes if not _misfit(option, values)]):
+            raise EncodingError(where, f"{'; '.join(_misfit(option, values) for option in classes)}. {_CHANGED}")
         exact = [option for option in fitting if _declared(option[0]).keys() == values.keys()]
         kind, args = self._only(exact or fitting, where)
-        hints = _fields(kind, args)
+        hints = _fields(kind, *args)
         values = {name: decode(value, hints.get(name, Hint(list)), f"{where}.{name}") for name, value in values.items()}
         return _model(kind, values, sent.get(UNSET, ())) if _is_model(kind) else _dataclass(kind, values)
 
     def _classes(self, fits: Callable[[type], bool], what: str, where: str) -> list[Option]:
-        if found := [option for option in self.options() if isinstance(option[0], type) and fits(option[0])]:
+        options = [(type(kind[0]) if isinstance(kind, tuple) else kind, args) for kind, args in self.options()]
+        if found := [option for option in options if isinstance(option[0], type) and fits(option[0])]:
             return found
         if unknown := [kind for kind, _ in self.options() if isinstance(kind, str)]:
             advice = "Import it at the top of the module, and not under TYPE_CHECKING"
@@ -184,17 +184,24 @@ def _options(annotation: Any, scope: Scope) -> Iterator[Option]:
     """Yield the members of a union. Text is read part by part: one part may be undefined, and 3.9 has no `|`."""
     import ast
     import typing
+    from contextlib import suppress
 
     if hasattr(annotation, "__forward_arg__"):
         scope = {**scope, **_module_scope(getattr(annotation, "__forward_module__", ""))}
+        # Since Python 3.14, this has the parts that are defined.
+        scope.update(getattr(annotation, "__extra_names__", None) or {})
         annotation = annotation.__forward_arg__
     if isinstance(annotation, str):
-        annotation = ast.parse(f"({annotation})", mode="eval").body
+        # An annotation may be any text.
+        with suppress(SyntaxError):
+            annotation = ast.parse(f"({annotation})", mode="eval").body
     if isinstance(annotation, ast.BinOp):
         yield from _applied(typing.Union, [annotation.left, annotation.right], scope)
     elif isinstance(annotation, ast.Subscript):
         args = annotation.slice.elts if isinstance(annotation.slice, ast.Tuple) else [annotation.slice]
-        yield from _applied(_evaluated(annotation.value, scope), args, scope)
+        kind = _evaluated(annotation.value, scope)
+        # A generic model makes a class for its arguments.
+        yield from [(_evaluated(annotation, scope), [])] if _is_model(kind) else _applied(kind, args, scope)
     elif isinstance(annotation, ast.AST):
         found = _evaluated(annotation, scope)
         yield from [(found, [])] if found == ast.unparse(annotation) else _options(found, scope)
@@ -215,7 +222,7 @@ def _evaluated(node: Any, scope: Scope) -> Any:
         return node
     try:
         return eval(ast.unparse(node), {}, ChainMap(scope, vars(typing)))  # noqa: S307
-    except (NameError, AttributeError):
+    except (NameError, AttributeError, TypeError):
         return ast.unparse(node)
 
 
@@ -229,8 +236,7 @@ def _applied(kind: Any, args: Any, scope: Scope) -> Iterator[Option]:
     elif form in ("Annotated", "Final", "Required", "NotRequired", "ReadOnly", "Awaitable", "Coroutine") and hints:
         yield from hints[-1 if form == "Coroutine" else 0].options()
     elif form == "Literal":
-        values = [_evaluated(arg, scope) for arg in args]
-        yield from ((found, []) for value in values for found in (type(value), (value,)))
+        yield from (((_evaluated(arg, scope),), []) for arg in args)
     elif form == "Self":
         yield scope.get("__class__"), []
     elif hasattr(kind, "__supertype__"):
@@ -243,7 +249,7 @@ def _applied(kind: Any, args: Any, scope: Scope) -> Iterator[Option]:
         yield get_origin(kind) or kind, hints
 
 
-def _variables(generic: Any, args: list[Hint]) -> Scope:
+def _variables(generic: Any, args: Iterable[Hint]) -> Scope:
     names = {variable.__name__: variable for variable in getattr(generic, "__type_params__", None) or ()}
     return {**names, **dict(zip(getattr(generic, "__parameters__", ()), args))}  # noqa: B905
 
@@ -252,7 +258,8 @@ def _is_fixed(args: list[Hint]) -> bool:
     return bool(args) and args[-1].options() != [(..., [])]
 
 
-def _fields(kind: Any, args: list[Hint]) -> dict[str, Hint]:
+@lru_cache(256)
+def _fields(kind: Any, *args: Hint) -> dict[str, Hint]:
     """Return the hints for the fields of a class, including those of its bases."""
     nested = {name: value for name, value in vars(kind).items() if isinstance(value, type)}
     scope = {**_module_scope(kind.__module__), kind.__name__: kind, **nested, "__class__": kind}
@@ -262,7 +269,7 @@ def _fields(kind: Any, args: list[Hint]) -> dict[str, Hint]:
     hints: dict[str, Hint] = {}
     for base in reversed(vars(kind).get("__orig_bases__", kind.__bases__)):
         for parent, parent_args in _options(base, scope):
-            hints.update(_fields(parent, parent_args) if hasattr(parent, "__dataclass_fields__") else {})
+            hints.update(_fields(parent, *parent_args) if hasattr(parent, "__dataclass_fields__") else {})
     own = vars(kind).get("__annotations__", {})
     if sys.version_info >= (3, 14):
         own = __import__("annotationlib").get_annotations(kind, format=_forward_format())
@@ -326,10 +333,11 @@ def fields_of(value: Any, where: str) -> dict[str, Any] | None:
     return fields
 
 
-def _misfit(kind: Any, values: dict[str, Any]) -> str:
+def _misfit(option: Option, values: dict[str, Any]) -> str:
     """Return why the class can't have exactly these fields, or ''."""
     from dataclasses import MISSING
 
+    kind = option[0]
     declared, is_model = _declared(kind), _is_model(kind)
     if (unknown := values.keys() - declared) and not (is_model and kind.model_config.get("extra") == "allow"):
         return f"{kind.__name__} has no field {min(unknown)}"
@@ -340,18 +348,20 @@ def _misfit(kind: Any, values: dict[str, Any]) -> str:
         )
         if required and name not in values:
             return f"the value lacks the field {name} of {kind.__name__}"
-    return ""
+    return _wrong_literal(option, values)
 
 
-def _has_literals(option: Option, values: dict[str, Any]) -> bool:
-    """Return whether the fields that are annotated with Literal have one of their values."""
-    for name, hint in _fields(*option).items():
-        allowed = [getattr(kind[0], "value", kind[0]) for kind, _ in hint.options() if isinstance(kind, tuple)]
+def _wrong_literal(option: Option, values: dict[str, Any]) -> str:
+    """Check the fields that are annotated only with Literal, because they distinguish classes with the same fields."""
+    for name, hint in _fields(option[0], *option[1]).items():
         value = values.get(name)
-        is_enum = isinstance(value, dict) and value.get("$dts") == "enum"
-        if allowed and value is not None and (value["value"][1] if is_enum else value) not in allowed:
-            return False
-    return True
+        if isinstance(value, dict) and value.get("$dts") == "enum":
+            value = value["value"][1]
+        kinds = [kind for kind, _ in hint.options()] if isinstance(value, (str, int)) else []
+        is_literal = kinds and all(isinstance(kind, tuple) for kind in kinds)
+        if is_literal and value not in [getattr(kind[0], "value", kind[0]) for kind in kinds]:
+            return f"the field {name} is not one of the values that {option[0].__name__} allows"
+    return ""
 
 
 def _dataclass(kind: Any, values: dict[str, Any]) -> Any:

@@ -1,10 +1,13 @@
 """The operations on workflows."""
 
+import json
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
 
 from common.domain.errors import InvalidWorkflow, QueueFull
+from common.domain.formatting import compact_json
 from common.domain.notify import NotifyValue, is_hidden, list_receivers
 from common.domain.notify_headers import HIDDEN_URL
 from common.domain.phrases import Phrase, id_of
@@ -27,6 +30,7 @@ from common.service.operations import Document, From, Operations, changes, reads
 from common.service.workflow_samples import Sampler, many_items
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
+from dts_client.encoding import MARK, plain
 from dts_client.status import Submitted, warning_documents
 
 PATH = "/api/v1/workflows/{workflowId}"
@@ -91,7 +95,7 @@ class StoreWorkflows(Operations):
         if values and (tasks := [task for task in listed_tasks(shown["steps"]) if task["status"] is Status.SUCCESS]):
             for task, text in zip(tasks, self._store.returned_texts([task["taskId"] for task in tasks]), strict=True):
                 if text not in ("", "null"):
-                    task["value"] = text if len(text) <= VALUE_LENGTH else f"{text[:VALUE_LENGTH]}…"
+                    task["value"] = _preview(text)
         return shown
 
     @reads(Role.VIEWER, "GET /api/v1/workflows", project=From.SCOPE, result=TUPLE)
@@ -296,3 +300,12 @@ def _with_named_causes(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState])
 
 def _ids(workflow_id: str, tasks: Sequence[WorkflowTaskState]) -> list[str]:
     return [task_id_of(workflow_id, task.name) for task in tasks]
+
+
+def _preview(text: str) -> str:
+    """Return the beginning of a returned value, for people."""
+    if MARK in text:
+        # The store has shortened a long value already, so it may not be JSON.
+        with suppress(ValueError):
+            text = compact_json(plain(json.loads(text)))
+    return text if len(text) <= VALUE_LENGTH else f"{text[:VALUE_LENGTH]}…"

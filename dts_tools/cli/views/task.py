@@ -12,6 +12,7 @@ from common.domain.stage5.revisions import commit_text
 from common.domain.task_limits import UNPLACEABLE
 from common.domain.terminal import render_plain
 from common.domain.timestamps import seconds_between, to_seconds_or_none
+from dts_client.encoding import readable
 from dts_tools.cli.api_task import AnyTask, json_of
 from dts_tools.cli.views.times import ago, format_duration
 from dts_tools.output.console import Cell, on_terminal, status_cell
@@ -52,7 +53,7 @@ def task_table(tasks: Sequence[AnyTask], now: float) -> tuple[Sequence[str], lis
 
 def task_details(task: AnyTask, now: float) -> Iterator[tuple[str, Cell | str]]:
     """Yield the task's names and values, without empty ones."""
-    document = json_of(task)
+    document = readable(json_of(task))
     for name, value in document.items():
         filled = value is not False and value not in (None, "", [], {})
         unusual = {"when": bool(document.get("needs")), "backgroundEnded": bool(value), "warnings": False}

@@ -11,6 +11,7 @@ from typing import Any
 from common.domain.formatting import compact_json
 from common.domain.result import Result
 from common.domain.stage5.gaps import MASK, MASKED, encode_gaps, masked_gaps
+from dts_client.encoding import MARK, decode, kind_of
 from dts_client.status import Raised
 from stage5_ops.agents.secrets.patterns import Patterns, Span
 
@@ -67,7 +68,7 @@ class ResultMasker:
 
     def _json(self, text: str) -> str:
         # One search spares most values a search of each part.
-        if self.text(text) == text and "\\" not in text:
+        if self.text(text) == text and "\\" not in text and MARK not in text:
             return text
         try:
             value = json.loads(text)
@@ -79,6 +80,9 @@ class ResultMasker:
     def _value(self, value: Any) -> Any:
         if isinstance(value, str):
             return self.text(value)
+        if kind_of(value) == "bytes" and self._has_secret(value):
+            # All of it, because later steps must see the mask.
+            return {**value, "value": MASK}
         # A number can be a secret, and so can a whole object, if the secret is JSON. Its parts come first.
         if isinstance(value, list):
             value = [self._value(item) for item in value]
@@ -86,6 +90,12 @@ class ResultMasker:
             value = self._object(value)
         text = compact_json(value)
         return value if self.text(text) == text else MASK
+
+    def _has_secret(self, mark: dict[str, Any]) -> bool:
+        try:
+            return bool(self._patterns.scan(decode(mark))[0])
+        except ValueError:
+            return False
 
     def _object(self, value: dict[str, Any]) -> dict[str, Any]:
         masked: dict[str, Any] = {}

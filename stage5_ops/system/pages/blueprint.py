@@ -21,6 +21,7 @@ from common.process.plugins import plugin_modules
 from common.process.settings import Settings
 from common.service.schedule_documents import command_of
 from common.service.tasks import TaskService
+from dts_client.encoding import readable
 from stage4_api.api.app import Api
 from stage4_api.api.problems import (
     BAD_REQUEST,
@@ -219,6 +220,7 @@ def _templates() -> Environment:
     }
     pages.filters |= {
         "text_of": format_json,
+        "readable": readable,
         "shorten_value": shorten_value,
         "elapsed": format_elapsed,
         "translated": translated,

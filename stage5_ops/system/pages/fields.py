@@ -18,6 +18,7 @@ from common.domain.syntax.json_reader import load_json
 from common.domain.syntax.values import BadSyntax, DuplicateKey
 from common.domain.task import CALL, Submission, TaskSpec
 from common.domain.text import trimmed, with_unix_lines
+from dts_client.encoding import readable
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.setting_rows import setting_row
 from stage5_ops.system.pages.pairs import parse_pairs
@@ -224,8 +225,8 @@ def form_values(task: Mapping[str, Any]) -> dict[str, str]:
 def settings_of(task: Mapping[str, Any], words: Catalogue) -> list[tuple[str, str]]:
     """Return labels and values of the settings that differ from their defaults, except for command and files."""
     # For all roles, because they share rendered pages.
-    known = hide_urls(_changed(task))
-    shown = [one for one in FIELDS if one.name in known and one.name not in ("content", "name", "files", "encoded")]
+    known = hide_urls(_changed(readable(task)))
+    shown = [one for one in FIELDS if one.name in known and one.name not in ("content", "name", "files")]
     if "needs" in known and task.get("workflow"):
         known["needs"] = [need.removeprefix(f"{task['workflow']}.") for need in known["needs"]]
     if "kwargs" in known:

@@ -1,0 +1,93 @@
+"""Typed values in the test mode, and on a server."""
+
+import json
+from dataclasses import replace
+from datetime import datetime
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from common.domain.result import success
+from common.domain.task import TaskSpec
+from common.domain.versions import FIELDS, features_used, fields_lacking, fields_used
+from dts_client import Client, TaskFailed, submittable
+from dts_client.encoding import decode, encode
+from dts_client.fields import task_document
+from dts_tools.cli.views.task import task_details
+from stage5_ops.access.secrets.forms import printed_forms
+from stage5_ops.agents.secrets.results import ResultMasker
+from tests.client.typed_values import orders
+from tests.client.typed_values.orders import Order, State
+from tests.stage5.agents.joined.servers import Site
+
+ORDER = Order(UUID(int=7), Decimal("1.10"))
+AT = datetime(2026, 10, 24, 12, tzinfo=ZoneInfo("Europe/Berlin"))
+PAID = [Order(ORDER.id, Decimal("2.20"), State.PAID, [ORDER]), AT.replace(day=25)]
+FILES = {"root": Path(__file__).parents[3], "include": ["tests/client/typed_values/orders.py"]}
+LIKE_A_MARK = {"$dts": "decimal", "value": "1"}
+
+
+def check_calls(client: Client, **options: Any) -> None:
+    task = submittable(client=client, **options)
+    paid = task(orders.pay).submit(ORDER, at=AT)
+    assert repr(paid.get(120)) == repr(PAID)
+    assert client.result_of(paid.task_id, annotation=tuple[Order, datetime]) == PAID
+    assert client.result_of(paid.task_id)[0]["total"] == Decimal("2.20")
+    assert task(orders.same).submit(LIKE_A_MARK).get(120) == [LIKE_A_MARK]
+    assert task(orders.same).submit(LIKE_A_MARK, [LIKE_A_MARK, b"a"]).get(120) == [LIKE_A_MARK, [LIKE_A_MARK, b"a"]]
+    with pytest.raises(ValueError, match=r"succeeded; its returned value: .* Annotate its class"):
+        task(orders.unannotated).submit(ORDER).get(120)
+    with pytest.raises(TaskFailed, match=r"another class.* not retried"):
+        task(orders.rush).submit(ORDER).get(120)
+    older = {"$dts": "object", "value": {"number": 7}}
+    with pytest.raises(TaskFailed, match=r"rush can't get args\[0\]: Order has no field number"):
+        client.result_of(client.submit(orders.rush, args=[older], encoded=[0], **options), 120)
+
+
+@pytest.mark.usefixtures("dts_tasks")
+def test_values_keep_their_types_in_the_test_mode() -> None:
+    with Client() as client:
+        check_calls(client)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("options", [{}, {"reuse": True}], ids=str)
+def test_values_keep_their_types_on_a_server(site: Site, options: dict[str, Any]) -> None:
+    with Client(site.url, token=site.server.token) as client:
+        assert client.result_of(client.submit(orders.loaded, files=FILES, **options), 120) == []
+        check_calls(client, files=FILES, **options)
+
+
+@pytest.mark.long
+def test_a_job_keeps_typed_arguments_and_the_value_of_a_command_is_never_decoded(site: Site) -> None:
+    with Client(site.url, token=site.server.token) as client:
+        client.put_job("typed-pay", task=submittable(files=FILES)(orders.pay).step(ORDER, at=AT))
+        assert client.result_of(client.run_job("typed-pay"), 120, annotation=tuple[Order, datetime]) == PAID
+        command = client.submit(f"echo '{json.dumps(LIKE_A_MARK)}' > $TASK_RETURN", returns="json")
+        assert client.result_of(command, 120) == LIKE_A_MARK
+
+
+def test_only_a_task_with_encoded_arguments_needs_new_processes() -> None:
+    lacking = fields_lacking({"fields": ",".join(set(FIELDS) - {"encoded"})})
+    for value, needed in ((LIKE_A_MARK, []), (AT, ["encoded"])):
+        spec = TaskSpec.model_validate(task_document({"content": orders.same, "args": [value]}))
+        assert sorted(fields_used(spec) & lacking) == features_used([], [spec]) == needed
+
+
+@pytest.mark.parametrize("data", [b"\xffkey=first line of the key", b"the second line of it!"])
+def test_a_secret_in_returned_bytes_is_masked(data: bytes) -> None:
+    masker = ResultMasker(printed_forms(["first line of the key\nthe second line of it"]))
+    masked = masker.result(replace(success(), returned_json=json.dumps(encode([data, b"public"]))))
+    assert masked.returned == [{"$dts": "bytes", "value": "***"}, encode(b"public")]
+    with pytest.raises(ValueError, match="a secret in it was masked"):
+        decode(masked.returned)
+
+
+def test_people_see_values_without_marks(client: Any) -> None:
+    shown = dict(task_details(client.call(orders.pay, ORDER, at=AT), 0))
+    assert "2026-10-24T12:00:00+02:00" in str(shown["kwargs"])
+    assert "$dts" not in str(shown)
