@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from dts_client.client import Client
     from dts_client.device_login import log_in
-    from dts_client.errors import DtsError, Rejected, TaskFailed, Unanswered, Unavailable, Untrusted
+    from dts_client.errors import DtsError, Rejected, TaskFailed, TaskStopped, Unanswered, Unavailable, Untrusted
     from dts_client.function_task import FunctionTask
     from dts_client.functions import Function, submittable
     from dts_client.http import Refused
@@ -53,6 +53,7 @@ __all__ = [
     "Submitted",
     "Task",
     "TaskFailed",
+    "TaskStopped",
     "Unanswered",
     "Unavailable",
     "Untrusted",
@@ -80,6 +81,7 @@ _MODULES = {
     "Submitted": "status",
     "Task": "task",
     "TaskFailed": "errors",
+    "TaskStopped": "errors",
     "Unanswered": "errors",
     "Unavailable": "errors",
     "Untrusted": "errors",

@@ -7,14 +7,17 @@ import logging
 import math
 import os
 import re
+import signal
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from copy import copy
 from datetime import datetime
+from inspect import iscoroutinefunction
 from traceback import format_exception
 from typing import TYPE_CHECKING, Any
 
 import django
+from asgiref.sync import async_to_sync
 from django.apps import apps
 from django.conf import settings
 from django.db import connections
@@ -117,7 +120,7 @@ def run(about: Mapping[str, Any], /, *args: Any, **kwargs: Any) -> Any:
     _close_old_connections()
     signals.task_started.send(sender, task_result=result)
     try:
-        value = _normalized(task.call(*context, *args, **kwargs))
+        value = _normalized(_call(task, *context, *args, **kwargs))
     except BaseException as error:
         path = f"{type(error).__module__}.{type(error).__qualname__}"
         result.errors.append(base.TaskError(exception_class_path=path, traceback="".join(format_exception(error))))
@@ -144,6 +147,14 @@ def _target(args: Sequence[Any]) -> tuple[Any, int]:
 
 
 vars(run)["_dts_target"] = _target
+
+
+def _call(task: base.Task[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    """Call the task. Django runs an async one in another thread, where the agent's handler of SIGTERM must find it."""
+    cancel_on_stop = getattr(signal.getsignal(signal.SIGTERM), "cancel_on_stop", None)
+    if cancel_on_stop and iscoroutinefunction(task.func):
+        return async_to_sync(cancel_on_stop)(task.acall(*args, **kwargs))
+    return task.call(*args, **kwargs)
 
 
 def _normalized(value: Any) -> Any:

@@ -60,6 +60,18 @@ class TaskFailed(DtsError):
     traceback = ""
 
 
+class TaskStopped(SystemExit):
+    """Raised inside a task's function when it is cancelled, reaches its time limit, or gets SIGTERM for another reason.
+
+    `except Exception` does not catch it, and catching it does not change the task's result. An async function gets
+    `asyncio.CancelledError` instead.
+    """
+
+    def __init__(self, code: int = 143) -> None:
+        # Without a code, one that a test raises would count as a success.
+        super().__init__(code)
+
+
 class CorruptTask(DtsError):
     """The stored data of a task is invalid, because another program changed it."""
 

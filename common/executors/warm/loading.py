@@ -225,6 +225,11 @@ def _file_of(module: str) -> str:
         return ""
 
 
+def is_installed(file: str) -> bool:
+    """Return whether the file belongs to the standard library or to an installed package."""
+    return file.startswith(_LIBRARY) or any(folder in file for folder in _INSTALLED)
+
+
 def _is_standard(file: str) -> bool:
     return file.startswith(_LIBRARY) and not any(one in file for one in _INSTALLED)
 
@@ -237,7 +242,7 @@ def _is_compiled(module: str) -> bool:
 def loaded_files(began: int) -> list[list[Any]]:
     """Return the path, time, size and inode of all loaded files that may change, and of folders with packages."""
     loaded = {_file_of(name) for name in list(sys.modules)}
-    own = [file for file in loaded if not file.startswith(_LIBRARY) and not any(one in file for one in _INSTALLED)]
+    own = [file for file in loaded if not is_installed(file)]
     found: list[list[Any]] = []
     for path in own + [path for path in sys.path if path.endswith(_INSTALLED)]:
         try:

@@ -29,6 +29,7 @@ import os
 import sys
 import time
 
+from .call_logging import info_logging
 from .loading import VARIABLES, Imports, import_in_call, reset_state
 from .running import run_call, run_script
 from .values import to_json
@@ -239,6 +240,7 @@ def _show_mark(mark: bytes, room: tuple[int, int]) -> None:
 def main() -> NoReturn:
     """Run the program. start.py calls this."""
     control, directory, *more = sys.argv[1:]
+    info_logging.install()
     if directory:
         sys.path.insert(0, directory)
     if control == _ONCE:

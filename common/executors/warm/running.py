@@ -11,8 +11,10 @@ import sys
 import types
 from importlib.machinery import SourceFileLoader
 
+from .call_logging import info_logging
 from .ending import code_of, end_call, end_script, print_error
 from .loading import safe_modules_in_use
+from .stopping import stop_handler
 from .values import Refused, arguments, brief, raised, returned, to_json
 
 TYPE_CHECKING = False
@@ -43,6 +45,7 @@ def run_call(request: dict[str, Any], call: int, failed: dict[str, BaseException
 
 def run_script(path: str) -> NoReturn:
     """Run a script in a new module `__main__`, as `python -u -X utf8 ARGV...` does."""
+    info_logging.stop_watching_imports()
     sys.orig_argv = [sys.executable, "-u", "-X", "utf8", *sys.argv]
     sys.path.insert(0, path.rpartition("/")[0])
     code, interrupted = _script(path)
@@ -85,14 +88,15 @@ def outcome_of(
     request: dict[str, Any], find: Callable[[str], Any], run_async: Callable[[Any], Any] = _in_new_loop
 ) -> tuple[int, dict[str, Any]]:
     """Call the function that `find` returns for its name. Returns the exit code, and what to report to the agent."""
-    name = request["function"]
+    name = info_logging.function = request["function"]
     options: dict[str, Any] = {}
     try:
         function = find(name)
         options = _decorator_options(function)
-        value = _called(function, request)
-        if isinstance(value, types.CoroutineType):
-            value = run_async(value)
+        with stop_handler:
+            value = _called(function, request)
+            if isinstance(value, types.CoroutineType):
+                value = run_async(stop_handler.cancel_on_stop(value))
     except Refused as error:
         return 1, {"reason": "SPAWN_ERROR", "error": str(error)}
     except SystemExit as error:

@@ -23,13 +23,13 @@ import signal
 import sys
 import time
 
+from .call_logging import flush_records, info_logging
 from .ending import end_call
 from .loading import import_in_call
 from .program import set_variables
 from .running import NOT_REPORTED, find_function, outcome_of
 from .values import to_json
 from .worker_checks import LoadedCode, MemoryGrowth, PrivateDirectory, has_children, other_threads
-from .worker_logging import flush_records
 from .worker_loop import SharedLoop
 from .worker_state import Descriptors, ProcessSettings, Variables
 
@@ -176,6 +176,7 @@ def main() -> NoReturn:
     os.set_inheritable(number, False)
     control = open(number, "rb", closefd=False)  # noqa: SIM115
     settings = _message(control) or os._exit(0)
+    info_logging.install()
     worker = Worker(number, settings)
     if settings["directory"]:
         sys.path.insert(0, settings["directory"])

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.common.executors.functions.test_stopping import app, stopped
 from tests.stage5.agents.dependencies.wheels import add_wheel, script, settings_for
 from tests.stage5.agents.sandbox.conftest import SandboxAgent
 from tests.stage5.agents.users.agents import SYSTEM_PYTHON
@@ -85,3 +86,10 @@ def test_the_build_of_a_guest_gets_no_credentials_of_the_owner(tmp_path: Path, p
         for guest, passwords in (("", 4), ("shop", 0)):
             _, output = agent.run(script("curious"), type="PYTHON", dependencies="inline", guest=guest)
             assert (output.count("hunter2"), "open.invalid:3128" in output) == (passwords, True), output
+
+
+def test_a_cancelled_function_cleans_up_and_logs(tmp_path: Path, public: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (public / "shop.py").write_text(app(clean_up="import logging; time.sleep(0.3); logging.info('unlocked')"))
+    monkeypatch.chdir(public)
+    with SandboxAgent(tmp_path, grace=60) as agent:
+        assert stopped(agent.start("shop:run", type="CALL")) == "INFO:root:unlocked\ncleaned\n"
