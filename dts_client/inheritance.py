@@ -18,7 +18,7 @@ RANDOM_ID = re.compile(r"[0-7][0-9A-HJKMNP-TV-Z]{25}|[0-9a-f]{32}|[0-9a-f]{8}(-[
 _OF_TASK = ("user", "labels", "sandbox", "secrets", "secretFiles")
 _OF_RUN = ("project", "files", "notify")
 _FREE = frozenset({
-    "name", "type", "content", "args", "kwargs", "encoded", "env", "cwd", "reuse", "submits", "returns", "requestId",
+    "name", "content", "args", "kwargs", "encoded", "env", "cwd", "reuse", "submits", "returns", "requestId",
     "timeout", "retries", "retryOn", "retryDelay", "maxRetryDelay", "backoff", "onAgentLost", "maxLost", "lateAfter",
     "outputLimit", "outputEncoding", "scriptEncoding", "memory", "processes", "limits", "strategy",
     "startAt", "delay", "startBy", "startWithin", "needs", "when",
@@ -58,6 +58,10 @@ def _why_refused(name: str, value: Any, of_parent: Any) -> str:
     elif name == "dependencies":
         # A build can read the agent's passwords for indexes, so it must not run packages that the token has chosen.
         allowed, why = value in ("project", of_parent), "can be `inline` only if the submitting task has that too"
+    elif name == "type":
+        # Other executors can have credentials and machines of their own.
+        allowed = value in ("SHELL", "PYTHON", "CALL", of_parent)
+        why = "must be SHELL, PYTHON, CALL, or the type of the submitting task"
     elif name == "priority":
         highest = max(of_parent or 0, _USUAL_PRIORITY)
         allowed, why = value <= highest, f"can be at most {highest}; give the submitting task a higher priority"

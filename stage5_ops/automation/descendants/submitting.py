@@ -23,7 +23,11 @@ from dts_client.inheritance import child_task, child_workflow
 from dts_client.status import Submitted
 from stage5_ops.automation.descendants.family_store import descends
 from stage5_ops.automation.descendants.token_store import AttemptTokens, Proof
+from stage5_ops.base.runs import Kind, RunRef
+from stage5_ops.base.store.runs import read_runs
 from stage5_ops.base.store.tasks import StoredTask
+from stage5_ops.history.archive.reading.source import ArchiveUnavailable
+from stage5_ops.history.runs.reader import RunReader
 
 _FORMS = {"proof": Codec(list, lambda payload: Proof(*payload)), "submissions": many(SUBMISSION), "workflow": WORKFLOW}
 _ENDED = "the attempt of this token has ended, or is being cancelled"
@@ -58,6 +62,7 @@ class StoreSubmitting(Operations):
         """Like `submit_all`, for tasks that have their ids already."""
         with self._as_parent(proof) as (parent, trust):
             children = [Submission.of(**child_task(parent, SUBMISSION.write(task))) for task in submissions]
+            self._check_ids(proof, [child.task_id or "" for child in children])
             return self._service.submit_all([child.with_trust(trust) for child in children], by)
 
     @changes(None, None, forms=_FORMS, result=SUBMITTED)
@@ -65,7 +70,23 @@ class StoreSubmitting(Operations):
         """Like `submit_workflow`."""
         with self._as_parent(proof) as (parent, trust):
             child = Workflow.of(child_workflow(parent, WORKFLOW.write(workflow) | {"workflowId": workflow_id}))
+            self._check_ids(proof, [workflow_id])
             return self._service.submit_workflow(workflow_id, child.with_trust(trust), by)
+
+    def _check_ids(self, proof: Proof, ids: Sequence[str]) -> None:
+        """Refuse ids that would hide other work. The store lets a task have that of a workflow, or of an old task."""
+        tasks, workflows = self._existing("task", ids), self._existing("workflow", ids)
+        own = descends(self._store, proof.task_id, tasks, workflows) if tasks or workflows else []
+        if not all(own):
+            raise NeedsAdmin(f"the id {[*tasks, *workflows][own.index(False)]} belongs to other work; choose another")
+
+    def _existing(self, kind: Kind, ids: Sequence[str]) -> list[str]:
+        try:
+            runs = RunReader(self._store).origins(kind, ids)
+        except ArchiveUnavailable:
+            # New work does not wait for the archive.
+            runs = read_runs(self._store, [RunRef(kind, run_id) for run_id in ids], StoredTask.created_at, strict=False)
+        return [run_id for run_id, run in zip(ids, runs, strict=True) if run.created_at]
 
     def _holder(self, proof: Proof) -> StoredTask:
         if not (task := self._tokens.holder(proof)):

@@ -21,6 +21,7 @@ MORE: dict[str, Any] = {
     "files": "sha256:" + "a" * 64,
     "notify": "https://example.org/other",
     "priority": 5,
+    "type": "SQL",
     "tags": {"schedule": "night"},
 }
 

@@ -136,3 +136,14 @@ def test_the_audit_log_names_the_task(office: Office) -> None:
         ("task.submit", [child]),
     ]
     assert "secret.use" not in {one["verb"] for one in entries}
+
+
+def test_it_cannot_hide_other_work_behind_the_same_id(office: Office) -> None:
+    parent, flow = running(office), office.post("ann", "workflows", **steps(a={}))
+    assert "belongs to other work" in office.refused(parent, "POST", "tasks", **PLAIN, taskId=flow)
+    assert "belongs to other work" in office.refused(parent, "POST", "workflows", **steps(a={}), workflowId=parent)
+    for path, body in {
+        "tasks": PLAIN | {"taskId": "a" * 32},
+        "workflows": steps(a={}) | {"workflowId": "b" * 32},
+    }.items():
+        assert [office.call(parent, "POST", path, body)[0] for _ in range(2)] == [201, 200]
