@@ -103,9 +103,14 @@ class Task:
     """The project that it belongs to."""
     warnings: tuple[RunWarning, ...] = ()
     """What it has lost, if it succeeded with warnings."""
+    submitted_by: str = ""
+    """The id of the task that has submitted it, or its workflow."""
+    submitted: Mapping[str, Any] | None = None
+    """If it has submitted tasks: their `count`, and the ids of the first 20 in `tasks` and `workflows`."""
 
 
 _TEXTS = (
+    "submitted_by",
     "agent",
     "boot",
     "request_id",
@@ -140,6 +145,7 @@ def task_of(document: Mapping[str, Any]) -> Task:
         )
         job, state["late"] = fields.pop("job", None), bool(fields.pop("late", False))
         state["warnings"] = warnings_of({"warnings": fields.pop("warnings", None)})
+        state["submitted"] = fields.pop("submitted", None)
         state["trusted"] = bool(fields.pop("trusted", False))
         state["project"] = fields.pop("project", None) or "default"
         state["job"] = job and JobRun(

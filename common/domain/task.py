@@ -187,6 +187,16 @@ class Task:
         """Whether an admin submitted it, or wrote what it runs."""
         return self.trust.trusted
 
+    @property
+    def submitted_by(self) -> str:
+        """The id of the task that has submitted it, or its workflow."""
+        return self.family.parent
+
+    @property
+    def submitted(self) -> Mapping[str, Any] | None:
+        """If it has submitted tasks: their `count`, and the ids of the first 20 in `tasks` and `workflows`."""
+        return self.family.document().get("submitted")
+
     def as_submission(self) -> Submission:
         """Return the request for this task, with its id, project and job. Internal."""
         own = {"task_id": self.task_id, "request_id": None, "project": self.project}

@@ -19,6 +19,7 @@ from common.domain.overview import Agent
 from common.domain.phrases import id_of, phrase, values_of, with_phrases
 from common.domain.result import Reason, Result
 from common.domain.stage5.approval import approval_decision, expired_text
+from common.domain.stage5.family import Family
 from common.domain.stage5.job_run import JobRun, MayBeRun
 from common.domain.stage5.projects import DEFAULT_PROJECT, no_machine
 from common.domain.stage5.scope import in_scope
@@ -83,6 +84,7 @@ def task_document(task: Task) -> dict[str, Any]:
         "warnings": warning_documents(task.warnings),
         "trusted": task.trust.trusted,
         "project": task.project,
+        **task.family.document(),
     }
 
 
@@ -125,6 +127,7 @@ def task_from_document(document: Mapping[str, Any]) -> Task:
             late=bool(document.get("late")),
             warnings=warnings_of(document),
             job=JobRun.of(document["job"]) if document.get("job") else None,
+            family=Family.from_document(document),
             trust=TRUSTED if document.get("trusted") else UNTRUSTED,
             project=document.get("project") or DEFAULT_PROJECT,
         )

@@ -34,7 +34,7 @@ class Submitted(ApiModel):
 
 
 class Cancelled(ApiModel):
-    """A task that is cancelled, or will be as soon as its agent has stopped it."""
+    """A task that is cancelled, or will be as soon as its agent has stopped it. Its descendants are cancelled too."""
 
     task_id: TaskId
     status: Status
@@ -46,6 +46,14 @@ class RunWarning(ApiModel):
 
     kind: str
     message: str
+
+
+class Children(ApiModel):
+    """How many tasks and workflows a task has submitted, and the ids of the first 20."""
+
+    count: int
+    tasks: list[str]
+    workflows: list[str]
 
 
 class Logs(ApiModel):
@@ -160,6 +168,9 @@ class TaskDocument(TaskSpec):
     """Whether an admin submitted the task, or wrote what it runs. Only the server decides that."""
     project: str = "default"
     """The project that the task belongs to."""
+    submitted_by: str | None = None
+    """The id of the task that has submitted this one, or its workflow."""
+    submitted: Children | None = None
     job: JobRun | None = None
     started_at: str | None
     finished_at: str | None

@@ -114,8 +114,10 @@ def cancel_response(context: Context, task_id: str, answer: Answer) -> tuple[int
         raise task_not_found(task_id)
     if answer is Answer.TERMINAL:
         raise REFUSED["cancel", answer].problem(taskId=task_id)
-    status = {Answer.OK: Status.CANCELLED, Answer.REQUESTED: Status.RUNNING}.get(answer)
-    status = status or context.progress(task_id).status
+    status = Status.CANCELLED if answer is Answer.OK else context.progress(task_id).status
+    # If the task has ended by itself, the request is for its descendants.
+    if answer is Answer.REQUESTED and status not in (Status.SUCCESS, Status.FAILED):
+        status = Status.RUNNING
     done = status is Status.CANCELLED
     return 200 if done else 202, {"taskId": task_id, "status": status, "cancelRequested": not done}
 

@@ -143,6 +143,10 @@ class WorkflowSummary(ApiModel):
     counts: dict[Status, int]
     parent: str | None = None
     """The id of the task that started this workflow as a step of another workflow."""
+    submitted_by: str | None = None
+    """The id of the task that has submitted this workflow."""
+    in_family: bool = False
+    """Whether a task has submitted it, or its tasks submit others. Those can be cancelled even after its end."""
     machine: str | None = None
     """The machine for which a step with `onEach` started this child run."""
 

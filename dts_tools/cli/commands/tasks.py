@@ -231,6 +231,8 @@ def _list_page(
 def cancel(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url: str | None) -> None:
     """Cancel tasks. A waiting task is cancelled at once; a running one is stopped by its agent shortly after.
 
+    The tasks that a task has submitted are cancelled with it, even if it has ended.
+
     \b
     Examples:
       dts cancel 01JC5W3N8Q0000000000000000
@@ -242,7 +244,18 @@ def cancel(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url
       With several ids, the highest code.
     """
     _leave_to_workflow(ctx, task_ids, as_json=as_json)
-    _each(ctx, redis_url, task_ids, lambda place: place.tasks.cancel(task_ids, BY), _CANCELLED, as_json=as_json)
+    reasons: dict[str, str] = {}
+
+    def ask(place: "TaskConnection") -> "Sequence[Answer]":
+        answers = place.tasks.cancel(task_ids, BY)
+        with suppress(DtsError):  # These reads only improve the texts.
+            for task_id, answer in zip(task_ids, answers, strict=True):
+                task = place.tasks.get(task_id) if answer == "REQUESTED" and not as_json else None
+                if task and task.status in ("SUCCESS", "FAILED") and not task.cancel_requested:
+                    reasons[task_id] = "requested: it has ended, and its descendants are being cancelled"
+        return answers
+
+    _each(ctx, redis_url, task_ids, ask, _CANCELLED, as_json=as_json, reasons=reasons)
 
 
 @click.command(short_help="Run failed or cancelled tasks again.")

@@ -232,6 +232,10 @@ def cancel(ctx: click.Context, workflow_id: str, always: bool, redis_url: str | 
     with open_tasks(ctx, redis_url) as place:
         found = read_steps(place, workflow_id)
         if Status(found["status"]).final:
+            if found.get("inFamily"):
+                place.tasks.cancel_workflow(workflow_id, BY, "")
+                print_note(f"{workflow_id} has ended. Any unfinished descendants of its tasks are being cancelled.")
+                return
             raise Refused(f"{workflow_id} has ended already: {found['status']}")
         answer = place.tasks.cancel_workflow(workflow_id, BY, "" if always or found["cancelled"] else "always")
     running = " Running tasks are stopped by their agents." if answer is Answer.REQUESTED else ""

@@ -120,6 +120,10 @@ def history_rows(history: Sequence[Mapping[str, Any]]) -> Iterator[Sequence[Cell
 def _detail(name: str, value: Any, now: float) -> Cell | str:
     if name.endswith(("At", "Until", "Since")):
         return _time(value, now, exact=True)
+    if name == "submitted":
+        first = [*value["tasks"], *(f"workflow {workflow_id}" for workflow_id in value["workflows"])]
+        more = value["count"] - len(first)
+        return ", ".join(first) + (f" and {more:,} more" if more else "")
     if name == "result":
         return Cell(render_plain(_brief(value)), plain=_brief(value))
     return _text(value)

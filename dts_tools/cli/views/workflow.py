@@ -59,6 +59,8 @@ def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> 
         print_note(", ".join(f"{name} {value}" for name, value in job_details(job)))
     if parent := workflow.get("parent"):
         print_note(f"started by the step {parent}")
+    if submitter := workflow.get("submittedBy"):
+        print_note(f"submitted by the task {submitter}")
     _print_decisions(workflow)
     steps = (workflow if "steps" in workflow else with_steps(workflow, opened))["steps"]
     rows = _step_rows(steps, opened, now)

@@ -56,7 +56,8 @@ def _done(visit: PageRequest, verb: str, task_id: str, answer: Answer) -> Respon
         raise task_not_found(task_id)
     (progress,) = visit.context.service.progress([task_id])
     known = {"status": visit.words(f"status.{progress.status}")} if progress else {"status": ""}
-    text_id = f"{verb}.{answer}"
+    ended = progress and progress.status in ("SUCCESS", "FAILED")
+    text_id = "cancel.descendants" if ended and answer is Answer.REQUESTED else f"{verb}.{answer}"
     kind = "note" if text_id in LOST_RACE else "good"
     return visit.then(f"/tasks/{task_id}", FlashMessage(text_id, kind, known))
 
