@@ -82,6 +82,7 @@ def chaos(
     Approvals race with rejections and their expiry, runs are late, a webhook is repeated, and a calendar is changed.
     An operator writes steps before a protected job, retries runs of changed jobs, and is refused by one joined agent.
     Rollouts stop and are retried. Fan-outs start child runs and followers, and managers die at their crash points.
+    Tasks submit tasks without end, until the first of them is cancelled.
     Two projects have a machine each. One has a quota, and keeps lending its machine and taking it back.
     A receiver must get a message about each run that failed or was repeated, and about each lasting problem.
 

@@ -48,7 +48,19 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
     assert {line.split("\t")[0] for line in shown.stdout.splitlines()} >= set(HURT)
     assert "0 lost, 0 violations" in shown.stdout
     assert "not checked" not in shown.stdout
-    loads = ("jobs", "archive", "approvals", "late", "hooks", "calendar", "trust", "flows", "budgets", "messages")
+    loads = (
+        "jobs",
+        "archive",
+        "approvals",
+        "late",
+        "hooks",
+        "calendar",
+        "trust",
+        "flows",
+        "budgets",
+        "families",
+        "messages",
+    )
     assert all(f"{name}\t0 of " in shown.stdout for name in (*loads, "projects"))
 
 

@@ -17,6 +17,7 @@ from dts_tools.doctor.history.cross_task import AgentConcurrency, Assignments, R
 from dts_tools.doctor.history.days_off import check_days_off
 from dts_tools.doctor.history.dependencies import DependencyCheck
 from dts_tools.doctor.history.durability import check_durability
+from dts_tools.doctor.history.families import FamilyCheck
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.groups import GroupCheck
 from dts_tools.doctor.history.holds import HoldPeriod, check_held_schedule, check_held_task
@@ -126,6 +127,7 @@ class HistoryChecker:
         self._waits, self._items = StepWaits(terms.now, terms.quiet), ItemApprovals(terms.now)
         self._machines = MachineRuns(terms.lookup) if terms.lookup else None
         self._outermost = OutermostRuns(terms.lookup, terms.now) if terms.lookup else None
+        self._families = FamilyCheck(terms.lookup, terms.now) if terms.lookup else None
         have = {RecordKind.STORE} | ({RecordKind.JOURNAL} if journal is not None else set())
         self._have = have | ({RecordKind.CLIENT_LOG} if client_log else set())
         self._outcomes = {one.name: self._outcome(one) for one in INVARIANTS}
@@ -139,6 +141,8 @@ class HistoryChecker:
         self._waits.note(life)
         if self._outermost:
             self._outermost.note(life)
+        if self._families:
+            self._families.note(life)
         whole = self._whole(life)
         self._check(whole, journaled=self._journal is not None and (self._terms.all_journaled or bool(whole.lines)))
 
@@ -198,6 +202,7 @@ class HistoryChecker:
         self._note(self._waits.violations())
         self._note(self._items.violations())
         self._note(self._outermost.violations() if self._outermost else ())
+        self._note(self._families.violations() if self._families else ())
         self._note(self._needs.violations(self._terms.now, self._terms.quiet))
         if left is not None:
             self._outcomes["I15"].checked, self._outcomes["I15"].unchecked = True, ""

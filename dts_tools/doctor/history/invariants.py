@@ -1,4 +1,4 @@
-"""The invariants I1 to I42, and violations of them."""
+"""The invariants I1 to I44, and violations of them."""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -71,16 +71,18 @@ I34 = Invariant("I34", "a step runs with the values that it refers to, and only 
 I35 = Invariant("I35", "a step starts at most one child run, unless it is retried")
 I36 = Invariant("I36", "a run starts each job that follows it at most once")
 I37 = Invariant("I37", "no two runs of a job get the same number")
-I38 = Invariant("I38", "an outermost run has no more tasks than its budget allows")
+I38 = Invariant("I38", "an outermost run or a family of tasks has no more tasks than its budget allows")
 I39 = Invariant("I39", "inside a cancelled step, nothing is created, opened or assigned, except for its clean-up")
 I40 = Invariant("I40", "a job that onEach starts stays on its machine, and has the same revision on all machines")
 I41 = Invariant("I41", "a rollback runs on the machines that its rollout has reached, and a retry redoes them")
 I42 = Invariant("I42", "no task ran on a machine that its project may not use")
+I43 = Invariant("I43", "a task submits others only while its attempt runs and is not being cancelled")
+I44 = Invariant("I44", "after the cancel of a task, none of its descendants is assigned, except for clean-ups")
 
 INVARIANTS = (
     *(I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12),
     *(I13, I14, I15, I16, I17, I18, I19, I20, I21, I22, I23, I24),
-    *(I25, I26, I27, I28, I29, I30, I31, I32, I33, I34, I35, I36, I37, I38, I39, I40, I41, I42),
+    *(I25, I26, I27, I28, I29, I30, I31, I32, I33, I34, I35, I36, I37, I38, I39, I40, I41, I42, I43, I44),
 )
 """All invariants, in the order of the report."""
 

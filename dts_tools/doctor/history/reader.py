@@ -47,6 +47,7 @@ _FIELDS = (
     *("jobRevision", "approvalAfter", "trusted", "input", "maxLost"),
     *("createdAt", "step", UNRESOLVED, "group", "atOnce", "stopAfter", "held", "itemOf", "follows"),
     *("child", "childRound", "stepRound", "when", "waves", "reached", "cause", "allowFailure", "project"),
+    *("ancestry", "submittedBy", "submittedIn"),
 )
 _TEXTS = {
     "request_id": "requestId",
@@ -61,6 +62,9 @@ _TEXTS = {
     "input": "input",
     "phase": UNRESOLVED,
     "item_of": "itemOf",
+    "ancestry": "ancestry",
+    "submitted_by": "submittedBy",
+    "submitted_in": "submittedIn",
     "follows": "follows",
     "reached": "reached",
     "when": "when",

@@ -163,6 +163,11 @@ class StoredTask:
     when: str = ""
     project: str = ""
     """It is empty for the project `default`."""
+    ancestry: str = ""
+    """Its path in a family of tasks that submit each other."""
+    submitted_by: str = ""
+    submitted_in: str = ""
+    """The attempt of `submitted_by`. A step may lack it, because its workflow has it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,6 +9,7 @@ from tempfile import TemporaryDirectory
 from common.store.tasks import TaskStore
 from dts_client import Client
 from tests.chaos.flows.budgets import BUDGET, BudgetLoad
+from tests.chaos.flows.families import FamilyLoad
 from tests.chaos.flows.runs import FlowLoad
 from tests.chaos.load import Load, answered
 from tests.chaos.messages.child_runs import FailingChildLoad
@@ -52,6 +53,7 @@ class TeamLoad:
             TrustLoad(admin, ann, store, journal, secret),
             FlowLoad(admin, store, journal, folder, cleanup.enter_context(receiving()).url),
             BudgetLoad(admin, store, journal, cleanup.enter_context(receiving()).url),
+            FamilyLoad(admin, store, journal),
             FailingChildLoad(admin, journal),
         )
 
