@@ -8,12 +8,16 @@ NO_SERVER = "http://test-mode.invalid"
 
 
 class Hooks:
-    """Each is None outside of tests."""
+    """Each function is None outside of tests."""
 
     answer: Callable[[str, str, Mapping[str, str], bytes | None], Any] | None = None
     """Replaces the network. Takes the method, path, headers and body, and returns a JSON document."""
     before_sending: Callable[[str, Mapping[str, str]], None] | None = None
     """Called with the API's address and the headers of each real request."""
+
+    def __init__(self) -> None:
+        self.selections: dict[str, object] = {}
+        """In the test mode: the `files` from which each bundle was made."""
 
 
 hooks = Hooks()

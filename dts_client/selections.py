@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from dts_client.attempt import inherited_bundle
 from dts_client.errors import InvalidTask
+from dts_client.interception import hooks
 
 if TYPE_CHECKING:
     from dts_client.http import Http
@@ -22,6 +23,8 @@ def uploader(http: "Http") -> Callable[[Any, bool], str]:
 
         if (key := (repr(selection), project)) not in ids:
             ids[key] = Bundles(http).upload(selection, project=project)
+            if hooks.answer:
+                hooks.selections[ids[key]] = selection
         return ids[key]
 
     return upload

@@ -21,7 +21,7 @@ from dts_client.status import Status
 from dts_client.testing.records import Record
 from dts_client.testing.variables import prepare_attempt
 
-inside_task: ContextVar[bool] = ContextVar("inside_task", default=False)
+current_task: ContextVar[str] = ContextVar("current_task", default="")
 _lock = threading.Lock()
 _overlays: list[dict[str, str]] = []
 _replaced: dict[str, str | None] = {}
@@ -61,7 +61,7 @@ def _in_event_loop() -> bool:
 
 
 def _attempt(task: Document) -> Document:
-    inside_task.set(True)
+    current_task.set(task["taskId"])
     name = task["content"]
     try:
         function = pkgutil.resolve_name(name)

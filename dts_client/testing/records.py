@@ -56,6 +56,8 @@ class Record:
         """The $TASK_ARTIFACTS of its last attempt."""
         self.step: Record | None = None
         """The step with `forEach`, if this is one of its items."""
+        self.parent: Record | None = None
+        """The task with `submits` that has submitted it."""
         self.held = False
         self.items: list[Record] = []
         self.expanded = False
@@ -70,6 +72,12 @@ class Record:
     @property
     def runnable(self) -> bool:
         return self.task["type"] == "CALL" and not (self.sent.get("shards") or self.sent.get("onEach"))
+
+    def descends_from(self, ancestor: "Record") -> bool:
+        parent = (self.step or self).parent
+        while parent and parent is not ancestor:
+            parent = (parent.step or parent).parent
+        return parent is not None
 
     def update(self, **fields: Any) -> None:
         # A new dict, because other threads may be reading the old one.

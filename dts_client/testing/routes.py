@@ -7,7 +7,9 @@ from collections.abc import Mapping
 from urllib.parse import unquote
 
 from dts_client.http import Document, Refused
+from dts_client.inheritance import child_task, child_workflow
 from dts_client.status import Status
+from dts_client.testing.parents import asking_parent, with_files_of
 from dts_client.testing.records import Record, now, steps_of
 from dts_client.testing.runner import Runner
 
@@ -27,16 +29,21 @@ class Routes:
     def answer(self, method: str, path: str, headers: Mapping[str, str], data: bytes | None) -> Document:  # noqa: C901
         """Return the JSON of the answer. Raises the errors of `Http.ask`, NeedsServer and NeverEnds."""
         body, waits = json.loads(data or "{}"), "wait=" in headers.get("Prefer", "")
-        match [method, *map(unquote, path.rpartition("/api/v1/")[2].split("/"))]:
+        route = path.rpartition("/api/v1/")[2]
+        parent = asking_parent(self._runner.records, f"{method} {route}", headers)
+        match [method, *map(unquote, route.split("/"))]:
+            case ["GET", kind, name, *_] if parent and not self._exists(name, parent):
+                raise _not_found(kind[:-1], name)
             case ["POST", "tasks:batch"]:
-                return {"results": [self._submit(task) for task in body["tasks"]]}
+                tasks = [self._inheriting(task, parent) for task in body["tasks"]]
+                return {"results": [self._submit(task, parent) for task in tasks]}
             case ["POST", "tasks:cancel"]:
                 records = map(self._runner.records.get, body["taskIds"])
                 return {"results": [{"status": self._runner.cancel(record) if record else 404} for record in records]}
             case ["GET", "tasks", task_id]:
                 return self._task(task_id, waits=waits)
             case ["POST", "workflows"]:
-                return self._submit_workflow(body)
+                return self._submit_workflow(self._inheriting(body, parent), parent)
             case ["GET", "workflows", workflow_id]:
                 return self._workflow(workflow_id, waits=waits)
             case ["GET", "workflows", workflow_id, "steps"]:
@@ -54,6 +61,22 @@ class Routes:
                 return self._record_run(name, body)
         raise NeedsServer(f"the test mode does not answer {method} {path}; test this call with a real server")
 
+    def _exists(self, name: str, parent: Record | None) -> bool:
+        """Return whether there is a task with this id or, for a parent, a task or workflow among its descendants."""
+        record = self._runner.records.get(name)
+        if parent and (workflow := self.stored["workflows"].get(name)):
+            record = self._runner.records[f"{name}.{min(workflow['tasks'])}"]
+        return record is not None and (not parent or record.descends_from(parent))
+
+    def _inheriting(self, sent: Document, parent: Record | None) -> Document:
+        if not parent:
+            return sent
+        around = {"project": "default", **self.stored["workflows"].get(parent.task["workflow"], {})}
+        fields = parent.task | {
+            name: parent.task.get(name) or around.get(name) for name in ("project", "files", "notify")
+        }
+        return (child_workflow if "tasks" in sent else child_task)(fields, with_files_of(fields, sent))
+
     def _find(self, kind: str, name: str) -> Document:
         if name not in self.stored[kind]:
             raise _not_found(kind[:-1], name)
@@ -66,7 +89,7 @@ class Routes:
             self._runner.check_wait([record])
         return record.task
 
-    def _submit(self, sent: Document) -> Document:
+    def _submit(self, sent: Document, parent: Record | None = None) -> Document:
         with self._runner.lock:
             task_id = sent.get("taskId") or uuid.uuid4().hex
             if request_id := sent.get("requestId"):
@@ -75,16 +98,18 @@ class Routes:
                 status = 200 if earlier.sent == sent else 409
                 return {"taskId": task_id, "status": status, "problem": {"code": "ID_TAKEN"}}
             record = Record(task_id, sent)
-            if unknown := [need for need in record.task["needs"] if need not in self._runner.records]:
+            record.parent = parent
+            if unknown := [need for need in record.task["needs"] if not self._exists(need, parent)]:
                 return {"taskId": unknown[0], "status": 422, "problem": {"code": "UNKNOWN_NEED"}}
             self._runner.add([record])
         self._runner.run([record])
         return {"taskId": task_id, "status": 201}
 
-    def _submit_workflow(self, sent: Document) -> Document:
+    def _submit_workflow(self, sent: Document, parent: Record | None = None) -> Document:
         workflow_id = sent.get("workflowId") or uuid.uuid4().hex
         steps = steps_of(workflow_id, sent["tasks"])
         for step in steps:
+            step.parent = parent
             step.update(project=sent.get("project"))
         earlier = self.stored["workflows"].setdefault(workflow_id, sent)
         if earlier is sent:

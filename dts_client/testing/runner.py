@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from dts_client.conditions import quoted
 from dts_client.status import Status
-from dts_client.testing.calls import call, inside_task
+from dts_client.testing.calls import call, current_task
 from dts_client.testing.records import STEP_FIELDS, Record, now, sources_of
 from dts_client.testing.values import BadValue, Values, check_size, how_it_ended
 
@@ -31,7 +31,7 @@ class Runner:
             for record in records:
                 # A function that submits itself with a delay would never end.
                 delayed = bool(record.task["delay"] or record.task["startAt"])
-                record.held = delayed if inside_task.get() else self.holding
+                record.held = delayed if current_task.get() else self.holding
                 for need in self._needs(record):
                     need.followers.append(record)
 
@@ -53,13 +53,17 @@ class Runner:
         self.run(records)
 
     def cancel(self, record: Record) -> int:
-        """Cancel a task that has not started. Returns the HTTP status."""
+        """Cancel a task and its descendants, as far as they have not started. Returns the HTTP status."""
         with self.lock:
-            if record.status is not Status.PENDING:
-                return 409 if record.status.final else 202
-            record.end(Status.CANCELLED, reason="CANCELLED", cancelRequested=True)
-        self.run(record.followers)
-        return 200
+            below = [other for other in self.records.values() if other.descends_from(record)]
+            below = [other for other in below if not (other.task["workflow"] and other.task["when"] == "always")]
+            waiting = [task for task in (record, *below) if task.status is Status.PENDING]
+            for task in waiting:
+                task.end(Status.CANCELLED, reason="CANCELLED", cancelRequested=True)
+        self.run(follower for task in waiting for follower in task.followers)
+        if record in waiting:
+            return 200
+        return 202 if waiting or not record.status.final else 409
 
     def check_wait(self, records: Iterable[Record]) -> None:
         """Raise NeverEnds if one of these tasks, or one that they need, is only recorded."""

@@ -12,7 +12,7 @@ from click.core import ParameterSource
 
 from common.clock import Clock, SystemClock
 from common.domain.errors import BadSetting, Unready
-from dts_client.environment import advice_in_task
+from dts_client.environment import advice_in_task, in_task
 from dts_client.errors import NotConnected
 from dts_client.login import Login, attempt_login, uses_attempt_token, with_saved_login
 from dts_tools.cli.api_settings import ENV_FILE, api_login, local_cluster_env, warn_of_settings
@@ -254,7 +254,9 @@ def settings_for(redis_url: str | None) -> "Settings":
                 f"this command needs the store itself, and your login is only for the API at {url}. Run it on the "
                 "server, with --redis-url; for `dts server` that is unix://DIR/store/valkey.sock, in its data directory"
             )
-        raise NoServer(f"no server is set, and no stage runs in {settings.home}{advice_in_task()}")
+        error = NoServer(f"no server is set, and no stage runs in {settings.home}{advice_in_task()}")
+        error.advised = in_task()
+        raise error
     # Take all addresses from the stage, so that the command doesn't mix servers of two systems.
     places: dict[str, Any] = {name: found.get(f"DTS_{name.upper()}", "") for name in PLACES}
     places["namespace"] = settings.namespace or found.get("DTS_NAMESPACE", "")

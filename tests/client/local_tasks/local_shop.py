@@ -58,7 +58,7 @@ def leave(code: int) -> None:
     sys.exit(code)
 
 
-@task
+@task(submits=True)
 def poll() -> int:
     poll.options(delay=60).submit()
     return share.submit(2).get()

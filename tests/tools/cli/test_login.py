@@ -302,8 +302,8 @@ def test_tasks_do_not_use_the_login(monkeypatch: pytest.MonkeyPatch) -> None:
     save_login(Login("http://localhost", TOKEN))
     monkeypatch.setenv("TASK_ID", "t1")
     monkeypatch.setenv("DTS_BOOT", "b")
-    with pytest.raises(BadSetting, match="Tasks don't inherit"):
-        Client()
+    with pytest.raises(BadSetting, match="only with the option `submits`"):
+        Client().submit("true")
 
 
 def test_the_login_is_in_the_directory_for_the_users_settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,7 +18,7 @@ from stage1_mvp.agent.safety.lease import LeaseHolder, LeaseKeeper
 from stage5_ops.agents.joined.address import ServerAddress
 from stage5_ops.agents.joined.client import GatewayClient
 from stage5_ops.agents.joined.directory import AgentDirectory, Membership
-from stage5_ops.agents.joined.http import HttpConnection, Response, Routes
+from stage5_ops.agents.joined.http import HttpConnection, Peer, Response, Routes
 from stage5_ops.agents.joined.known_servers import KnownServers
 from stage5_ops.agents.joined.lease import GatewayLeases
 from stage5_ops.agents.presence.store import renew_every
@@ -52,6 +52,13 @@ def test_learned_addresses_outlast_a_restart_until_they_are_forgotten(directory:
     servers.learn(["https://b"])
     assert servers.routes.name == KnownServers(directory, MEMBER, {}).routes.name == "https://first, https://b"
     assert KnownServers(directory, replace(MEMBER, url="https://moved"), {}).routes.name == "https://moved"
+
+
+def test_tasks_get_all_servers_with_a_failed_one_last(directory: AgentDirectory) -> None:
+    servers = KnownServers(directory, MEMBER, {"HTTPS_PROXY": "http://proxy:3128"})
+    servers.learn(["https://a", "https://b/x,y"])
+    servers.routes.failed(Peer(servers.routes._routes[0], ""))
+    assert servers.for_tasks() == ("https://a,https://b/x%2Cy,https://first", MEMBER.ca)
 
 
 def test_nothing_is_learned_from_a_single_server(directory: AgentDirectory) -> None:
