@@ -302,6 +302,7 @@ def test_tasks_do_not_use_the_login(monkeypatch: pytest.MonkeyPatch) -> None:
     save_login(Login("http://localhost", TOKEN))
     monkeypatch.setenv("TASK_ID", "t1")
     monkeypatch.setenv("DTS_BOOT", "b")
+    assert not Client()._http.urls
     with pytest.raises(BadSetting, match="only with the option `submits`"):
         Client().submit("true")
 
