@@ -8,13 +8,13 @@ from functools import partial
 from typing import Any
 from urllib.parse import urlencode
 
-from dts_client.bundle_cache import select_and_pack
 from dts_client.bundle_files import Selected
 from dts_client.errors import Unanswered, Unready
 from dts_client.fields import Selection
 from dts_client.http import Document, Http, Refused
 from dts_client.project_checks import check_project
 from dts_client.resources import item_path, read_item
+from dts_client.running_code import files_to_send
 
 PATH = "/api/v1/bundles"
 PIECE = 512 << 10
@@ -22,6 +22,7 @@ Progress = Callable[[int, int], object]
 """Called with the bytes that the server has so far, and those of the packed bundle."""
 _PutPiece = Callable[[str, str, int, int, bytes], Mapping[str, Any]]
 _SETBACKS = 5
+_OLD_CODE = "{} changed after this process imported it, so tasks get the earlier files. Restart it to send the new ones"
 
 
 class FilesWarning(UserWarning):
@@ -41,8 +42,10 @@ class Bundles:
         With `project`, the files are first checked for tasks with `dependencies: project`.
         """
         if not isinstance(files, Selected):
-            files = select_and_pack(files)
-            for text in (*files.warnings, *(check_project(files) if project else ())):
+            files, changed = files_to_send(files)
+            # The check of a project reads the disk, which then has other files.
+            notes = [_OLD_CODE.format(", ".join(changed[:5]))] if changed else check_project(files) if project else []
+            for text in (*files.warnings, *notes):
                 warnings.warn(text, FilesWarning, stacklevel=2)
         send_pieces(files, self._put_piece, progress)
         return files.bundle_id

@@ -28,7 +28,7 @@ from dts_client.arguments import encode_arguments
 from dts_client.encoding import decode, plain
 from dts_client.errors import InvalidTask
 from dts_client.hints import EncodingError, Hint
-from dts_client.options import Options, check_options, merged
+from dts_client.options import Options, check_options, keep_running_code, merged
 from dts_client.signatures import check_signature
 from dts_client.status import Status
 
@@ -62,6 +62,7 @@ class Backend(BaseTaskBackend):
         super().__init__(alias, params)
         self._fields = {name: value for name, value in self.options.items() if name != "client"}
         check_options(self._fields, Options.__optional_keys__, f"TASKS[{alias!r}]")
+        keep_running_code(self._fields)
 
     def enqueue(self, task: base.Task[..., Any], args: Any, kwargs: Any) -> base.TaskResult[Any]:
         """Submit the task at once, even inside a transaction. Raises the errors of `Function.submit`."""

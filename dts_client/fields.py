@@ -13,7 +13,7 @@ from typing import Any
 from dts_client.arguments import encode_arguments
 from dts_client.errors import InvalidTask
 from dts_client.names import call_of, exception_names, options_of
-from dts_client.options import COUNTERPARTS, json_name, merged
+from dts_client.options import COUNTERPARTS, json_name, keep_running_code, merged
 from dts_client.options import Selection as Selection  # noqa: PLC0414
 from dts_client.times import interval_text, time_text
 
@@ -43,6 +43,8 @@ def with_options(task: Any) -> Any:
     if callable(task) or isinstance(task, Composed):
         task = {"content": task}
     content = task.get("content") if isinstance(task, Mapping) else None
+    if callable(content) or isinstance(content, Composed) or (isinstance(content, str) and task.get("type") == "CALL"):
+        keep_running_code(task)
     if isinstance(content, Composed):
         call = content._as_task()  # noqa: SLF001
         return merged(call, {**task, "content": call["content"]})
@@ -69,6 +71,7 @@ def workflow_document(fields: Mapping[str, Any], where: str = "", job_params: Co
     """Return the document of a workflow."""
     named = _named(fields, where)
     if isinstance(named.get("tasks"), Composed):
+        keep_running_code(named)
         named["tasks"] = named["tasks"]._as_workflow(job_params)  # noqa: SLF001
     if isinstance(tasks := named.get("tasks"), Mapping):
         named["tasks"] = {name: _task(task, f"{where}tasks.{name}.") for name, task in tasks.items()}

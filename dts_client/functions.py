@@ -10,7 +10,7 @@ from functools import update_wrapper
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 
 from dts_client.names import Wrapper, call_of, options_of, unwrapped
-from dts_client.options import Options, check_options, merged
+from dts_client.options import Options, check_options, keep_running_code, merged
 
 if TYPE_CHECKING:
     # The agents load this with the functions, and need no HTTP library.
@@ -44,6 +44,7 @@ class Function(Wrapper, Generic[P, R]):
         update_wrapper(self, unwrapped(function))
         self._function: Callable[P, R] = unwrapped(function)
         self._fields = merged(options_of(function), fields)
+        keep_running_code(fields)
         self._client: Client | None = client or (vars(function)["_client"] if isinstance(function, Function) else None)
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:

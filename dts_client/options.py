@@ -1,6 +1,7 @@
 """The options of functions and steps, which are fields of their tasks. docs/tasks.md explains each."""
 
 import os
+import sys
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, TypedDict
 
@@ -146,3 +147,13 @@ def merged(defaults: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, A
     replaced = set(map(json_name, given))
     replaced |= {json_name(COUNTERPARTS.get(json_name(name), name)) for name in given if given[name] is not None}
     return {name: value for name, value in defaults.items() if json_name(name) not in replaced} | dict(given)
+
+
+def keep_running_code(options: Mapping[str, Any]) -> None:
+    """Keep a copy of the `files` in a function's options, before a deployment can replace them. Internal."""
+    # The files of a task never change. Agents set the attribute, because modules that they preload must not read the
+    # variable.
+    if options.get("files") and not hasattr(sys, "_dts_agent") and "TASK_ATTEMPT" not in os.environ:
+        from dts_client.running_code import take_snapshot
+
+        take_snapshot(options["files"])
