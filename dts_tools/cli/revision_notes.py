@@ -47,3 +47,15 @@ def retry_warnings(place: TaskConnection, *, task_ids: Sequence[str] = (), workf
             for warning in (place.tasks.workflow(run_id) or {}).get("warnings", ()):
                 if warning["kind"] in (NEWER_RUN, ROLLED_BACK):
                     yield f"Warning: {warning['message']}."
+
+
+def old_code_notes(place: TaskConnection, *, task_ids: Sequence[str] = (), workflow_id: str = "") -> list[str]:
+    """Return a note if a retry runs stored files that could be replaced. Ask about a workflow before its retry."""
+    with suppress(DtsError):
+        if workflow_id and (run := place.tasks.workflow(workflow_id)):
+            task_ids = [step["taskId"] for step in run["tasks"] if step["status"] == "FAILED"]
+        for task in map(place.tasks.get, task_ids[:CHECKED]):
+            if task and task.spec.files and not task.job:
+                advice = f"To use the code on your disk: `dts retry {task.task_id} --include PATH`"
+                return [f"This retry keeps the old code, which is stored with the task. {advice}."]
+    return []

@@ -244,7 +244,7 @@ local function just_retried(history)
   local retried = false
   for _, one in ipairs(redis.call('LRANGE', history, -3, -1)) do
     local verb = string.match(one, '"verb":"(%a+)"')
-    retried = verb == 'retry' or retried and (verb == 'ask' or verb == 'late')
+    retried = verb == 'retry' or retried and (verb == 'ask' or verb == 'late' or verb == 'files')
   end
   return retried
 end

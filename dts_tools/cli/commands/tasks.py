@@ -10,8 +10,8 @@ import click
 from common.domain.errors import DtsError, Unavailable
 from common.domain.status import Status
 from dts_tools.cli.commands.audit import MOMENT
-from dts_tools.cli.errors import NotFound
-from dts_tools.cli.options import RUN, STATUS, PairType, json_option, tasks_option
+from dts_tools.cli.errors import NotFound, Refused
+from dts_tools.cli.options import RUN, STATUS, PairType, include_option, json_option, tasks_option
 from dts_tools.cli.run_names import WorkflowRun, takes_runs
 from dts_tools.output.console import on_terminal, print_details, print_json, print_line, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
@@ -39,6 +39,7 @@ _RETRIED = {
     "SAME": (ExitCode.OK, "waits to run again already"),
     "STALE_STATE": (ExitCode.REFUSED, "refused: it has not ended yet"),
     "TERMINAL": (ExitCode.REFUSED, "refused: it succeeded; submit it again to repeat it"),
+    "CONFLICT": (ExitCode.REFUSED, "refused: it can't take these files"),
     "FULL": (ExitCode.FAILED, "left: the task queue has no room for it"),
     "NOT_FOUND": (ExitCode.NOT_FOUND, "not found"),
 }
@@ -260,11 +261,14 @@ def cancel(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url
 
 @click.command(short_help="Run failed or cancelled tasks again.")
 @click.argument("task_ids", metavar="ID...", nargs=-1, required=True, type=RUN)
+@include_option
 @json_option
 @tasks_option
 @takes_runs("task_ids")
 @click.pass_context
-def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url: str | None) -> None:
+def retry(
+    ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url: str | None, include: Sequence[str] = ()
+) -> None:
     """Run failed or cancelled tasks again, with all their retries. The history keeps the earlier results.
 
     Tasks that were skipped because of them continue. Those that need them with `when: always` or `when: failure` run
@@ -273,29 +277,50 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
     Of several tasks, only as many are retried as leave a quarter of the queue free.
     The tasks of one workflow are never split.
 
+    A task keeps the files that it was submitted with. With --include, it gets these files instead, and so does the rest
+    of its workflow. That also works for waiting tasks, which keep their time. It is refused for runs of jobs.
+
     \b
     Examples:
       dts retry 01JC5W3N8Q0000000000000000
       dts retry release#42
       dts list --status FAILED | cut -f1 | xargs dts retry
+      dts retry --include '*.py' --include requirements.txt 01JC5W3N8Q0000000000000000
 
     \b
-    Exit codes: 0 it waits to run · 3 not found · 4 it or its clean-up has not ended, or it succeeded · 5 no server
+    Exit codes: 0 it waits to run · 3 not found · 4 it or its clean-up has not ended, it succeeded,
+      or it can't take the files · 5 no server
       With several ids, 1 if some are left because the queue is full, 0 if all were retried now or before,
       and otherwise the highest code.
     """
-    from dts_tools.cli.revision_notes import retry_warnings, revision_notes
+    from dts_tools.cli.revision_notes import old_code_notes, retry_warnings, revision_notes
 
+    if include and any(isinstance(task_id, WorkflowRun) for task_id in task_ids):
+        raise Refused("nothing was changed: a run of a job keeps its files. Apply the job, and start a new run")
     _leave_to_workflow(ctx, task_ids, as_json=as_json)
     reasons, meanings = dict[str, str](), dict(_RETRIED)
 
-    def ask(place: "TaskConnection") -> Sequence["Answer"]:
+    def ask_with_files(place: "TaskConnection") -> Sequence["Answer"]:
+        from dts_tools.cli.new_files import NewFiles
+
+        files = NewFiles(place, include, BY)
+        answers = {task_id: files.give_to(task_id) for task_id in dict.fromkeys(task_ids)}
+        ended = [task_id for task_id, answer in answers.items() if not answer]
+        retried = dict(zip(ended, ask(place, ended), strict=True)) if ended else {}
+        reasons.update(files.reasons)
+        meanings["OK"] = ExitCode.OK, "waits to run again, with the new files"
+        for task_id in (task_id for task_id in answers if as_json and answers[task_id] == "CONFLICT"):
+            print_note(f"{task_id}: {reasons[task_id]}")
+        return [answers[task_id] or retried[task_id] for task_id in task_ids]
+
+    def ask(place: "TaskConnection", task_ids: Sequence[str] = task_ids) -> Sequence["Answer"]:
         answers = place.tasks.retry(task_ids, BY)
         early = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer == "STALE_STATE"]
         reasons.update(_held_back(place, early, alone=len(task_ids) == 1))
         retried = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer.done]
         _note_rest(place, retried)
-        for note in (*revision_notes(place, task_ids=retried), *retry_warnings(place, task_ids=retried)):
+        old_code = [] if include else old_code_notes(place, task_ids=retried)
+        for note in (*revision_notes(place, task_ids=retried), *retry_warnings(place, task_ids=retried), *old_code):
             print_note(note)
         if len(task_ids) > 1 and "FULL" not in answers:
             refused = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if not answer.done]
@@ -304,7 +329,7 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
                 meanings.update(STALE_STATE=_RETRIED["SAME"], TERMINAL=_RETRIED["SAME"])
         return answers
 
-    _each(ctx, redis_url, task_ids, ask, meanings, as_json=as_json, reasons=reasons)
+    _each(ctx, redis_url, task_ids, ask_with_files if include else ask, meanings, as_json=as_json, reasons=reasons)
 
 
 def _leave_to_workflow(ctx: click.Context, ids: Sequence[str], *, as_json: bool) -> None:

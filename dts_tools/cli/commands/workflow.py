@@ -304,9 +304,9 @@ def retry(
 
 def _retry_failed(place: "TaskConnection", workflow_id: str) -> None:
     from common.domain.stage5.approval import why_retry_waits
-    from dts_tools.cli.revision_notes import retry_warnings, revision_notes
+    from dts_tools.cli.revision_notes import old_code_notes, retry_warnings, revision_notes
 
-    notes = revision_notes(place, workflow_id=workflow_id)
+    notes = revision_notes(place, workflow_id=workflow_id) + old_code_notes(place, workflow_id=workflow_id)
     answer = place.tasks.retry_workflow(workflow_id, BY)
     if answer is Answer.NOT_FOUND:
         require_workflow(place, workflow_id)

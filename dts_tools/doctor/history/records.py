@@ -8,7 +8,7 @@ from typing import Any
 from common.domain.status import Status, Verb
 from common.domain.timestamps import to_seconds, to_seconds_or_zero
 
-_LATE = '"verb":"late"'
+_LATE, _FILES = '"verb":"late"', '"verb":"files"'
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,10 +241,10 @@ class TaskRecords:
 
 
 def entries_of(texts: Sequence[str] | Exception) -> list[Entry]:
-    """Read the entries of a history, except its late marks. Raises ValueError if one is invalid."""
+    """Read the entries of a history, except late marks and new files. Raises ValueError if one is invalid."""
     if isinstance(texts, Exception):
         raise ValueError("its key is not a list")  # noqa: TRY004
-    return [Entry.parse(text) for text in texts if _LATE not in text]
+    return [Entry.parse(text) for text in texts if _LATE not in text and _FILES not in text]
 
 
 def late_marks_of(texts: Sequence[str] | Exception) -> list[LateMark]:

@@ -25,3 +25,11 @@ class BundleProgress(TypedDict):
 
     done: bool
     offset: int
+
+
+class ReplacedFiles(TypedDict):
+    """The ids of the tasks that got the bundle now, that had it already, and that still run with their old one."""
+
+    changed: list[str]
+    same: list[str]
+    running: list[str]

@@ -9,6 +9,7 @@ from typing import Any
 from common.domain.errors import BadSetting
 from common.domain.stage5.scope import scope
 from common.process.tokens import Role
+from common.service.audit import Audited
 from common.service.codecs import BYTES
 from common.service.operations import From, Operations, changes, reads
 from dts_client.bundle_format import Entry, InvalidBundle, Reader
@@ -16,9 +17,10 @@ from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.objects import DamagedObject
 from stage5_ops.history.archive.store.binding import bound_id
 from stage5_ops.history.bundles.admission import NO_ARCHIVE
-from stage5_ops.history.bundles.documents import Bundle, BundleFile, BundleProgress
+from stage5_ops.history.bundles.documents import Bundle, BundleFile, BundleProgress, ReplacedFiles
 from stage5_ops.history.bundles.downloads import BundleDownloads
 from stage5_ops.history.bundles.ownership import may_read
+from stage5_ops.history.bundles.replacing import replace_files
 from stage5_ops.history.bundles.store import BundleIndex
 from stage5_ops.history.bundles.uploads import BundleUploads, Upload
 
@@ -58,6 +60,20 @@ class Bundles(Operations):
         """
         following = self._uploads.append(Upload(bundle_id, packed_sha256, packed_size, scope()), offset, data)
         return {"done": following == packed_size, "offset": following}
+
+    @changes(
+        Audited("task.files", changed=lambda task_id, result: [task_id] if result and result["changed"] else []),
+        Role.OPERATOR,
+        "PUT /api/v1/tasks/{taskId}/files",
+        project=From.TASK,
+    )
+    def replace_files(self, task_id: str, bundle_id: str, by: str) -> ReplacedFiles | None:
+        """Give a waiting or failed task, and the rest of its workflow, an uploaded bundle. It does not retry them.
+
+        It is checked like a new submission of the caller. Returns None if the task does not exist. Raises Rejected.
+        """
+        task = self._store.get(task_id)
+        return replace_files(self._store, task, bundle_id, by) if task else None
 
     @cached_property
     def _downloads(self) -> BundleDownloads:

@@ -9,12 +9,12 @@ from pydantic import Field
 from common.service.operations import retry_once, role_of
 from dts_client.bundle_format import ID
 from stage4_api.api.operation_routes import plain_route, route_for
-from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, TOO_MANY_STREAMS, Problem
+from stage4_api.api.problems import INVALID_BODY, INVALID_TASK, NOT_FOUND, TOO_MANY_STREAMS, Problem
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import ApiModel, Context, NoQuery, Reply, Request, ResponseSpec, Route
 from stage5_ops.base.agent_api.artifact_protocol import LARGEST_BODY
 from stage5_ops.base.attachments import attachment_response
-from stage5_ops.history.bundles.documents import Bundle, BundleProgress
+from stage5_ops.history.bundles.documents import Bundle, BundleProgress, ReplacedFiles
 from stage5_ops.history.bundles.operations import PATH, Bundles, read_file
 
 IDS = {"bundleId": (f"^{ID}$", "bundle")}
@@ -27,6 +27,12 @@ class BundlePiece(ApiModel):
     packed_size: int = Field(ge=0, lt=2**53, description="the size of the whole packed bundle")
     offset: int = Field(0, ge=0, lt=2**53, description="where this piece begins")
     data_base64: str = Field("", description="512 KiB, or the rest; leave it out to ask which piece is next")
+
+
+class NewFiles(ApiModel):
+    """The new files of a task."""
+
+    bundle_id: str = Field(pattern=f"^{ID}$", description="the id of an uploaded bundle")
 
 
 class FileQuery(NoQuery):
@@ -65,6 +71,12 @@ ROUTES = [
         body=json_body(BundlePiece, LARGEST_BODY),
         problems=(INVALID_BODY, NOT_FOUND),
         ids=IDS,
+    ),
+    plain_route(
+        Bundles.replace_files,
+        ResponseSpec("Which tasks have the bundle.", ReplacedFiles),
+        body=json_body(NewFiles, 1024),
+        problems=(INVALID_BODY, INVALID_TASK, NOT_FOUND),
     ),
     Route(
         method="GET",

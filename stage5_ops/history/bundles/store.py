@@ -2,10 +2,11 @@
 
 import re
 import secrets
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import NamedTuple, Self
 
 from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.domain.status import Answer
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
@@ -60,6 +61,13 @@ class BundleIndex:
     def renew(self, bundle_ids: Collection[str]) -> list[str]:
         """Keep these bundles for another grace time. Returns those that are not stored."""
         return self.claim(bundle_ids, "")
+
+    def replace(
+        self, task_ids: Sequence[str], created_at: str, bundle_id: str, by: str, *, admin: bool
+    ) -> dict[str, Answer]:
+        """Give a bundle to tasks that were created together. Returns the answers of replace.lua by their ids."""
+        answers = self._scripts.call("replace", by, [], [bundle_id, created_at, int(admin), *task_ids])
+        return dict(zip(task_ids, map(Answer, answers), strict=True))
 
     def claim(self, bundle_ids: Collection[str], owner: str, only_of: Collection[str] = ()) -> list[str]:
         """Like `renew`, and add an owner. With `only_of`, a bundle without one of those owners counts as not stored."""

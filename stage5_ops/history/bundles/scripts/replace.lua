@@ -1,0 +1,39 @@
+-- replace: gives tasks another bundle for their next attempts. It changes no status.
+-- A running attempt may still download its bundle, so its task stays as it is.
+-- ARGV    3 the bundle  4 the tasks' createdAt  5 '1' if the caller is an admin
+--         then per task: id
+-- Returns per task OK; SAME: it has that bundle; STALE_STATE: it runs; TERMINAL: it succeeded, and no retry repeats it;
+--         FENCED: only an admin may change it; NOT_FOUND: also if it is in the archive, or its id has a new task
+local bundle, admin, answers = ARGV[3], ARGV[5] == '1', {}
+
+local function replace(id)
+  local task = space .. 'task:' .. id
+  local status, attempt, created, old, when, trusted, workflow, linked =
+    unpack(fields(task, 'status', 'attempt', 'createdAt', 'files', 'when', 'trusted', 'workflow', 'linked'), 1, 8)
+  if created ~= ARGV[4] or not old then
+    return 'NOT_FOUND'
+  elseif old == bundle then
+    return 'SAME'
+  elseif status == 'RUNNING' then
+    return 'STALE_STATE'
+  elseif status == 'SUCCESS' and not (workflow and (when == 'always' or when == 'failure')) then
+    return 'TERMINAL'
+  elseif trusted and not admin then
+    -- Trusted tasks may rely on its results.
+    if workflow or linked or fields(task, 'submittedBy')[1] then
+      return 'FENCED'
+    end
+    redis.call('HDEL', task, 'trusted', 'input')
+  end
+  redis.call('HSET', task, 'files', bundle)
+  redis.call('RPUSH', task .. ':history', entry('files', status, status, attempt, ',"oldFiles":' .. cjson.encode(old)))
+  if final[status] then
+    queue_for_archive(id, task)
+  end
+  return 'OK'
+end
+
+for at = 6, #ARGV do
+  answers[#answers + 1] = replace(ARGV[at])
+end
+return answers
