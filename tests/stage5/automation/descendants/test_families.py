@@ -18,6 +18,7 @@ from stage5_ops.history.archive.reading.store import ArchivedStore
 from tests.stage5.automation.descendants.families import Families
 from tests.stage5.automation.jobs.flows.stepped import BOB, set_limits
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, STUB_LEAVES
+from tests.stage5.projects import add_projects
 from tests.support.store_invariants import assert_consistent
 
 SUBMITS: dict[str, Any] = {"submits": True}
@@ -111,6 +112,14 @@ def test_a_large_family_leaves_room_and_turns_to_others(families: Families) -> N
     assert answers == ["OK"] * 150 + ["family.room"] * 10
     assert families.add("", "z") == ["OK"]
     assert families.redis.zrank(families.keys.pending, "z") == 99
+
+
+def test_a_family_leaves_room_under_the_quota_of_its_project(families: Families) -> None:
+    add_projects(families.store, "default", maxWaiting=4)
+    families.chain("root")
+
+    assert families.add("root", "a", "b", "c") == ["OK", "OK", "family.room"]
+    assert families.add("", "other") == ["OK"]
 
 
 def test_a_cancel_reaches_every_depth_through_ended_tasks_but_no_sibling(families: Families) -> None:
