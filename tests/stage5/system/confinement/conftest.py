@@ -159,8 +159,5 @@ def teams(
     # A stream without output then sends its second part at once.
     monkeypatch.setattr("stage4_api.api.output.KEEPALIVE_EVERY", 0.0)
     monkeypatch.setattr("stage5_ops.automation.webhooks.routes.REFUSAL_TAKES", 0.0)
-    # On a busy machine, pages and the archive would otherwise give up.
-    monkeypatch.setattr("stage5_ops.console.caching_service.WITHIN", 60.0)
-    monkeypatch.setattr("stage5_ops.history.archive.reading.guard.WITHIN", 60.0)
     with ExitStack() as stack:
         yield Teams(redis, local_archive, tmp_path, stack, theirs)
