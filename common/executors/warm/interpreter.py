@@ -18,7 +18,7 @@ from common.executors.user import TaskUser
 
 PROGRAM = str(Path(__file__).with_name("start.py"))
 CLIENT_FILES = [Path(__file__).parents[3] / "dts_client" / f"{name}.py" for name in ("outcomes", "encoding", "hints")]
-"""The only module outside of this folder that PROGRAM loads."""
+"""The only modules outside of this folder that PROGRAM loads."""
 ANSWER_WITHIN = 30.0
 """Seconds for an answer. A fork takes about a millisecond, but the machine may be busy."""
 _POLL_INTERVAL = 0.02

@@ -47,7 +47,7 @@ class SubmitsExecutor:
 
     def _file_with(self, ca: bytes) -> str:
         """Return a file that all users can read. Its path stays the same, so that calls can share a worker."""
-        path = self.work_dir / f"ca-{hashlib.sha256(ca).hexdigest()[:16]}.pem"
+        path = self.work_dir.absolute() / f"ca-{hashlib.sha256(ca).hexdigest()[:16]}.pem"
         if not path.exists():
             with tempfile.NamedTemporaryFile(dir=self.work_dir, delete=False) as file:
                 file.write(ca)
