@@ -244,7 +244,9 @@ def _result(
 
 
 def _ended(result: base.TaskResult[Any], status: str, at: datetime | None, value: Any) -> base.TaskResult[Any]:
-    return _changed(result, status=base.TaskResultStatus(status), finished_at=at, _return_value=value)
+    result = _changed(result, status=base.TaskResultStatus(status), finished_at=at)
+    object.__setattr__(result, "_return_value", value)
+    return result
 
 
 def _changed(result: base.TaskResult[Any], **fields: Any) -> base.TaskResult[Any]:
