@@ -13,7 +13,7 @@ from dts_client.bundle_files import select
 from dts_client.bundles import Bundles
 from dts_client.http import Refused
 from dts_client.project_checks import check_project
-from dts_tools.cli.api_task import AnyTask
+from dts_tools.cli.api_task import AnyTask, json_of
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.uploads import upload
 from dts_tools.output.console import print_note
@@ -64,6 +64,11 @@ class NewFiles:
             raise InvalidTask("it has just started with its old files; wait for its end, or cancel it first")
         if running := result["running"]:
             self._note(f"Still running with the old files: {_some(running)}.")
+        if json_of(task).get("submitted"):
+            self._note(
+                f"The tasks that {task.task_id} has submitted keep their files, even if it submits them again with the "
+                f"same request id. Name the waiting and failed ones too; `dts get {task.task_id}` lists the first 20."
+            )
         if task.trusted and not (self._place.tasks.get(task.task_id) or task).trusted:
             self._note("You are not an admin, so the tasks with your files are no longer trusted.")
 

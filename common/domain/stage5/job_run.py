@@ -112,6 +112,11 @@ class MayBeRun(BaseModel):
         """What the store records of it. Without this mark, it is trusted if its caller is."""
         return vars(self).get("_trust")
 
+    @property
+    def inherits_files(self) -> bool:
+        """Whether a task submits it. Its digest then omits the files, so a parent with new ones finds it again."""
+        return bool(self.trust and self.trust.submitter)
+
     def with_trust(self, trust: Trust | None) -> Self:
         """Return a copy with this mark. With None, return it as it is."""
         return self._marked("_trust", trust)

@@ -183,7 +183,11 @@ class Workflow(MayBeRun):
 
     def digest(self) -> str:
         """Return a short hash that is equal for workflows that say the same."""
-        return hashlib.blake2b(json.dumps(self.document(), sort_keys=True).encode(), digest_size=12).hexdigest()
+        document = self.document()
+        if self.inherits_files:
+            for part in (document, *document["tasks"].values()):
+                part.pop("files", None)
+        return hashlib.blake2b(json.dumps(document, sort_keys=True).encode(), digest_size=12).hexdigest()
 
 
 def _in_lists(task: WorkflowTaskSpec) -> set[str]:

@@ -47,7 +47,7 @@ _FIELDS = (
     *("jobRevision", "approvalAfter", "trusted", "input", "maxLost"),
     *("createdAt", "step", UNRESOLVED, "group", "atOnce", "stopAfter", "held", "itemOf", "follows"),
     *("child", "childRound", "stepRound", "when", "waves", "reached", "cause", "allowFailure", "project"),
-    *("ancestry", "submittedBy", "submittedIn"),
+    *("ancestry", "submittedBy", "submittedIn", "trustedAttempts"),
 )
 _TEXTS = {
     "request_id": "requestId",
@@ -207,6 +207,7 @@ def _stored(fields: Sequence[str | None] | Exception) -> StoredTask | None:
         max_lost=_whole(found["maxLost"]),
         revision=_whole(found["jobRevision"]),
         trusted=found["trusted"] == "1",
+        trusted_attempts=int(found["trustedAttempts"] or 0),
         created=created,
         is_step=bool(found["step"]),
         on_server=found["step"].startswith('{"kind":'),

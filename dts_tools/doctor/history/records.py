@@ -168,6 +168,8 @@ class StoredTask:
     submitted_by: str = ""
     submitted_in: str = ""
     """The attempt of `submitted_by`. A step may lack it, because its workflow has it."""
+    trusted_attempts: int = 0
+    """How many attempts it had before an operator's files made it untrusted."""
 
 
 @dataclass(frozen=True, slots=True)

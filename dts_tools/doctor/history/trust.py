@@ -133,6 +133,7 @@ def check_refusals(life: TaskRecords, refusing: Set[tuple[str, str]]) -> Iterato
     ends = [entry for entry in life.entries if entry.verb is Verb.REPORT]
     ran = {end.attempt for end in ends if end.after is Status.SUCCESS or end.more.get("reason") in _OF_A_COMMAND}
     ran |= {line.attempt for line in life.starts}
+    ran = {attempt for attempt in ran if attempt > life.stored.trusted_attempts}
     for entry in life.entries:
         if entry.verb is Verb.ASSIGN and entry.attempt in ran and entry.boot in refusing:
             seen = f"attempt {entry.attempt} ran on {entry.boot[0]}, which refuses untrusted tasks"

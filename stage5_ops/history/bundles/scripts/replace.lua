@@ -24,6 +24,9 @@ local function replace(id)
       return 'FENCED'
     end
     redis.call('HDEL', task, 'trusted', 'input')
+    -- For the history checker. An assigned attempt is untrusted already, because its agent reads the task at the start.
+    local assigned = status == 'SCHEDULED' or status == 'DISPATCHED'
+    redis.call('HSET', task, 'trustedAttempts', tonumber(attempt) - (assigned and 1 or 0))
   end
   redis.call('HSET', task, 'files', bundle)
   redis.call('RPUSH', task .. ':history', entry('files', status, status, attempt, ',"oldFiles":' .. cjson.encode(old)))

@@ -105,3 +105,24 @@ def test_a_decorator_reads_no_files_on_an_agent(site: Site, reuse: bool) -> None
     )
     with site.client() as client:
         assert client.result_of(client.submit("billing:loaded", **CALL, reuse=reuse), timeout=120) == []
+
+
+def test_a_parent_with_new_files_finds_its_earlier_children(site: Site, dts: Dts) -> None:
+    Path("parent.py").write_text(
+        "import billing, dts_client\ndef start():\n"
+        "    client, steps = dts_client.Client(), {'a': {'content': 'true', 'files': ['.']}}\n"
+        "    child = client.submit('true', request_id='one', delay=3600).task_id\n"
+        "    client.submit_workflow(steps, workflow_id='7' * 32)\n"
+        "    billing.charge()\n"
+        "    return child\n"
+    )
+    with site.client() as client:
+        parent = client.wait(client.submit("parent:start", **CALL, submits=True), 120)
+        assert parent.result
+        assert "ZeroDivisionError" in parent.result.error
+        fix()
+        done = dts("retry", *INCLUDE, parent.task_id)
+        assert client.task(client.result_of(parent, 120)).spec.files == parent.spec.files
+        assert client.task(parent).submitted == parent.submitted
+        assert f"The tasks that {parent.task_id} has submitted keep their files" in done.stderr
+        client.cancel(parent)

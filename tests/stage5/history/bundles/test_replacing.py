@@ -4,14 +4,17 @@ from typing import Any
 
 import pytest
 
+from common.domain.attempt import Attempt
 from common.domain.errors import InvalidTask
 from common.domain.task import Submission
 from dts_tools.doctor.history.records import entries_of
 from stage5_ops.history.bundles.operations import Bundles
 from tests.stage5.access.trust.test_ways import server
 from tests.stage5.access.trust.ways_site import ADMIN, OPERATOR, Refused, Site
+from tests.stage5.console.conftest import BOOT
 from tests.stage5.history.bundles.conftest import NEW, OLD
 from tests.stage5.projects import member
+from tests.tools.doctor.history.test_team_features import in_store
 
 __all__ = ["server"]
 
@@ -117,3 +120,36 @@ def test_a_team_can_give_only_its_own_bundles_to_its_own_tasks(server: Site) -> 
         Bundles.on(shop).replace_files("shop-a", NEW.id, "test")
     assert shop.replace_files("shop-a", NEW.upload(shop), "test")["changed"] == ["shop-a"]
     assert shop.replace_files("foreign", NEW.id, "test") is None
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("assigned", [False, True])
+def test_only_attempts_that_start_after_an_operators_files_are_untrusted(server: Any, assigned: bool) -> None:
+    server.do(ADMIN, "POST", "tasks", **TASK, taskId="a")
+    assert server.run("a", fails=True)
+    server.redis.hset(server.keys.agent("agent-1"), "untrusted", "refuse")
+    if not assigned:
+        replace(server, "a")
+    server.do(ADMIN, "POST", "tasks/a/retry")
+    server.backend.ready()
+    assert server.backend.assign("a").done
+    replace(server, "a")
+    assert in_store(server) == []
+
+    # An agent chooses the sandbox, or refuses, by the task that it gets here. This one ignores that.
+    ((_, task),) = server.store.start([attempt := Attempt("a", 2, "agent-1", BOOT)], "agent-1", BOOT)
+    assert (task.spec.files, task.trusted) == (NEW.id, False)
+    server.backend.ends(attempt, None)
+    assert in_store(server) == ["I30 attempt 2 ran on agent-1, which refuses untrusted tasks"]
+
+
+@pytest.mark.long
+def test_a_failed_task_stays_trusted_after_a_trusted_one_has_used_it(server: Site) -> None:
+    server.do(ADMIN, "POST", "tasks", **TASK, taskId="a")
+    assert server.run("a", fails=True)
+    server.do(ADMIN, "POST", "tasks", **TASK, taskId="b", needs=["a"], when="always")
+    assert server.run("b")
+    for _ in ("in Redis", "in the archive"):
+        with pytest.raises(Refused, match="only an admin"):
+            replace(server, "a")
+        server.mover.settle()
