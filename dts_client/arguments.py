@@ -6,8 +6,9 @@ from typing import Any
 
 from dts_client.encoding import Encoder, check_same, decode, place_of
 from dts_client.errors import InvalidTask
-from dts_client.hints import EncodingError, Hint
+from dts_client.hints import Hint
 from dts_client.names import called_function
+from dts_client.objects import EncodingError
 
 MAX_BYTES, MAX_ITEMS = 1_000_000, 10_000
 """The server's limits for the arguments of a call, and for the items of `map`."""
@@ -71,11 +72,11 @@ def encode_arguments(
     return {"args": args, "kwargs": kwargs, "encoded": listed} if listed else {}
 
 
-def check_arguments(args: Any, kwargs: Any, where: str = "") -> None:
+def check_arguments(args: Any, kwargs: Any) -> None:
     """Raise InvalidTask unless the arguments are plain JSON."""
-    if encoded := encode_arguments(None, args, kwargs, where).get("encoded"):
+    if encoded := encode_arguments(None, args, kwargs).get("encoded"):
         advice = "Pass the task's fields as keywords or as a dict, so that the client encodes the value"
-        raise InvalidTask(f"{where}{place_of(encoded[0])}: a model takes only plain JSON. {advice}")
+        raise InvalidTask(f"{place_of(encoded[0])}: a model takes only plain JSON. {advice}")
 
 
 def _check_size(args: list[Any], kwargs: dict[str, Any], where: str) -> None:

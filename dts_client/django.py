@@ -25,9 +25,10 @@ from django.utils import timezone
 from django.utils.module_loading import import_string
 
 from dts_client.arguments import encode_arguments
-from dts_client.encoding import decode, plain
+from dts_client.encoding import decode, map_encoded, plain
 from dts_client.errors import InvalidTask
-from dts_client.hints import EncodingError, Hint
+from dts_client.hints import Hint
+from dts_client.objects import EncodingError
 from dts_client.options import Options, check_options, keep_running_code, merged
 from dts_client.signatures import check_signature
 from dts_client.status import Status
@@ -72,12 +73,10 @@ class Backend(BaseTaskBackend):
             raise InvalidTask(f"agents can't import {name}: put @task of {base.__package__} above it, in a module")
         check_signature(task.func, name, [None, *args] if task.takes_context else args, kwargs)
         args, kwargs = _normalized(args), _normalized(kwargs)
-        sent = encode_arguments(task.func, args, kwargs, f"{name}: ", first=int(task.takes_context))
-        args, kwargs = sent.get("args", args), sent.get("kwargs", kwargs)
+        # Only a check against the annotations. `submit` encodes the arguments, but does not know the function.
+        encode_arguments(task.func, args, kwargs, f"{name}: ", first=int(task.takes_context))
         about = {"task": name, "backend": self.alias, "queue": task.queue_name, "priority": task.priority}
         fields = {"name": name[:200], **self._fields_of(task), "type": "CALL", "args": [about, *args], "kwargs": kwargs}
-        if sent:
-            fields["encoded"] = [key + 1 if isinstance(key, int) else key for key in sent["encoded"]]
         result = _stored_result(task, self._client().submit(_RUN, **fields))
         signals.task_enqueued.send(type(self), task_result=result)
         return result
@@ -200,12 +199,11 @@ def _task_of(about: Mapping[str, Any]) -> base.Task[..., Any]:
 
 def _stored_result(task: base.Task[..., Any], stored: Task) -> base.TaskResult[Any]:
     ended, started = stored.result, _time(stored.started_at)
-    args, kwargs = list(stored.spec.args), dict(stored.spec.kwargs)
-    for key in getattr(stored.spec, "encoded", ()):
-        if isinstance(key, int):
-            args[key] = _rebuilt(args[key], Hint.of_argument(task.func, key + task.takes_context - 1))
-        else:
-            kwargs[key] = _rebuilt(kwargs[key], Hint.of_argument(task.func, key))
+
+    def rebuilt(key: int | str, value: Any) -> Any:
+        return _rebuilt(value, Hint.of_argument(task.func, key, task.takes_context - 1))
+
+    args, kwargs = map_encoded(stored.spec.args, stored.spec.kwargs, getattr(stored.spec, "encoded", ()), rebuilt)
     result = _changed(
         _result(task, stored.task_id, args[1:], kwargs, stored.status),
         enqueued_at=_time(stored.created_at),

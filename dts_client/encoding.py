@@ -1,7 +1,7 @@
 """Carries values like UUIDs and dataclasses in JSON, as marks: `{"$dts": KIND, "value": JSON}`. Internal.
 
-A mark never names a class: enums and objects are rebuilt by an annotation (hints.py). The process of a call loads this
-file as it loads outcomes.py, so it needs only the standard library of CPython 3.9.
+A mark never names a class: enums and objects are rebuilt by an annotation (objects.py). The process of a call loads
+this file as it loads outcomes.py, so it needs only the standard library of CPython 3.9.
 """
 
 # ruff: noqa: PLW0108, TID252
@@ -12,7 +12,17 @@ import sys
 from binascii import a2b_base64, b2a_base64
 from importlib import import_module
 
-from .hints import UNSET, EncodingError, Hint, fields_of, names_of
+from .hints import Hint
+from .objects import (
+    UNSET,
+    EncodingError,
+    fields_of,
+    is_address,
+    names_of,
+    rebuild_address,
+    rebuild_instance,
+    rebuild_member,
+)
 from .outcomes import to_json
 
 TYPE_CHECKING = False
@@ -45,9 +55,14 @@ def kind_of(value: Any) -> str:
 
 def has_marks(value: Any) -> bool:
     """Return whether this JSON has a mark at any depth."""
-    if isinstance(value, dict):
-        return bool(kind_of(value)) or any(map(has_marks, value.values()))
-    return isinstance(value, list) and any(map(has_marks, value))
+    # Most values have none, and searching their text is much faster than visiting each part.
+    parts = [value] if isinstance(value, (list, dict)) and MARK in repr(value) else []
+    while parts:
+        if kind_of(part := parts.pop()):
+            return True
+        if isinstance(part, (list, dict)):
+            parts += part.values() if isinstance(part, dict) else part
+    return False
 
 
 def plain(value: Any) -> Any:
@@ -65,12 +80,16 @@ def plain(value: Any) -> Any:
     return [plain(item) for item in value] if isinstance(value, list) else value
 
 
+def plain_returned(task_type: str | None, text: str) -> str:
+    """Return the JSON text of a task's returned value without marks. Only the values of functions have any."""
+    return to_json(plain(import_module("json").loads(text))) if task_type == "CALL" and MARK in text else text
+
+
 def readable(task: Mapping[str, Any]) -> dict[str, Any]:
     """Return the document of a task with plain arguments and a plain returned value, to show to people."""
     shown = dict(task)
     if encoded := shown.pop("encoded", None):
-        shown["args"] = [plain(value) if at in encoded else value for at, value in enumerate(task["args"])]
-        shown["kwargs"] = {key: plain(value) if key in encoded else value for key, value in task["kwargs"].items()}
+        shown["args"], shown["kwargs"] = map_encoded(task["args"], task["kwargs"], encoded, lambda _, item: plain(item))
     if task.get("type") == "CALL" and task.get("returned"):
         shown["returned"] = plain(task["returned"])
     return shown
@@ -176,7 +195,7 @@ class Encoder:
             return self._any(_AS_BASE[base](value), where, exact)
         if is_enum:
             mark = self._mark("enum", [names_of(value), self._any(value.value, f"{where}.value", True)])
-        elif Hint.is_address(type(value)):
+        elif is_address(type(value)):
             mark = self._mark("address", str(value))
         elif not base and (fields := fields_of(value, where)) is not None:
             mark = self._mark("object", {key: self._any(item, f"{where}.{key}", True) for key, item in fields.items()})
@@ -264,12 +283,12 @@ def _decode_mark(kind: str, inner: Any, hint: Hint | None, where: str) -> Any:
         pairs = [(decode(key, hint and hint.key(), f"{where}, a key"), item) for key, item in inner]
         return {key: decode(item, hint and hint.entry(key), f"{where}[{key!r:.50}]") for key, item in pairs}
     if kind == "object":
-        return hint.instance(inner, decode, where) if hint else decode(_plain_mark(kind, inner), None, where)
+        return rebuild_instance(hint, inner, decode, where) if hint else decode(_plain_mark(kind, inner), None, where)
     if kind == "enum":
         value = decode(inner[1], None, where)
-        return hint.member(inner[0], value, where) if hint else value
+        return rebuild_member(hint, inner[0], value, where) if hint else value
     if kind == "address":
-        return hint.address(inner, where) if hint else inner
+        return rebuild_address(hint, inner, where) if hint else inner
     return _READERS[kind](inner)
 
 
@@ -307,9 +326,15 @@ def decode_arguments(function: Any, args: Any, kwargs: Any, encoded: Any) -> tup
     function, offset = _target(function, args)
 
     def rebuilt(key: int | str, value: Any) -> Any:
-        return decode(value, Hint.of_argument(function, key, offset), place_of(key)) if key in encoded else value
+        return decode(value, Hint.of_argument(function, key, offset), place_of(key))
 
-    return [rebuilt(*pair) for pair in enumerate(args)], {key: rebuilt(key, value) for key, value in kwargs.items()}
+    return map_encoded(args, kwargs, encoded, rebuilt)
+
+
+def map_encoded(args: Any, kwargs: Any, encoded: Any, convert: Callable[[Any, Any], Any]) -> tuple[Any, Any]:
+    """Return `args` and `kwargs`, with `convert(key, value)` in place of each argument that `encoded` lists."""
+    args = [convert(at, value) if at in encoded else value for at, value in enumerate(args)]
+    return args, {key: convert(key, value) if key in encoded else value for key, value in kwargs.items()}
 
 
 def _target(function: Any, args: Any) -> Any:

@@ -4,22 +4,16 @@ Only the results of functions, and the constants that a step lists in `encoded`,
 on its way to a function, so that the output of a command is never decoded.
 """
 
-import json
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from dts_client.encoding import MARK, encode, has_marks
+from dts_client.encoding import encode, has_marks
 from dts_client.list_params import argument_of
-
-
-def is_marked(value: Any) -> bool:
-    """Like `has_marks`, but faster for megabytes without a mark."""
-    return isinstance(value, list | dict) and MARK in json.dumps(value) and has_marks(value)
 
 
 def escaped(value: Any) -> Any:
     """Return the JSON that is decoded to this plain JSON. They differ only where it looks like a mark."""
-    return encode(value) if is_marked(value) else value
+    return encode(value) if has_marks(value) else value
 
 
 def item_names(params: Mapping[str, Any]) -> list[str]:
@@ -39,4 +33,4 @@ def escaped_constants(
 
 def encoded_with(encoded: Iterable[int | str], values: Mapping[str, Any]) -> list[int | str]:
     """Return the field `encoded` of a task that gets these arguments, in place of any earlier ones."""
-    return [*(key for key in encoded if key not in values), *(name for name in values if is_marked(values[name]))]
+    return [*(key for key in encoded if key not in values), *(name for name in values if has_marks(values[name]))]

@@ -12,7 +12,7 @@ from itertools import count, islice
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, Unpack, cast
 
 from dts_client.arguments import MAX_ITEMS, Placeholder, encode_argument, encode_arguments
-from dts_client.encoding import MARK, encode
+from dts_client.encoding import MARK, encode, has_marks
 from dts_client.errors import InvalidTask
 from dts_client.fields import Composed, task_document
 from dts_client.hints import Hint
@@ -20,7 +20,7 @@ from dts_client.list_params import MAX_PARAMS, argument_of
 from dts_client.names import call_of, called_function, options_of
 from dts_client.options import StepOptions, check_options, merged
 from dts_client.signatures import by_keyword, check_signature
-from dts_client.step_marks import is_marked, item_names
+from dts_client.step_marks import item_names
 
 if TYPE_CHECKING:
     from dts_client.client import Client
@@ -179,7 +179,7 @@ class Step(Placeholder, Composed, Generic[R_co]):
                 raise InvalidTask(f"{self._function}: a step can't have the option {field}. {advice}")
         params, items = {name: written(value) for name, value in self._params.items()}, written(self._items)
         constants = (*params.items(), (item_names(params)[0], items))
-        encoded = dict.fromkeys(argument_of(name) for name, value in constants if is_marked(value))
+        encoded = dict.fromkeys(argument_of(name) for name, value in constants if has_marks(value))
         return self._task | {
             "params": params or None,
             "forEach": items,

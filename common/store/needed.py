@@ -1,24 +1,22 @@
 """Reads the whole results of the tasks that a task needs, for its agent. Internal."""
 
-import json
 from collections.abc import Sequence
 from functools import partial
 
 from redis import Redis
 
 from common.domain.batches import batches
-from common.domain.formatting import compact_json
 from common.domain.needed import NeededResult
 from common.domain.result import LARGEST_VALUE, Reason
 from common.domain.stage5.gaps import MASKED
 from common.domain.stage5.trust import gives
 from common.domain.status import Status
-from common.domain.task import CALL, Task
+from common.domain.task import Task
 from common.domain.workflows.expansion import name_of
 from common.store.attempt_logs import LogReader
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
-from dts_client.encoding import MARK, plain
+from dts_client.encoding import plain_returned
 
 PAGE = 1_048_576
 """How many bytes of output to read with one command, so that Redis serves other clients in between."""
@@ -84,8 +82,7 @@ class NeededResults:
         with redis_errors():
             silent = printed == "0" and not late and not self._redis.exists(self._keys.log(task_id, int(attempt or 0)))
         read = partial(self._logs.read, task_id, int(attempt or 0), limit=PAGE) if ran and not silent else None
-        if task_type == CALL and returned and MARK in returned:
-            returned = compact_json(plain(json.loads(returned)))
+        returned = returned and plain_returned(task_type, returned)
         masked = f'"{MASKED}"' in (gaps or "")
         return NeededResult(
             name, Status(status), code, returned or "", read, large_value=returned is None, masked=masked

@@ -1,6 +1,5 @@
 """Shows the progress while a command waits for a task or follows it, and then its result."""
 
-import json
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -11,7 +10,7 @@ from common.domain.result import Reason
 from common.domain.status import Status
 from common.domain.task_limits import LARGEST_OUTPUT
 from common.domain.timestamps import seconds_between
-from dts_client.encoding import MARK, plain
+from dts_client.encoding import plain_returned
 from dts_tools.cli.api_task import AnyTask
 from dts_tools.cli.views.output import TaskOutput
 from dts_tools.cli.views.times import format_duration
@@ -66,12 +65,7 @@ def print_result(watcher: TaskWatcher, task: AnyTask, output: TaskOutput) -> Log
 def print_returned(task: AnyTask, output: TaskOutput) -> None:
     """Print the value that the task's function returned as a line of JSON, after its output. None is not printed."""
     if task.result and task.result.returned is not None:
-        output.line(_plain_json(task, task.result.returned_json))
-
-
-def _plain_json(task: AnyTask, text: str) -> str:
-    is_encoded = MARK in text and task.spec.type == "CALL"
-    return json.dumps(plain(json.loads(text)), ensure_ascii=False) if is_encoded else text
+        output.line(plain_returned(task.spec.type, task.result.returned_json))
 
 
 def _all_bytes(task: AnyTask) -> bytes | None:
@@ -125,7 +119,7 @@ def print_outcome(task: AnyTask) -> ExitCode:
         parts.append(f"– {result.error}")
     parts += [f"– warning: {one.message}" for one in task.warnings if not (result and one.message in result.error)]
     if result and result.returned is not None:
-        parts.append(f"– returned {_brief(_plain_json(task, result.returned_json))}")
+        parts.append(f"– returned {_brief(plain_returned(task.spec.type, result.returned_json))}")
     if result and result.background_ended:
         count = result.background_ended
         were = "1 background process was" if count == 1 else f"{count} background processes were"

@@ -17,7 +17,9 @@ from common.executors.containment.processes import read_process
 from common.executors.user import TaskUser
 
 PROGRAM = str(Path(__file__).with_name("start.py"))
-CLIENT_FILES = [Path(__file__).parents[3] / "dts_client" / f"{name}.py" for name in ("outcomes", "encoding", "hints")]
+CLIENT_FILES = [
+    Path(__file__).parents[3] / "dts_client" / f"{name}.py" for name in ("outcomes", "encoding", "hints", "objects")
+]
 """The only modules outside of this folder that PROGRAM loads."""
 ANSWER_WITHIN = 30.0
 """Seconds for an answer. A fork takes about a millisecond, but the machine may be busy."""

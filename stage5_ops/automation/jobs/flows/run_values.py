@@ -13,7 +13,7 @@ from common.domain.task_limits import CALL
 from common.domain.workflows.expansion import task_id_of
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
-from dts_client.step_marks import is_marked
+from dts_client.encoding import has_marks
 from stage5_ops.automation.jobs.flows.sources import Source, gaps_of_task
 
 AT_ONCE = 20
@@ -58,7 +58,7 @@ def read_run_values(store: TaskStore, sources: Sources, created_at: str) -> RunV
             gaps[task_id] = gaps_of_task(task.status, reason, stored_gaps)
             if task.result and task.result.returned_json:
                 value = json.loads(task.result.returned_json)
-                plain = Source(value, gaps[task_id], task.spec.type == CALL and is_marked(value)).as_plain()
+                plain = Source(value, gaps[task_id], task.spec.type == CALL and has_marks(value)).as_plain()
                 found[task_id], gaps[task_id] = plain.value, plain.gaps
                 size += len(task.result.returned_json.encode()) + len(task_id)
                 trusted &= task.trust.trusted

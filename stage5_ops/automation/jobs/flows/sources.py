@@ -20,8 +20,8 @@ from common.domain.stage5.gaps import (
 )
 from common.domain.stage5.references import BadValue, Reference, children_at, unescaped
 from common.domain.status import Status
-from dts_client.encoding import kind_of, plain
-from dts_client.step_marks import escaped, is_marked
+from dts_client.encoding import has_marks, kind_of, plain
+from dts_client.step_marks import escaped
 
 
 class NoValue(BadValue):
@@ -62,7 +62,7 @@ class Source:
 
     def as_encoded(self) -> "Source":
         """Return it as a function gets it."""
-        found = self._converted(escaped) if not self.encoded and is_marked(self.value) else self
+        found = self._converted(escaped) if not self.encoded and has_marks(self.value) else self
         return Source(found.value, found.gaps, encoded=True)
 
     def _converted(self, convert: Callable[[Any], Any]) -> "Source":

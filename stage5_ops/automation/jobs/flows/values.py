@@ -16,8 +16,8 @@ from common.domain.workflows.expansion import name_of, task_id_of
 from common.store.codec import decode_error
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
+from dts_client.encoding import has_marks
 from dts_client.list_params import is_element, joined
-from dts_client.step_marks import is_marked
 from stage5_ops.automation.jobs.flows.delivery import check_size, read_values
 from stage5_ops.automation.jobs.flows.sharing import SMALL, Sharing
 from stage5_ops.automation.jobs.flows.sources import Skipped, Source, ended_by_items, gaps_of_task, resolve, value_for
@@ -151,7 +151,7 @@ def _ids(step: Step, reference: Reference) -> list[str]:
 
 
 def _source_of(task: StoredTask, value: Any) -> Source:
-    return Source(value, gaps_of_task(task.status, task.reason, task.gaps_json), task.type == CALL and is_marked(value))
+    return Source(value, gaps_of_task(task.status, task.reason, task.gaps_json), task.type == CALL and has_marks(value))
 
 
 def _keeps_marks(step: Step, reference: Reference) -> bool:
