@@ -526,6 +526,7 @@ RENAMED = {
     },
     "dts_tools.cli.commands.infra": {"InOrder": "OrderedGroup", "Roles": "RolesType"},
     "dts_tools.cli.commands.schedule_storing": {"listed": "join_names"},
+    "dts_tools.cli.commands.tasks": {"retry": "dts_tools.cli.commands.retry:retry"},
     "dts_tools.cli.commands.workflow": {"known": "require_workflow"},
     "dts_tools.cli.connection": {
         "Place": "Connection",

@@ -15,6 +15,7 @@ from dts_client.http import Refused
 from dts_client.project_checks import check_project
 from dts_tools.cli.api_task import AnyTask, json_of
 from dts_tools.cli.connection import TaskConnection
+from dts_tools.cli.task_actions import BY, first_names
 from dts_tools.cli.uploads import upload
 from dts_tools.output.console import print_note
 
@@ -24,8 +25,8 @@ _WHERE = "Run this in the application's folder, with --include for each path of 
 class NewFiles:
     """The files of one command. Raises InvalidBundle if they can't be read."""
 
-    def __init__(self, place: TaskConnection, include: Sequence[str], by: str) -> None:
-        self._place, self._by, self._files = place, by, select(include, Path())
+    def __init__(self, place: TaskConnection, include: Sequence[str]) -> None:
+        self._place, self._files = place, select(include, Path())
         self._paths = {entry.path for entry in self._files.entries}
         self._excluded = [PurePath(name[1:]).as_posix().replace("**/", "*") for name in include if name[0] == "!"]
         self._replaced = set[str]()
@@ -63,7 +64,7 @@ class NewFiles:
         if task.task_id not in self._replaced:
             raise InvalidTask("it has just started with its old files; wait for its end, or cancel it first")
         if running := result["running"]:
-            self._note(f"Still running with the old files: {_some(running)}.")
+            self._note(f"Still running with the old files: {first_names(running)}.")
         if json_of(task).get("submitted"):
             self._note(
                 f"The tasks that {task.task_id} has submitted keep their files, even if it submits them again with the "
@@ -74,7 +75,7 @@ class NewFiles:
 
     def _send(self, task_id: str) -> Mapping[str, Any]:
         if not self._place.api:
-            if result := self._operations().replace_files(task_id, self._files.bundle_id, self._by):
+            if result := self._operations().replace_files(task_id, self._files.bundle_id, BY):
                 return dict(result)
             raise InvalidTask("it no longer exists")
         try:
@@ -94,15 +95,8 @@ class NewFiles:
             code = b"".join((root / path).read_bytes() for path in self._paths if f"/{path}".endswith(endings))
             if name.partition(".")[0].encode() not in code and b"import *" not in code:
                 raise InvalidTask(f"the new files have no {sources[0]} with the function {name}. {_WHERE}")
-        missing = [path for path in old if path not in self._paths and not self._is_excluded(path)]
-        if forgotten := [path for path in missing if (root / path).exists()]:
-            raise InvalidTask(
-                f"it also had {_some(forgotten)}. Add --include PATH, or --include '!PATH' to drop a file"
-            )
-        if not sources and 2 * len(missing) >= len(old) > 0:
-            raise InvalidTask(f"{root} lacks {_some(missing)}. {_WHERE}; --include '!PATH' drops a file")
-        if missing:
-            self._note(f"No longer among the files: {_some(missing)}.")
+        if missing := [path for path in old if path not in self._paths and not self._is_excluded(path)]:
+            raise InvalidTask(f"it also had {first_names(missing)}. {_WHERE}; --include '!PATH' drops a file")
 
     def _is_excluded(self, path: str) -> bool:
         return any(fnmatchcase(f"{path}/", f"{pattern}/*") for pattern in self._excluded)
@@ -119,7 +113,3 @@ def _function_of(task: AnyTask) -> str:
         case "dts_client.django:run", [{"task": str(name)}, *_]:
             return ":".join(name.rsplit(".", 1))
     return str(task.spec.content) if task.spec.type == "CALL" else ""
-
-
-def _some(names: Sequence[str]) -> str:
-    return ", ".join(names[:5]) + (f" and {len(names) - 5} more" if len(names) > 5 else "")

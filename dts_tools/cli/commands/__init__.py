@@ -10,7 +10,7 @@ COMMANDS = {
     "logs": "dts_tools.cli.commands.logs:logs",
     "trace": "dts_tools.cli.commands.trace:trace",
     "cancel": "dts_tools.cli.commands.tasks:cancel",
-    "retry": "dts_tools.cli.commands.tasks:retry",
+    "retry": "dts_tools.cli.commands.retry:retry",
     # A plug-in has it, but finding that would take longer than the command.
     "run": "stage5_ops.automation.jobs.cli.run:run",
     "schedule": "dts_tools.cli.commands.schedule:schedule",

@@ -1,8 +1,7 @@
-"""`dts get`, `list`, `cancel`, `retry`: show tasks, cancel them or run them again."""
+"""`dts get`, `list`, `cancel`: show tasks or cancel them."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from functools import cache
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -10,9 +9,10 @@ import click
 from common.domain.errors import DtsError, Unavailable
 from common.domain.status import Status
 from dts_tools.cli.commands.audit import MOMENT
-from dts_tools.cli.errors import NotFound, Refused
-from dts_tools.cli.options import RUN, STATUS, PairType, include_option, json_option, tasks_option
+from dts_tools.cli.errors import NotFound
+from dts_tools.cli.options import RUN, STATUS, PairType, json_option, tasks_option
 from dts_tools.cli.run_names import WorkflowRun, takes_runs
+from dts_tools.cli.task_actions import BY, answer_each, invoke, leave_to_workflow
 from dts_tools.output.console import on_terminal, print_details, print_json, print_line, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
 
@@ -22,25 +22,11 @@ if TYPE_CHECKING:
     from dts_tools.cli.api_task import AnyTask
     from dts_tools.cli.connection import TaskConnection
 
-BY = "cli"
-"""The name of the CLI in a task's history."""
-NAMED = 5
-"""How many tasks a note names."""
-
 _CANCELLED = {
     "OK": (ExitCode.OK, "cancelled"),
     "REQUESTED": (ExitCode.OK, "requested: its agent is stopping it"),
     "SAME": (ExitCode.OK, "requested before"),
     "TERMINAL": (ExitCode.REFUSED, "refused: it has ended already"),
-    "NOT_FOUND": (ExitCode.NOT_FOUND, "not found"),
-}
-_RETRIED = {
-    "OK": (ExitCode.OK, "waits to run again"),
-    "SAME": (ExitCode.OK, "waits to run again already"),
-    "STALE_STATE": (ExitCode.REFUSED, "refused: it has not ended yet"),
-    "TERMINAL": (ExitCode.REFUSED, "refused: it succeeded; submit it again to repeat it"),
-    "CONFLICT": (ExitCode.REFUSED, "refused: it can't take these files"),
-    "FULL": (ExitCode.FAILED, "left: the task queue has no room for it"),
     "NOT_FOUND": (ExitCode.NOT_FOUND, "not found"),
 }
 
@@ -82,7 +68,7 @@ def get(
     if tree or (isinstance(task_id, WorkflowRun) and not (history or explain)):
         from dts_tools.cli.commands.workflow import show
 
-        _invoke(ctx, show, workflow_id=task_id, as_json=as_json)
+        invoke(ctx, show, workflow_id=task_id, as_json=as_json)
         return
     from dts_tools.cli.api_task import json_of
     from dts_tools.cli.connection import open_tasks
@@ -244,7 +230,7 @@ def cancel(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url
     Exit codes: 0 cancelled or requested · 3 not found · 4 it had ended already · 5 no server
       With several ids, the highest code.
     """
-    _leave_to_workflow(ctx, task_ids, as_json=as_json)
+    leave_to_workflow(ctx, task_ids, as_json=as_json)
     reasons: dict[str, str] = {}
 
     def ask(place: "TaskConnection") -> "Sequence[Answer]":
@@ -256,196 +242,4 @@ def cancel(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url
                     reasons[task_id] = "requested: it has ended, and its descendants are being cancelled"
         return answers
 
-    _each(ctx, redis_url, task_ids, ask, _CANCELLED, as_json=as_json, reasons=reasons)
-
-
-@click.command(short_help="Run failed or cancelled tasks again.")
-@click.argument("task_ids", metavar="ID...", nargs=-1, required=True, type=RUN)
-@include_option
-@json_option
-@tasks_option
-@takes_runs("task_ids")
-@click.pass_context
-def retry(
-    ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url: str | None, include: Sequence[str] = ()
-) -> None:
-    """Run failed or cancelled tasks again, with all their retries. The history keeps the earlier results.
-
-    Tasks that were skipped because of them continue. Those that need them with `when: always` or `when: failure` run
-    again; while one of these is ready or running, the retry is refused.
-
-    Of several tasks, only as many are retried as leave a quarter of the queue free.
-    The tasks of one workflow are never split.
-
-    A task keeps the files that it was submitted with. With --include, it gets these files instead, and so does the rest
-    of its workflow. That also works for waiting tasks, which keep their time. It is refused for runs of jobs.
-
-    \b
-    Examples:
-      dts retry 01JC5W3N8Q0000000000000000
-      dts retry release#42
-      dts list --status FAILED | cut -f1 | xargs dts retry
-      dts retry --include '*.py' --include requirements.txt 01JC5W3N8Q0000000000000000
-
-    \b
-    Exit codes: 0 it waits to run · 3 not found · 4 it or its clean-up has not ended, it succeeded,
-      or it can't take the files · 5 no server
-      With several ids, 1 if some are left because the queue is full, 0 if all were retried now or before,
-      and otherwise the highest code.
-    """
-    from dts_tools.cli.revision_notes import old_code_notes, retry_warnings, revision_notes
-
-    if include and any(isinstance(task_id, WorkflowRun) for task_id in task_ids):
-        raise Refused("nothing was changed: a run of a job keeps its files. Apply the job, and start a new run")
-    _leave_to_workflow(ctx, task_ids, as_json=as_json)
-    reasons, meanings = dict[str, str](), dict(_RETRIED)
-
-    def ask_with_files(place: "TaskConnection") -> Sequence["Answer"]:
-        from dts_tools.cli.new_files import NewFiles
-
-        files = NewFiles(place, include, BY)
-        answers = {task_id: files.give_to(task_id) for task_id in dict.fromkeys(task_ids)}
-        ended = [task_id for task_id, answer in answers.items() if not answer]
-        retried = dict(zip(ended, ask(place, ended), strict=True)) if ended else {}
-        reasons.update(files.reasons)
-        meanings["OK"] = ExitCode.OK, "waits to run again, with the new files"
-        for task_id in (task_id for task_id in answers if as_json and answers[task_id] == "CONFLICT"):
-            print_note(f"{task_id}: {reasons[task_id]}")
-        return [answers[task_id] or retried[task_id] for task_id in task_ids]
-
-    def ask(place: "TaskConnection", task_ids: Sequence[str] = task_ids) -> Sequence["Answer"]:
-        answers = place.tasks.retry(task_ids, BY)
-        early = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer == "STALE_STATE"]
-        reasons.update(_held_back(place, early, alone=len(task_ids) == 1))
-        retried = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer.done]
-        _note_rest(place, retried)
-        old_code = [] if include else old_code_notes(place, task_ids=retried)
-        for note in (*revision_notes(place, task_ids=retried), *retry_warnings(place, task_ids=retried), *old_code):
-            print_note(note)
-        if len(task_ids) > 1 and "FULL" not in answers:
-            refused = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if not answer.done]
-            if harmless := _retried_otherwise(place, refused, set(task_ids)):
-                reasons.update(harmless)
-                meanings.update(STALE_STATE=_RETRIED["SAME"], TERMINAL=_RETRIED["SAME"])
-        return answers
-
-    _each(ctx, redis_url, task_ids, ask_with_files if include else ask, meanings, as_json=as_json, reasons=reasons)
-
-
-def _leave_to_workflow(ctx: click.Context, ids: Sequence[str], *, as_json: bool) -> None:
-    """If a run like `release#42` is a workflow, run the command of this name in `dts workflow`, and exit."""
-    from dts_tools.cli.commands.workflow import workflow
-
-    if runs := [run for run in ids if isinstance(run, WorkflowRun)]:
-        if as_json or len(ids) > 1:
-            raise click.UsageError(f"nothing was changed: {runs[0]} is a workflow. Name it alone, and without --json.")
-        _invoke(ctx, workflow.commands[str(ctx.command.name)], workflow_id=runs[0])
-        ctx.exit()
-
-
-def _invoke(ctx: click.Context, command: click.Command, **values: object) -> None:
-    """Run another command on the same server. In a context of its own, a login would win over --redis-url."""
-    defaults = {str(option.name): False for option in command.params if getattr(option, "is_flag", False)}
-    if command.callback:
-        command.callback(**defaults | values, redis_url=ctx.params["redis_url"])
-
-
-def _held_back(place: "TaskConnection", task_ids: Sequence[str], *, alone: bool) -> dict[str, str]:
-    """Return the reason for those of these refused tasks that have ended themselves."""
-    from common.domain.stage5.approval import why_retry_waits
-
-    advice = ". Retry after its end" if alone else ", or it can't run again at all; retry it alone to see which"
-    reasons, workflow = {}, cache(place.tasks.workflow)
-    with suppress(DtsError):
-        for task_id in task_ids:
-            task = place.tasks.get(task_id)
-            if task and task.status.final:
-                show = f": `dts workflow show {task.workflow}`" if task.workflow else ""
-                why = task.workflow and why_retry_waits(workflow(task.workflow))
-                why = why or f"a task that depends on it is ready or running{advice}"
-                reasons[task_id] = f"refused: {why}{show}"
-    return reasons
-
-
-def _retried_otherwise(place: "TaskConnection", refused: Sequence[str], named: set[str]) -> dict[str, str]:
-    """Return a text for each refused task if none of them needs a retry of its own, and otherwise nothing."""
-    texts, workflow = {}, cache(place.tasks.workflow)
-    with suppress(DtsError):
-        for task_id in refused:
-            task = place.tasks.get(task_id)
-            if task is None:
-                return {}
-            if task.workflow and (workflow(task.workflow) or {}).get("parent") in named:
-                texts[task_id] = "retried with its outer run"
-            elif task.status not in ("FAILED", "CANCELLED") and any(
-                entry["verb"] == "retry" for entry in place.tasks.history(task_id)
-            ):
-                texts[task_id] = "retried before"
-            else:
-                return {}
-        return texts
-    return {}
-
-
-def _note_rest(place: "TaskConnection", task_ids: Sequence[str]) -> None:
-    """Name the workflows of these retried tasks that can't succeed without more retries."""
-    seen: set[str] = set()
-    # The retry is stored, so this advice must not fail the command.
-    with suppress(DtsError):
-        for task_id in task_ids:
-            if "." not in task_id or task_id in seen:
-                continue
-            task = place.tasks.get(task_id)
-            found = place.tasks.workflow(task.workflow) if task and task.workflow else None
-            members = found["tasks"] if found else []
-            seen.update(one["taskId"] for one in members)
-            left = _unsuccessful_tasks(members)
-            if found and left:
-                names = ", ".join(left[:NAMED]) + (f" and {len(left) - NAMED} more" if len(left) > NAMED else "")
-                print_note(
-                    f"Still failed, cancelled or skipped in {found['workflowId']}: {names}. "
-                    f"`dts workflow retry {found['workflowId']}` runs the rest of the workflow."
-                )
-
-
-def _unsuccessful_tasks(members: Sequence[Mapping[str, Any]]) -> list[str]:
-    """Return the names of a workflow's tasks that failed, were cancelled, or were skipped because of that."""
-    handlers = {one["name"]: one["needs"] for one in members if one["skipped"] and one["when"] == "failure"}
-    fine = {one["name"] for one in members if one["status"] == "SUCCESS" or one.get("failureAllowed")}
-    while unneeded := {name for name in handlers.keys() - fine if fine.issuperset(handlers[name])}:
-        fine |= unneeded
-    return [one["name"] for one in members if one["status"] in ("FAILED", "CANCELLED") and one["name"] not in fine]
-
-
-def _each(
-    ctx: click.Context,
-    redis_url: str | None,
-    task_ids: Sequence[str],
-    ask: "Callable[[TaskConnection], Sequence[Answer]]",
-    meanings: dict[str, tuple[ExitCode, str]],
-    *,
-    as_json: bool,
-    reasons: Mapping[str, str] | None = None,
-) -> None:
-    """Send one request for all ids, print the answer for each, and exit with the highest of their codes.
-
-    `reasons` has more exact texts for some ids. `ask` may add to it.
-    """
-    from dts_tools.cli.connection import open_tasks
-
-    with open_tasks(ctx, redis_url) as place:
-        answers = ask(place)
-    if as_json:
-        print_json([{"taskId": task_id, "answer": answer} for task_id, answer in zip(task_ids, answers, strict=True)])
-    else:
-        texts = zip(task_ids, (meanings[answer][1] for answer in answers), strict=True)
-        rows = [(task_id, (reasons or {}).get(task_id, text)) for task_id, text in texts]
-        print_table(("task id", "answer"), rows)
-    if left := sum(answer == "FULL" for answer in answers):
-        print_note(
-            f"Not retried: {left} of {len(answers)} tasks, because too many would wait (DTS_PENDING_BOUND, or the "
-            "quota maxWaiting). Repeat this for them when fewer wait. A workflow above three quarters of the bound "
-            "never fits; `dts workflow retry ID` retries it."
-        )
-        ctx.exit(ExitCode.FAILED)
-    ctx.exit(max(meanings[answer][0] for answer in answers))
+    answer_each(ctx, redis_url, task_ids, ask, _CANCELLED, as_json=as_json, reasons=reasons)

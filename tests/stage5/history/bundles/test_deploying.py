@@ -76,8 +76,10 @@ def test_wrong_files_and_running_tasks_are_refused(site: Site, dts: Dts, monkeyp
         Path("other/billing.py").write_text("def refund(): ...")
         monkeypatch.chdir("other")
         assert "no billing.py with the function charge" in refusal("--include", ".", failed)
-        assert "lacks rates.txt" in refusal("--include", ".", running)
+        assert "it also had rates.txt" in refusal("--include", ".", running)
         monkeypatch.chdir("..")
+        Path("rates.txt").unlink()
+        assert "it also had rates.txt" in refusal("--include", "*.py", failed)
         assert dts("retry", "--include", "*.py", "--include", "!rates.txt", failed, "unknown").exit_code == 3
         assert client.result_of(failed, timeout=120) == 5
 

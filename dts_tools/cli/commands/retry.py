@@ -1,0 +1,179 @@
+"""`dts retry`: run tasks again, with their old files or with new ones."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from functools import cache
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from common.domain.errors import DtsError
+from dts_tools.cli.errors import Refused
+from dts_tools.cli.options import RUN, include_option, json_option, tasks_option
+from dts_tools.cli.run_names import WorkflowRun, takes_runs
+from dts_tools.cli.task_actions import BY, answer_each, first_names, leave_to_workflow
+from dts_tools.output.console import print_note
+from dts_tools.output.exit_codes import ExitCode
+
+if TYPE_CHECKING:
+    from common.domain.status import Answer
+    from dts_tools.cli.connection import TaskConnection
+
+_RETRIED = {
+    "OK": (ExitCode.OK, "waits to run again"),
+    "SAME": (ExitCode.OK, "waits to run again already"),
+    "STALE_STATE": (ExitCode.REFUSED, "refused: it has not ended yet"),
+    "TERMINAL": (ExitCode.REFUSED, "refused: it succeeded; submit it again to repeat it"),
+    "CONFLICT": (ExitCode.REFUSED, "refused: it can't take these files"),
+    "FULL": (ExitCode.FAILED, "left: the task queue has no room for it"),
+    "NOT_FOUND": (ExitCode.NOT_FOUND, "not found"),
+}
+
+
+@click.command(short_help="Run failed or cancelled tasks again.")
+@click.argument("task_ids", metavar="ID...", nargs=-1, required=True, type=RUN)
+@include_option
+@json_option
+@tasks_option
+@takes_runs("task_ids")
+@click.pass_context
+def retry(
+    ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url: str | None, include: Sequence[str] = ()
+) -> None:
+    """Run failed or cancelled tasks again, with all their retries. The history keeps the earlier results.
+
+    Tasks that were skipped because of them continue. Those that need them with `when: always` or `when: failure` run
+    again; while one of these is ready or running, the retry is refused.
+
+    Of several tasks, only as many are retried as leave a quarter of the queue free.
+    The tasks of one workflow are never split.
+
+    A task keeps the files that it was submitted with. With --include, it gets these files instead, and so does the rest
+    of its workflow. That also works for waiting tasks, which keep their time. It is refused for runs of jobs.
+
+    \b
+    Examples:
+      dts retry 01JC5W3N8Q0000000000000000
+      dts retry release#42
+      dts list --status FAILED | cut -f1 | xargs dts retry
+      dts retry --include '*.py' --include requirements.txt 01JC5W3N8Q0000000000000000
+
+    \b
+    Exit codes: 0 it waits to run · 3 not found · 4 it or its clean-up has not ended, it succeeded,
+      or it can't take the files · 5 no server
+      With several ids, 1 if some are left because the queue is full, 0 if all were retried now or before,
+      and otherwise the highest code.
+    """
+    if include and any(isinstance(task_id, WorkflowRun) for task_id in task_ids):
+        raise Refused("nothing was changed: a run of a job keeps its files. Apply the job, and start a new run")
+    leave_to_workflow(ctx, task_ids, as_json=as_json)
+    request = _Retry(task_ids, include, as_json=as_json)
+    answer_each(ctx, redis_url, task_ids, request.send, request.meanings, as_json=as_json, reasons=request.reasons)
+
+
+class _Retry:
+    """One command's request. After `send`, `meanings` and `reasons` have the texts for its answers."""
+
+    def __init__(self, task_ids: Sequence[str], include: Sequence[str], *, as_json: bool) -> None:
+        self._task_ids, self._include, self._as_json = task_ids, include, as_json
+        self.reasons, self.meanings = dict[str, str](), dict(_RETRIED)
+
+    def send(self, place: "TaskConnection") -> Sequence["Answer"]:
+        return self._retry_with_files(place) if self._include else self._retry(place, self._task_ids)
+
+    def _retry(self, place: "TaskConnection", task_ids: Sequence[str]) -> Sequence["Answer"]:
+        from dts_tools.cli.revision_notes import old_code_notes, retry_warnings, revision_notes
+
+        answers = place.tasks.retry(task_ids, BY)
+        early = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer == "STALE_STATE"]
+        self.reasons.update(_held_back(place, early, alone=len(task_ids) == 1))
+        retried = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer.done]
+        _note_rest(place, retried)
+        old_code = [] if self._include else old_code_notes(place, task_ids=retried)
+        for note in (*revision_notes(place, task_ids=retried), *retry_warnings(place, task_ids=retried), *old_code):
+            print_note(note)
+        if len(task_ids) > 1 and "FULL" not in answers:
+            refused = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if not answer.done]
+            if harmless := _retried_otherwise(place, refused, set(task_ids)):
+                self.reasons.update(harmless)
+                self.meanings.update(STALE_STATE=_RETRIED["SAME"], TERMINAL=_RETRIED["SAME"])
+        return answers
+
+    def _retry_with_files(self, place: "TaskConnection") -> Sequence["Answer"]:
+        from dts_tools.cli.new_files import NewFiles
+
+        files = NewFiles(place, self._include)
+        answers = {task_id: files.give_to(task_id) for task_id in dict.fromkeys(self._task_ids)}
+        ended = [task_id for task_id, answer in answers.items() if not answer]
+        retried = dict(zip(ended, self._retry(place, ended), strict=True)) if ended else {}
+        self.reasons.update(files.reasons)
+        self.meanings["OK"] = ExitCode.OK, "waits to run again, with the new files"
+        for task_id in (task_id for task_id in answers if self._as_json and answers[task_id] == "CONFLICT"):
+            print_note(f"{task_id}: {self.reasons[task_id]}")
+        return [answers[task_id] or retried[task_id] for task_id in self._task_ids]
+
+
+def _held_back(place: "TaskConnection", task_ids: Sequence[str], *, alone: bool) -> dict[str, str]:
+    """Return the reason for those of these refused tasks that have ended themselves."""
+    from common.domain.stage5.approval import why_retry_waits
+
+    advice = ". Retry after its end" if alone else ", or it can't run again at all; retry it alone to see which"
+    reasons, workflow = {}, cache(place.tasks.workflow)
+    with suppress(DtsError):
+        for task_id in task_ids:
+            task = place.tasks.get(task_id)
+            if task and task.status.final:
+                show = f": `dts workflow show {task.workflow}`" if task.workflow else ""
+                why = task.workflow and why_retry_waits(workflow(task.workflow))
+                why = why or f"a task that depends on it is ready or running{advice}"
+                reasons[task_id] = f"refused: {why}{show}"
+    return reasons
+
+
+def _retried_otherwise(place: "TaskConnection", refused: Sequence[str], named: set[str]) -> dict[str, str]:
+    """Return a text for each refused task if none of them needs a retry of its own, and otherwise nothing."""
+    texts, workflow = {}, cache(place.tasks.workflow)
+    with suppress(DtsError):
+        for task_id in refused:
+            task = place.tasks.get(task_id)
+            if task is None:
+                return {}
+            if task.workflow and (workflow(task.workflow) or {}).get("parent") in named:
+                texts[task_id] = "retried with its outer run"
+            elif task.status not in ("FAILED", "CANCELLED") and any(
+                entry["verb"] == "retry" for entry in place.tasks.history(task_id)
+            ):
+                texts[task_id] = "retried before"
+            else:
+                return {}
+        return texts
+    return {}
+
+
+def _note_rest(place: "TaskConnection", task_ids: Sequence[str]) -> None:
+    """Name the workflows of these retried tasks that can't succeed without more retries."""
+    seen: set[str] = set()
+    # The retry is stored, so this advice must not fail the command.
+    with suppress(DtsError):
+        for task_id in task_ids:
+            if "." not in task_id or task_id in seen:
+                continue
+            task = place.tasks.get(task_id)
+            found = place.tasks.workflow(task.workflow) if task and task.workflow else None
+            members = found["tasks"] if found else []
+            seen.update(one["taskId"] for one in members)
+            left = _unsuccessful_tasks(members)
+            if found and left:
+                print_note(
+                    f"Still failed, cancelled or skipped in {found['workflowId']}: {first_names(left)}. "
+                    f"`dts workflow retry {found['workflowId']}` runs the rest of the workflow."
+                )
+
+
+def _unsuccessful_tasks(members: Sequence[Mapping[str, Any]]) -> list[str]:
+    """Return the names of a workflow's tasks that failed, were cancelled, or were skipped because of that."""
+    handlers = {one["name"]: one["needs"] for one in members if one["skipped"] and one["when"] == "failure"}
+    fine = {one["name"] for one in members if one["status"] == "SUCCESS" or one.get("failureAllowed")}
+    while unneeded := {name for name in handlers.keys() - fine if fine.issuperset(handlers[name])}:
+        fine |= unneeded
+    return [one["name"] for one in members if one["status"] in ("FAILED", "CANCELLED") and one["name"] not in fine]
