@@ -80,7 +80,7 @@ class Submission(TaskSpec, MayBeRun):
 
     def digest(self) -> str:
         """Return a short hash that is equal for equal requests in the same project."""
-        if self.files and self.inherits_files:
+        if self.files and self.is_by_task:
             return self.model_copy(update={"files": ""}).digest()
         return f"{super().digest()}@{self.project}" if project_fields(self.project) else super().digest()
 

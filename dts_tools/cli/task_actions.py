@@ -5,7 +5,6 @@ from typing import TYPE_CHECKING
 
 import click
 
-from dts_tools.cli.run_names import WorkflowRun
 from dts_tools.output.console import print_json, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
 
@@ -17,24 +16,6 @@ BY = "cli"
 """The name of the CLI in a task's history."""
 NAMED = 5
 """How many tasks a note names."""
-
-
-def leave_to_workflow(ctx: click.Context, ids: Sequence[str], *, as_json: bool) -> None:
-    """If a run like `release#42` is a workflow, run the command of this name in `dts workflow`, and exit."""
-    from dts_tools.cli.commands.workflow import workflow
-
-    if runs := [run for run in ids if isinstance(run, WorkflowRun)]:
-        if as_json or len(ids) > 1:
-            raise click.UsageError(f"nothing was changed: {runs[0]} is a workflow. Name it alone, and without --json.")
-        invoke(ctx, workflow.commands[str(ctx.command.name)], workflow_id=runs[0])
-        ctx.exit()
-
-
-def invoke(ctx: click.Context, command: click.Command, **values: object) -> None:
-    """Run another command on the same server. In a context of its own, a login would win over --redis-url."""
-    defaults = {str(option.name): False for option in command.params if getattr(option, "is_flag", False)}
-    if command.callback:
-        command.callback(**defaults | values, redis_url=ctx.params["redis_url"])
 
 
 def answer_each(

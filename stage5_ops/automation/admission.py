@@ -133,7 +133,7 @@ def _run_of(part: object) -> JobRun | None:
 
 def _is_by_task(work: Work) -> bool:
     parts = work.around or work.tasks
-    return all(isinstance(part, MayBeRun) and part.trust and part.trust.submitter for part in parts) and bool(parts)
+    return all(isinstance(part, MayBeRun) and part.is_by_task for part in parts) and bool(parts)
 
 
 def _check_submits(work: Work) -> None:

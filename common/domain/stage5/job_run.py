@@ -113,7 +113,7 @@ class MayBeRun(BaseModel):
         return vars(self).get("_trust")
 
     @property
-    def inherits_files(self) -> bool:
+    def is_by_task(self) -> bool:
         """Whether a task submits it. Its digest then omits the files, so a parent with new ones finds it again."""
         return bool(self.trust and self.trust.submitter)
 

@@ -184,7 +184,7 @@ class Workflow(MayBeRun):
     def digest(self) -> str:
         """Return a short hash that is equal for workflows that say the same."""
         document = self.document()
-        if self.inherits_files:
+        if self.is_by_task:
             for part in (document, *document["tasks"].values()):
                 part.pop("files", None)
         return hashlib.blake2b(json.dumps(document, sort_keys=True).encode(), digest_size=12).hexdigest()

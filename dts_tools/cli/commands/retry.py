@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from common.domain.errors import DtsError
+from dts_tools.cli.commands.tasks import leave_to_workflow
 from dts_tools.cli.errors import Refused
 from dts_tools.cli.options import RUN, include_option, json_option, tasks_option
 from dts_tools.cli.run_names import WorkflowRun, takes_runs
-from dts_tools.cli.task_actions import BY, answer_each, first_names, leave_to_workflow
+from dts_tools.cli.task_actions import BY, answer_each, first_names
 from dts_tools.output.console import print_note
 from dts_tools.output.exit_codes import ExitCode
 

@@ -12,7 +12,7 @@ from dts_tools.cli.commands.audit import MOMENT
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.options import RUN, STATUS, PairType, json_option, tasks_option
 from dts_tools.cli.run_names import WorkflowRun, takes_runs
-from dts_tools.cli.task_actions import BY, answer_each, invoke, leave_to_workflow
+from dts_tools.cli.task_actions import BY, answer_each
 from dts_tools.output.console import on_terminal, print_details, print_json, print_line, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
 
@@ -68,7 +68,7 @@ def get(
     if tree or (isinstance(task_id, WorkflowRun) and not (history or explain)):
         from dts_tools.cli.commands.workflow import show
 
-        invoke(ctx, show, workflow_id=task_id, as_json=as_json)
+        _invoke(ctx, show, workflow_id=task_id, as_json=as_json)
         return
     from dts_tools.cli.api_task import json_of
     from dts_tools.cli.connection import open_tasks
@@ -243,3 +243,21 @@ def cancel(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url
         return answers
 
     answer_each(ctx, redis_url, task_ids, ask, _CANCELLED, as_json=as_json, reasons=reasons)
+
+
+def leave_to_workflow(ctx: click.Context, ids: Sequence[str], *, as_json: bool) -> None:
+    """If a run like `release#42` is a workflow, run the command of this name in `dts workflow`, and exit. Internal."""
+    from dts_tools.cli.commands.workflow import workflow
+
+    if runs := [run for run in ids if isinstance(run, WorkflowRun)]:
+        if as_json or len(ids) > 1:
+            raise click.UsageError(f"nothing was changed: {runs[0]} is a workflow. Name it alone, and without --json.")
+        _invoke(ctx, workflow.commands[str(ctx.command.name)], workflow_id=runs[0])
+        ctx.exit()
+
+
+def _invoke(ctx: click.Context, command: click.Command, **values: object) -> None:
+    """Run another command on the same server. In a context of its own, a login would win over --redis-url."""
+    defaults = {str(option.name): False for option in command.params if getattr(option, "is_flag", False)}
+    if command.callback:
+        command.callback(**defaults | values, redis_url=ctx.params["redis_url"])
