@@ -38,7 +38,7 @@ from dts_client.team_projects import Projects
 from dts_client.times import Duration, seconds
 from dts_client.tokens import Tokens
 from dts_client.webhooks import Webhooks
-from dts_client.workflows import LOOK_EVERY, Workflows, rest_until
+from dts_client.workflows import LOOK_EVERY, Workflows, read_steps, rest_until, went_well
 
 if TYPE_CHECKING:
     from dts_client.bundles import Bundles
@@ -60,6 +60,8 @@ class AnyTask(Protocol):
 
     @property
     def task_id(self) -> str: ...
+    @property
+    def workflow(self) -> str: ...
     @property
     def attempt(self) -> int: ...
     @property
@@ -161,8 +163,13 @@ class Tasks(Api[T]):
 
         Dataclasses, models and enums need an `annotation`, like `list[Order]`; without it they are dicts and values.
         Raises TaskFailed if the task did not succeed, and TimeoutError after `timeout` seconds.
+        A step with when="failure" returns None if its whole workflow went well.
         """
-        return self._value_of(self.wait(task_id, timeout), timeout, annotation)
+        task = self.wait(task_id, timeout)
+        is_cancelled_handler = task.status is Status.CANCELLED and task.workflow and task.spec.when == "failure"
+        if is_cancelled_handler and all(map(went_well, read_steps(self._http, task.workflow))):
+            return None
+        return self._value_of(task, timeout, annotation)
 
     def _value_of(self, task: T, timeout: Duration | None, annotation: Any = None) -> Any:
         if not task.status.final:

@@ -10,7 +10,7 @@ import re
 import signal
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from copy import copy
+from copy import copy, deepcopy
 from datetime import datetime
 from inspect import iscoroutinefunction
 from traceback import format_exception
@@ -24,7 +24,7 @@ from django.db import connections
 from django.utils import timezone
 from django.utils.module_loading import import_string
 
-from dts_client.arguments import encode_arguments
+from dts_client.arguments import encode_argument, encode_arguments
 from dts_client.encoding import decode, map_encoded, plain
 from dts_client.errors import InvalidTask
 from dts_client.hints import Hint
@@ -72,7 +72,8 @@ class Backend(BaseTaskBackend):
         if name.startswith("__main__.") or not (found := _find(name)) or found.func is not task.func:
             raise InvalidTask(f"agents can't import {name}: put @task of {base.__package__} above it, in a module")
         check_signature(task.func, name, [None, *args] if task.takes_context else args, kwargs)
-        args, kwargs = _normalized(args), _normalized(kwargs)
+        args = [_normalized(arg, Hint.of_argument(task.func, at, task.takes_context)) for at, arg in enumerate(args)]
+        kwargs = {_plain(key): _normalized(value, Hint.of_argument(task.func, key)) for key, value in kwargs.items()}
         # Only a check against the annotations. `submit` encodes the arguments, but does not know the function.
         encode_arguments(task.func, args, kwargs, f"{name}: ", first=int(task.takes_context))
         about = {"task": name, "backend": self.alias, "queue": task.queue_name, "priority": task.priority}
@@ -120,7 +121,7 @@ def run(about: Mapping[str, Any], /, *args: Any, **kwargs: Any) -> Any:
     _close_old_connections()
     signals.task_started.send(sender, task_result=result)
     try:
-        value = _normalized(_call(task, *context, *args, **kwargs))
+        value = _normalized(_call(task, *context, *args, **kwargs), Hint.of_result(task.func))
     except BaseException as error:
         path = f"{type(error).__module__}.{type(error).__qualname__}"
         result.errors.append(base.TaskError(exception_class_path=path, traceback="".join(format_exception(error))))
@@ -157,12 +158,19 @@ def _call(task: base.Task[..., Any], /, *args: Any, **kwargs: Any) -> Any:
     return task.call(*args, **kwargs)
 
 
-def _normalized(value: Any) -> Any:
+def _normalized(value: Any, hint: Hint) -> Any:
     """Convert the types that Django accepts to those of JSON. Other values stay, to be encoded or refused."""
+    converted = value
     try:
-        return _plain(value)
+        json.dumps(converted := _plain(value))
     except RecursionError:
         return value
+    except (TypeError, ValueError):
+        # A value that needs marks anyway stays as it is, if it can be rebuilt.
+        with suppress(InvalidTask):
+            encode_argument(value, hint, "")
+            return value
+    return converted
 
 
 def _plain(value: Any) -> Any:
@@ -238,7 +246,7 @@ def _result(
         args=[], kwargs={}, errors=[], worker_ids=[],
         enqueued_at=None, started_at=None, last_attempted_at=None, finished_at=None,
     )  # fmt: skip
-    return _changed(result, args=_normalized(args), kwargs=_normalized(kwargs))
+    return _changed(result, args=deepcopy(list(args)), kwargs=deepcopy(kwargs))
 
 
 def _ended(result: base.TaskResult[Any], status: str, at: datetime | None, value: Any) -> base.TaskResult[Any]:

@@ -119,12 +119,14 @@ class Encoder:
     """Encodes one value. A tuple becomes a list, unless it is inside an object, a set or a key.
 
     In a `result`, subclasses like Counter or IntEnum become their equal plain values, as they do without any mark.
+    With `with_enums`, all enums get marks.
     """
 
-    def __init__(self, *, result: bool = False, with_classes: bool = False) -> None:
-        self._result, self._with_classes = result, with_classes
+    def __init__(self, *, result: bool = False, with_classes: bool = False, with_enums: bool = False) -> None:
+        self._result, self._with_classes, self._plain_enums = result, with_classes, result and not with_enums
         self.kinds: set[str] = set()
         """The kinds that were needed. If it is empty, the value is plain JSON, although it may look like a mark."""
+        self.has_lost_enums = False
 
     @property
     def needs_annotation(self) -> bool:
@@ -190,11 +192,15 @@ class Encoder:
         base = next((base for base in _AS_BASE if isinstance(value, base)), None)
         is_enum = "enum" in sys.modules and isinstance(value, sys.modules["enum"].Enum)
         # A StrEnum may arrive as its equal text, if the annotation asks for text.
-        as_base = (self._with_classes or (self._result and not exact)) if is_enum else self._result
+        as_base = (self._with_classes or (self._plain_enums and not exact)) if is_enum else self._result
         if base and as_base and not hasattr(value, "_fields"):
+            self.has_lost_enums |= is_enum
             return self._any(_AS_BASE[base](value), where, exact)
         if is_enum:
             mark = self._mark("enum", [names_of(value), self._any(value.value, f"{where}.value", True)])
+        elif type(value).__module__ == "dts_client.function_task":
+            instead = "its .task_id or .get(). To connect steps, write .step() in place of .submit()"
+            raise self._refused(where, "a submitted task is not a value", instead)
         elif is_address(type(value)):
             mark = self._mark("address", str(value))
         elif not base and (fields := fields_of(value, where)) is not None:
@@ -352,13 +358,18 @@ def encode_result(function: Any, args: Any, value: Any) -> Any:
     """Encode what a function has returned. Raises EncodingError, also if its caller would get another value."""
     encoder = Encoder(result=True)
     encoded = encoder.encode(value, "value")
-    if encoder.needs_annotation:
+    forms = [encoded] if encoder.needs_annotation else []
+    if encoder.kinds and encoder.has_lost_enums:
+        # A value that needs marks anyway keeps each StrEnum and IntEnum, if the annotation can rebuild them.
+        forms.insert(0, Encoder(result=True, with_enums=True).encode(value, "value"))
+    for form in forms:
         try:
-            rebuilt = decode(encoded, Hint.of_result(_target(function, args)[0]))
+            rebuilt = decode(form, Hint.of_result(_target(function, args)[0]))
         except EncodingError:
-            # The work is done, and maybe nobody needs the value. `get` reports the missing annotation.
-            return encoded
+            # The work is done, and maybe nobody needs the value. `get` reports a missing annotation.
+            continue
         check_same(value, rebuilt, "value", result=True)
+        return form
     return encoded
 
 

@@ -9,11 +9,10 @@ from dts_client.client import Client
 from dts_client.hints import Hint
 from dts_client.http import Document
 from dts_client.interception import hooks
-from dts_client.resources import item_path
 from dts_client.status import Status
 from dts_client.task import Task
 from dts_client.times import Duration, seconds
-from dts_client.workflows import LOOK_EVERY, PATH
+from dts_client.workflows import LOOK_EVERY, read_steps, went_well
 
 R_co = TypeVar("R_co", covariant=True)
 
@@ -60,8 +59,8 @@ class FunctionTask(Task, Generic[R_co]):
         client = self._client or default_client()
         is_explained = task.status is Status.SUCCESS or task.agent
         if task.workflow and task.status.final and (self._is_handler or not is_explained):
-            steps = client._http.ask("GET", f"{item_path(PATH, task.workflow)}/steps")["steps"]  # noqa: SLF001
-            if self._is_handler and task.status is Status.CANCELLED and all(map(_went_well, steps)):
+            steps = read_steps(client._http, task.workflow)  # noqa: SLF001
+            if self._is_handler and task.status is Status.CANCELLED and all(map(went_well, steps)):
                 return cast("R_co", None)
             task = _first_failure(client, task, steps)
         return cast("R_co", client._value_of(task, timeout, self._returns))  # noqa: SLF001
@@ -83,10 +82,6 @@ def default_client() -> Client:
 
 def _fields_of(task: Task) -> dict[str, Any]:
     return {field.name: getattr(task, field.name) for field in fields(Task)}
-
-
-def _went_well(step: Document) -> bool:
-    return bool(step["status"] == Status.SUCCESS or step.get("skipped") or step.get("failureAllowed"))
 
 
 def _first_failure(client: Client, last: Task, steps: list[Document]) -> Task:

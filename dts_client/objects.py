@@ -74,7 +74,10 @@ def _classes(hint: Hint, fits: Callable[[type], bool], what: str, where: str) ->
     if unknown := [kind for kind, _ in hint.options() if isinstance(kind, str)]:
         advice = "Import it at the top of the module, and not under TYPE_CHECKING"
         raise EncodingError(where, f"its annotation {unknown[0]} is not defined at run time. {advice}")
-    raise EncodingError(where, f"{what} is rebuilt by its annotation, which names no such class. Annotate its class")
+    advice = "Annotate its class"
+    if " args[" in f" {where}":
+        advice += ". If a decorator adds arguments, pass this one by keyword"
+    raise EncodingError(where, f"{what} is rebuilt by its annotation, which names no such class. {advice}")
 
 
 def _only(options: list[Option], where: str) -> Option:

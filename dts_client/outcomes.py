@@ -21,6 +21,8 @@ LARGEST_VALUE = 65_536
 WITH_RETURNS = 4 * 1_048_576
 """The same for a task with `returns`."""
 NOT_RETRIED = "The task is not retried, because that would repeat the function's work"
+CANT_GET = "can't get"
+"""Follows the function's name in the error about an argument that can't be rebuilt."""
 _INFINITY = float("inf")
 
 
@@ -49,7 +51,7 @@ def arguments(name: str, function: Any, call: Mapping[str, Any]) -> tuple[Any, A
     try:
         args, kwargs = encoding.decode_arguments(function, call["args"], call["kwargs"], call["encoded"])
     except encoding.EncodingError as error:
-        raise Refused(f"{name} can't get {error}") from None
+        raise Refused(f"{name} {CANT_GET} {error}") from None
     return args, kwargs
 
 

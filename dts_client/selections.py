@@ -1,5 +1,6 @@
 """Replaces the paths in the `files` of a definition by bundle ids. Internal."""
 
+import os
 from collections.abc import Callable, Mapping
 from copy import copy
 from typing import TYPE_CHECKING, Any
@@ -21,6 +22,9 @@ def uploader(http: "Http") -> Callable[[Any, bool], str]:
             return inherited_bundle(selection)
         from dts_client.bundles import Bundles
 
+        if hooks.answer and os.environ.get("DTS_BOOT") == "test":
+            # A task in the test mode passes on all its files, so this selection need not be a whole project.
+            project = False
         if (key := (repr(selection), project)) not in ids:
             ids[key] = Bundles(http).upload(selection, project=project)
             if hooks.answer:

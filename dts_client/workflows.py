@@ -130,3 +130,13 @@ def rest_until(clock: Clock, moment: float) -> None:
     """Block until this monotonic time, unless it has passed. Internal."""
     if (left := moment - clock.monotonic()) > 0:
         clock.wait(threading.Event(), left)
+
+
+def read_steps(http: Http, workflow_id: str) -> list[Document]:
+    """Return the steps of a workflow. Internal."""
+    return list(http.ask("GET", f"{item_path(PATH, workflow_id)}/steps")["steps"])
+
+
+def went_well(step: Document) -> bool:
+    """Return whether a step has ended, and leaves no failure to handle. Internal."""
+    return bool(step["status"] == Status.SUCCESS or step.get("skipped") or step.get("failureAllowed"))

@@ -32,6 +32,7 @@ from common.domain.stage5.fields import LateAfter
 from common.domain.stage5.files import BundleId
 from common.domain.task_limits import CALL, LARGEST_OUTPUT, MAX_CONTENT, OUTPUT_LIMIT
 from common.domain.text import INVISIBLE
+from dts_client.conditions import FAILURE_WITHOUT_NEEDS
 from dts_client.names import is_exception_name
 
 TOO_LARGE_HINT = "Put larger data into a file that the task reads"
@@ -285,7 +286,7 @@ class TaskSpec(BaseModel):
 
     def _check_needs(self) -> None:
         if not self.needs:
-            raise ValueError("when: `failure` goes with `needs`: name the tasks whose failure starts this one")
+            raise ValueError(FAILURE_WITHOUT_NEEDS)
         if len(set(self.needs)) < len(self.needs):
             raise ValueError(in_field("needs", phrase("field.needs-twice", "names a task more than once")))
 

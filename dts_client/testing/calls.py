@@ -7,7 +7,7 @@ import pkgutil
 import threading
 import traceback
 from collections import ChainMap
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from contextvars import Context, ContextVar, copy_context
@@ -23,7 +23,7 @@ from dts_client.testing.variables import prepare_attempt
 
 current_task: ContextVar[str] = ContextVar("current_task", default="")
 _lock = threading.Lock()
-_overlays: list[dict[str, str]] = []
+_overlays: list[dict[str, str | None]] = []
 _replaced: dict[str, str | None] = {}
 
 
@@ -92,22 +92,28 @@ def _awaited(coroutine: Any) -> Any:
 
 
 @contextmanager
-def _variables(variables: dict[str, str]) -> Iterator[None]:
+def _variables(own: dict[str, str]) -> Iterator[None]:
     """Set environment variables during a call. Calls in several threads may end in any order."""
     with _lock:
+        # A task inherits the files of the task that submits it, but not its variables.
+        of_parent = next((overlay for overlay in _overlays if overlay["TASK_ID"] == current_task.get()), {})
+        variables = {name: _replaced[name] for name in of_parent if name != "TASK_FILES"} | own
         for name in variables:
             _replaced.setdefault(name, os.environ.get(name))
         _overlays.insert(0, variables)
     try:
-        os.environ.update(variables)
+        _set_variables(variables)
         yield
     finally:
         with _lock:
             _overlays.remove(variables)
             others = ChainMap(*_overlays)
-            for name in variables:
-                value = others[name] if name in others else _replaced.pop(name)
-                if value is None:
-                    os.environ.pop(name, None)
-                else:
-                    os.environ[name] = value
+            _set_variables({name: others[name] if name in others else _replaced.pop(name) for name in variables})
+
+
+def _set_variables(variables: Mapping[str, str | None]) -> None:
+    for name, value in variables.items():
+        if value is None:
+            os.environ.pop(name, None)
+        else:
+            os.environ[name] = value

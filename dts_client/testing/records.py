@@ -6,6 +6,7 @@ from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 from typing import Any
 
+from dts_client.conditions import FAILURE_WITHOUT_NEEDS
 from dts_client.errors import InvalidTask
 from dts_client.http import Document, Refused
 from dts_client.status import Status
@@ -98,6 +99,8 @@ def _check_used_fields(task: Document) -> None:
         raise InvalidTask("retries: must be a whole number from 0 to 100")
     if task["when"] not in ("success", "failure", "always"):
         raise InvalidTask("when: must be success, failure or always")
+    if task["when"] == "failure" and not task["needs"]:
+        raise InvalidTask(FAILURE_WITHOUT_NEEDS)
     if not isinstance(task["env"], dict) or not all(isinstance(value, str) for value in task["env"].values()):
         raise InvalidTask("env: must map names to text; use str(value)")
 
@@ -127,6 +130,8 @@ def steps_of(workflow_id: str, steps: Document) -> list[Record]:
     needs: dict[str, list[str]] = {}
     for name, step in steps.items():
         listed = step.get("needs", [])
+        if step.get("when") == "failure" and not listed:
+            raise _invalid(f"tasks.{name}: {FAILURE_WITHOUT_NEEDS}")
         needs[name] = list(dict.fromkeys([*([listed] if isinstance(listed, str) else listed), *sources_of(step)]))
         if unknown := needs[name] - steps.keys():
             raise _invalid(f"tasks.{name}: needs {min(unknown)!r}, which is not a task of this workflow")

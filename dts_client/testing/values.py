@@ -73,7 +73,8 @@ class Values:
     def items(self) -> list[Any]:
         source = self._step["forEach"]
         if not isinstance(items := self._read(source, {}), list):
-            raise BadValue(f"forEach: {_written(source)} is not a list; return a JSON list, or use `returns: lines`")
+            advice = "return a JSON list, not a set or dict. A command can use `returns: lines`"
+            raise BadValue(f"forEach: {_written(source)} is not a list; {advice}")
         if len(items) > MAX_ITEMS:
             advice = "put more work into each item"
             raise BadValue(f"forEach: the list has {len(items):,} items, and the limit is {MAX_ITEMS:,}; {advice}")

@@ -36,6 +36,10 @@ class Bill:
     state: State = State.OPEN
 
 @task
+def totals(amounts: dict[State, decimal.Decimal]) -> dict[State, decimal.Decimal]:
+    return amounts
+
+@task
 def pay(bill: Bill, note=None) -> Bill:
     assert bill.state.label == "Open"
     return Bill(bill.amount, State.PAID)
@@ -50,7 +54,7 @@ from django.contrib.auth.models import User
 from django.tasks.exceptions import TaskResultDoesNotExist
 from django.utils import timezone
 from dts_client import Client, Rejected, TaskFailed
-from mysite.tasks import Bill, State, add, by_id, flaky, pay, welcome
+from mysite.tasks import Bill, State, add, by_id, flaky, pay, totals, welcome
 from django.db.models import IntegerChoices, TextChoices
 from django.utils.safestring import mark_safe
 
@@ -78,8 +82,10 @@ values = [mark_safe("<b>"), red, low, True, b"a", range(2), collections.Counter(
 plain = ["<b>", "RED", 1, True, "a", [0, 1], {"a": 1}, {"1": 2, "RED": 3, "null": 4}]
 assert repr(ended(by_id.enqueue(values)).return_value) == repr({"7": plain})
 values.insert(0, values)
-typed = [{1: 1, "1": 2}, bytes([255]), uuid.uuid4(), timezone.localtime()]
-assert repr(ended(by_id.enqueue(typed)).return_value) == repr({"7": typed})
+typed = [{1: 1, "1": 2}, {2: b"a"}, bytes([255]), uuid.uuid4(), timezone.localtime()]
+assert repr(ended(by_id.enqueue(typed)).return_value) == repr({7: typed})
+assert ended(by_id.enqueue([red, typed[-1]])).return_value == {7: ["RED", typed[-1]]}
+assert [state.label for state in ended(totals.enqueue({State.PAID: decimal.Decimal(1)})).return_value] == ["Paid"]
 bill = Bill(decimal.Decimal("1.10"))
 paid = ended(pay.enqueue(bill, note=typed[2]))
 assert (paid.args, paid.kwargs, paid.return_value.state.label) == ([bill], {"note": typed[2]}, "Paid"), paid

@@ -7,10 +7,10 @@ from tests.support.queue_client import QueueClient
 
 
 def test_a_function_whose_value_cannot_be_stored_runs_once(shared_agent: QueueClient) -> None:
-    task = shared_agent.ran(type="CALL", content="datetime:datetime.now", retries=2, retryDelay=0)
+    task = shared_agent.ran(type="CALL", content="builtins:object", retries=2, retryDelay=0)
     assert (task.status, task.attempt) == (Status.FAILED, 1)
     assert task.result
-    assert "Return its isoformat(). The task is not retried" in task.result.error
+    assert "for another object, its id. The task is not retried" in task.result.error
 
 
 @pytest.mark.long

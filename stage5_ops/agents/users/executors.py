@@ -16,6 +16,7 @@ from common.executors.commands import DEFAULT_PATH
 from common.executors.context import ExecutorContext
 from common.executors.python_script import PythonScriptExecutor
 from common.executors.shell import ShellExecutor
+from dts_client.outcomes import CANT_GET
 from stage5_ops.agents.users.account import Account
 from stage5_ops.agents.users.policy import AS_ROOT
 
@@ -151,7 +152,9 @@ class _NoPython:
 
 
 def with_note(result: Result, note: str) -> Result:
-    """Add a note to the end of a result's error."""
+    """Add a note to the end of a result's error, unless it is about the type of an argument."""
+    if result.reason is Reason.SPAWN_ERROR and result.error.partition(" ")[2].startswith(CANT_GET):
+        return result
     separated = f" {note[0].upper()}{note[1:]}" if result.error.endswith("?") else f"; {note}"
     return replace(result, error=result.error + separated)
 

@@ -7,6 +7,7 @@ import sys
 from dataclasses import dataclass
 from datetime import date
 from decimal import Decimal
+from enum import StrEnum
 from pathlib import Path
 from typing import Any
 
@@ -101,3 +102,22 @@ def split(price: Price, people: int = 2) -> Price:
 @task
 def total(prices: list[Price]) -> Price:
     return Price(sum((price.amount for price in prices), Decimal()))
+
+
+class Size(StrEnum):
+    BIG = "big"
+
+
+@task
+def by_size(amounts: dict[Size, Any]) -> dict[Size, Any]:
+    return amounts
+
+
+@task
+def any_size(amount: Decimal) -> Any:
+    return {Size.BIG: amount}
+
+
+@task(submits=True, env={"SHOP": "open"})
+def with_child(**options: Any) -> list[str | None]:
+    return [submittable(**options)(os.getenv).submit("SHOP").get(), os.getenv("SHOP")]

@@ -4,6 +4,7 @@ import asyncio
 import re
 from collections.abc import Callable
 from decimal import Decimal
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -132,6 +133,19 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
     "defaults": (with_defaults, r"^\[12, None, 3\]$"),
     "a default is not JSON": (lambda shop: shop.same.step(1).value_or(range(1)), "InvalidTask.*value_or"),
     "typed steps": (typed_steps, r"^Price\(amount=Decimal\('3.50'\)\)$"),
+    "enums beside marks": (lambda shop: shop.by_size.step(shop.by_size.step({shop.Size.BIG: b""})).submit(), "^{<Size"),
+    "enums in plain JSON": (lambda shop: shop.by_size.submit({shop.Size.BIG: 1}), "^{'big': 1}"),
+    "enums without a class": (lambda shop: shop.any_size.submit(Decimal(1)), "^{'big': Decimal"),
+    "a task as an argument": (lambda shop: shop.same.step([shop.share.submit(1)]), r"InvalidTask.*\.step\("),
+    "a set as items": (lambda shop: shop.share.map(shop.same.step({1})).submit(), "not a set"),
+    "a handler without after": (
+        lambda shop: shop.same.step(shop.share.step(0).value_or(1)).options(when="failure").submit(),
+        r"goes with `needs`.*\.after",
+    ),
+    "a handler by its id": (
+        lambda shop: default_client().result_of(handler(shop, shop.share.step(1)).submit().task_id, 120),
+        "^None$",
+    ),
     "a typed map": (lambda shop: shop.split.map([shop.Price(Decimal(4))]).submit(), r"^\[Price.*'2'"),
     "a date in TASK_NEEDS": (lambda shop: shop.surroundings.step(shop.new_year.step()).submit(), "returned': '\"2030"),
     "values like marks": (lookalikes, "^True$"),
@@ -189,6 +203,22 @@ def test_a_handler_does_not_hide_a_cancel(name: str, shop: Any, dts_tasks: Local
     dts_tasks.run()
     with pytest.raises(TaskFailed, match="CANCELLED"):
         task.get()
+    with pytest.raises(TaskFailed, match="CANCELLED"):
+        default_client().result_of(task.task_id)
+
+
+@pytest.mark.usefixtures("dts_tasks")
+def test_a_child_does_not_see_the_variables_of_its_parent(shop: Any) -> None:
+    assert shop.with_child.submit().get() == [None, "open"]
+    assert shop.with_child.submit(env={"SHOP": "shut"}).get() == ["shut", "open"]
+
+
+@pytest.mark.usefixtures("dts_tasks")
+def test_a_child_has_the_requirements_of_its_parent(shop: Any, tmp_path: Path) -> None:
+    for name in ("app.py", "requirements.txt"):
+        (tmp_path / name).write_text("\n")
+    parent = shop.with_child.options(files={"root": tmp_path, "include": ["app.py", "requirements.txt"]})
+    assert parent.submit(files={"root": tmp_path, "include": ["*.py"]}, dependencies="project").get() == [None, "open"]
 
 
 @pytest.mark.long

@@ -270,3 +270,12 @@ def test_a_malformed_mark_gives_an_error_and_can_still_be_shown(kind: str) -> No
         assert plain(mark) in (mark, inner)
         with pytest.raises(ValueError, match=f"the encoded {kind}"):
             decode(mark, Order)
+
+
+def test_behind_a_decorator_that_adds_an_argument_the_advice_is_a_keyword() -> None:
+    def save(session: str, state: State) -> None: ...
+
+    decorated = functools.wraps(save)(lambda *args, **kwargs: save("session", *args, **kwargs))
+    with pytest.raises(InvalidTask, match="by keyword"):
+        encode_arguments(decorated, [State.PAID], {})
+    assert encode_arguments(decorated, [], {"state": State.PAID})["encoded"] == ["state"]

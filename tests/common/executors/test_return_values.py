@@ -111,5 +111,5 @@ def test_a_function_without_a_value_may_close_all_files(returning: Returning, tm
 
 def test_a_failure_stays_final_on_the_bus_and_in_the_spool(returning: Returning) -> None:
     task: Any = task_of("app:value_of")
-    end = FinishedAttempt(task, returning("{1}"), LogChunk(task, 0, ""))
+    end = FinishedAttempt(task, returning("object()"), LogChunk(task, 0, ""))
     assert not decode_finished(encode_finished(end)).result.charged

@@ -159,7 +159,7 @@ def _read_list(step: Step, values: Values) -> Source:
     source = step.plan.for_each
     found = values.resolve(step, source) if isinstance(source, Reference) else Source(source, "", step.takes_marks)
     if not isinstance(items := found.value, list):
-        english = "forEach: {} is not a list; return a JSON list, or use `returns: lines`"
+        english = "forEach: {} is not a list; return a JSON list, not a set or dict. A command can use `returns: lines`"
         raise InvalidWorkflow(phrase("items-no-list", english, str(source)))
     if len(items) > MAX_ITEMS:
         english = "forEach: the list has {:,} items, and the limit is {:,}; put more work into each item"

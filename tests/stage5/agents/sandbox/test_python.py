@@ -34,6 +34,8 @@ def test_a_function_gets_a_new_python_and_only_the_modules_of_the_agents_directo
             assert result.returned_json == "[2,false]", (result.error, output)
         cent = {"$dts": "decimal", "value": "0.01"}
         assert agent.run("builtins:abs", type="CALL", args=[cent], encoded=[0])[0].returned == cent
+        refused, _ = agent.run("builtins:abs", type="CALL", args=[cent | {"value": 1}], encoded=[0])
+        assert refused.error.endswith("the encoded decimal is not valid")
         assert "FileNotFoundError" in agent.run("shop:look", type="CALL", args=["/var/log"])[0].error
     monkeypatch.setenv("HOME", str(public))
     with SandboxAgent(tmp_path) as agent:
