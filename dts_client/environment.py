@@ -10,8 +10,9 @@ from dts_client.attempt import URL
 from dts_client.errors import BadSetting
 
 _NO_OPTION = (
-    "A task can submit tasks only with the option `submits`: write @submittable(submits=True), or `dts submit "
-    "--submits`. For other requests, give it DTS_API_URL and a token. `dts docs subtasks` explains both"
+    "A task can submit tasks only with the option `submits`: write @submittable(submits=True), `dts submit "
+    "--submits`, or 'submits': True in the OPTIONS of Django's backend. "
+    "For other requests, give it DTS_API_URL and a token. `dts docs subtasks` explains both"
 )
 _OTHER_ADDRESS = (
     "The token of this task is sent only to $TASK_API_URL. Give the client no address, and unset DTS_API_URL"

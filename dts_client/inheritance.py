@@ -15,6 +15,7 @@ Fields = Mapping[str, Any]
 ONLY_DESCENDANTS = "the token of a task can only submit tasks and workflows, and read them and their descendants by id"
 RANDOM_ID = re.compile(r"[0-7][0-9A-HJKMNP-TV-Z]{25}|[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 """A ULID or a UUID. It has no dot, so it is never the id of a step, an item or a scheduled run."""
+OWN_ID = "uuid.uuid5(uuid.NAMESPACE_URL, os.environ['TASK_ID'] + '/your text').hex"
 _OF_TASK = ("user", "labels", "sandbox", "secrets", "secretFiles")
 _OF_RUN = ("project", "files", "notify")
 _FREE = frozenset({
@@ -70,7 +71,7 @@ def _why_refused(name: str, value: Any, of_parent: Any) -> str:
         why = "a task can't give others the tags `schedule` and `workflow`; choose another name"
     elif name in ("taskId", "workflowId"):
         allowed = bool(RANDOM_ID.fullmatch(value))
-        why = "a task can only choose ids that are UUIDs. Leave it out, or make one from your text with uuid.uuid5"
+        why = f"a task can only choose ids that are UUIDs. Leave it out, or use {OWN_ID}"
     else:
         allowed, why = False, "a task can't submit work with this field; use it in a job or workflow around that task"
     return "" if allowed else why

@@ -105,12 +105,15 @@ class Task:
     """What it has lost, if it succeeded with warnings."""
     submitted_by: str = ""
     """The id of the task that has submitted it, or its workflow."""
+    first_ancestor: str = ""
+    """With `submitted_by`: the id of the task or workflow that began its family. Cancel that to stop them all."""
     submitted: Mapping[str, Any] | None = None
     """If it has submitted tasks: their `count`, and the ids of the first 20 in `tasks` and `workflows`."""
 
 
 _TEXTS = (
     "submitted_by",
+    "first_ancestor",
     "agent",
     "boot",
     "request_id",

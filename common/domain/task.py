@@ -195,6 +195,11 @@ class Task:
         return self.family.parent
 
     @property
+    def first_ancestor(self) -> str:
+        """With `submitted_by`: the id of the task or workflow that began its family. Cancel that to stop them all."""
+        return self.family.first_ancestor
+
+    @property
     def submitted(self) -> Mapping[str, Any] | None:
         """If it has submitted tasks: their `count`, and the ids of the first 20 in `tasks` and `workflows`."""
         return self.family.document().get("submitted")

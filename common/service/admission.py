@@ -125,6 +125,6 @@ def _work_of(given: Sequence[Submission] | Submission | Workflow | Schedule, way
             project=given.project or DEFAULT_PROJECT,
         )
     submitted = [given] if isinstance(given, Submission) else given
-    of_jobs = not way.is_new and any(task.job_run for task in submitted)
+    of_jobs = not way.is_new and any(task.job_run or (task.trust and task.trust.origin) for task in submitted)
     project = next((task.project for task in submitted if task.project not in ("", DEFAULT_PROJECT)), DEFAULT_PROJECT)
     return Work(way, InvalidTask, submitted, features=[JOBS] if of_jobs else [], project=project)

@@ -244,7 +244,7 @@ def workflow_document(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState], 
         **({"decisions": kept.decisions} if whole and kept.decisions else {}),
         "counts": {status: count for status, count in counts.items() if count},
         **({"parent": parent} if (parent := kept.fields.get("parent")) else {}),
-        **({"inFamily": True, "submittedBy": kept.fields.get("submittedBy")} if kept.ancestry else {}),
+        **({"inFamily": True, "submittedBy": kept.submitted_by or None} if kept.ancestry else {}),
         **({"machine": kept.machine} if kept.machine else {}),
         **({"tasks": task_documents(kept, tasks)} if whole else {}),
     }

@@ -47,6 +47,7 @@ class StoredRun:
     is_stub = mark_field("stub")
     """Whether the run is in the archive, and Redis has only a few of its fields."""
 
+    submitted_by = text_field("submittedBy")
     ancestry = text_field("ancestry")
     """Its path, if it submits tasks or was submitted by one (scripts/stage5/descendants.lua)."""
 

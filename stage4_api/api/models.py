@@ -170,6 +170,8 @@ class TaskDocument(TaskSpec):
     """The project that the task belongs to."""
     submitted_by: str | None = None
     """The id of the task that has submitted this one, or its workflow."""
+    first_ancestor: str | None = None
+    """With `submittedBy`: the id of the task or workflow that began its family. Cancel that to stop them all."""
     submitted: Children | None = None
     job: JobRun | None = None
     started_at: str | None

@@ -18,14 +18,16 @@ from common.store.workflows import StoredWorkflow
 from stage5_ops.access.secrets.checks import check_receivers, check_secrets, why_outdated
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.borders import Borders
-from stage5_ops.automation.descendants.token_store import approval_refusal
+from stage5_ops.automation.descendants.token_store import AttemptTokens, approval_refusal
 from stage5_ops.automation.jobs.agent_values import check_agents
 from stage5_ops.automation.jobs.changes import JobChange
 from stage5_ops.automation.jobs.child_retry import why_not_alone
+from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.inputs import decide_inputs
 from stage5_ops.automation.jobs.machines import why_not_on_each
 from stage5_ops.automation.jobs.protection import Protection
 from stage5_ops.automation.jobs.references.checks import stored_jobs
+from stage5_ops.automation.jobs.references.runs import Lookup
 from stage5_ops.automation.jobs.run_size import RunSize
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.history.bundles.admission import check_bundles
@@ -48,7 +50,7 @@ class Admission(stage5.Admission):
         SecretStore(self._store).read_for(work.project, _secrets_of_definition(work), work.refusal)
         if not caller.get().trusted and (why := self._why_only_admins(work)):
             raise NeedsAdmin(why)
-        _check_submits(work)
+        _check_submits(self._store, work)
         check_agents(self._store, work)
         self._check_machines(work)
         named = {task.job for task in work.tasks if isinstance(task, WorkflowTaskSpec) and task.job}
@@ -136,9 +138,27 @@ def _is_by_task(work: Work) -> bool:
     return all(isinstance(part, MayBeRun) and part.is_by_task for part in parts) and bool(parts)
 
 
-def _check_submits(work: Work) -> None:
-    """Refuse `submits` under an approval as early as possible. The start gate finds the inherited and later ones."""
+def _check_submits(store: TaskStore, work: Work) -> None:
+    """Refuse `submits` under an approval as early as possible. The start gate finds the remaining cases."""
     whole = isinstance(work, JobChange) and work.new and work.new.approval
+    jobs = stored_jobs(store)
     for task in work.tasks if work.way not in (Way.TIME, Way.RETRY_MANY) else ():
-        if task.submits and (whole or vars(task).get("approval") or ((run := _run_of(task)) and run.approval)):
+        approval = whole or vars(task).get("approval") or ((run := _run_of(task)) and run.approval)
+        # Only for a run, because `dts apply` may be about to change the job that a definition names.
+        inner = vars(task).get("job") if work.way is Way.RUN else None
+        if approval and (task.submits or (inner and _has_submits(jobs, inner))):
             raise work.refusal(approval_refusal(work.job or _job_of(task, work)))
+        if work.way is Way.RETRY and isinstance(task, Submission):
+            in_family = task.submits or (task.trust and task.trust.origin)
+            if in_family and (why := AttemptTokens(store).why_no_retry(task.task_id or "")):
+                raise work.refusal(why)
+
+
+def _has_submits(jobs: Lookup, job_id: str) -> bool:
+    """Return whether a task of this job has `submits`, or one of a job that it names at any depth."""
+
+    def tasks(name: str) -> list[TaskSpec]:
+        return list(revision.job.tasks.values()) if (revision := jobs(name)) else []
+
+    named = paths_from(job_id, lambda name: [job for task in tasks(name) if (job := vars(task).get("job"))])
+    return any(task.submits for name in (job_id, *named) for task in tasks(name))

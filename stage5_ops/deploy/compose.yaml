@@ -60,6 +60,8 @@ x-settings: &settings
   DTS_KAFKA_PASSWORD: ${DTS_KAFKA_PASSWORD:?set it in .env, see compose.env.example}
   DTS_RPC_SECRET: ${DTS_RPC_SECRET:?set it in .env, see compose.env.example}
   DTS_METRICS_LISTEN: 0.0.0.0:9464
+  # For tasks with `submits`: the address at which they reach the APIs. Their tokens also need TLS for RPC.
+  #DTS_API_URL_FOR_TASKS: http://api-1:8080,http://api-2:8080
 
 # Only task-managers open the archive and decrypt secrets. On one machine they can share a folder; several need S3.
 x-managers: &managers

@@ -70,7 +70,7 @@ def test_a_task_has_the_same_attributes_as_in_the_full_package(backend: ApiBacke
     assert vars(one.spec).keys() == TaskSpec.model_fields.keys()
     only_for_agents = ("needed", "tracestate", "secret_values", "run_variables", "trust", "paths")
     plain = [field.name for field in fields(other) if field.name not in ("spec", "result", "family", *only_for_agents)]
-    plain += ["submitted_by", "submitted"]
+    plain += ["submitted_by", "first_ancestor", "submitted"]
     assert [getattr(one, name) for name in plain] == [getattr(other, name) for name in plain]
     assert one.trusted is other.trusted
     assert one.result

@@ -18,6 +18,8 @@ class Family:
     """With `tasks`: the ids of the first 20 of them."""
     path: str = ""
     """It begins with the paths of all its ancestors. Documents don't have it."""
+    first_ancestor: str = ""
+    """If it has a parent: the id of the family's first task, or of the outermost workflow around that task."""
 
     @classmethod
     def of(cls, fields: Mapping[str, str]) -> Self:
@@ -25,20 +27,22 @@ class Family:
         first = [name.split(":") for name in fields.get("submittedFirst", "").split()]
         tasks, workflows = (tuple(run for kind, run in first if kind == wanted) for wanted in ("task", "workflow"))
         count = int(fields.get("submittedCount", 0))
-        return cls(fields.get("submittedBy", ""), count, tasks, workflows, fields["ancestry"])
+        parent, path = fields.get("submittedBy", ""), fields["ancestry"]
+        return cls(parent, count, tasks, workflows, path, parent and path.partition("@")[0].partition(":")[2])
 
     def document(self) -> dict[str, Any]:
         """Return its members of a task's document."""
         submitted = self.count and {"count": self.count, "tasks": [*self.tasks], "workflows": [*self.workflows]}
-        return {"submittedBy": self.parent or None, "submitted": submitted or None}
+        ancestors = {"submittedBy": self.parent or None, "firstAncestor": self.first_ancestor or None}
+        return {**ancestors, "submitted": submitted or None}
 
     @classmethod
     def from_document(cls, task: Mapping[str, Any]) -> "Family":
         """Read a task's document."""
-        parent = task.get("submittedBy") or ""
+        parent, first = task.get("submittedBy") or "", task.get("firstAncestor") or ""
         if submitted := task.get("submitted"):
-            return cls(parent, submitted["count"], tuple(submitted["tasks"]), tuple(submitted["workflows"]))
-        return cls(parent) if parent else NO_FAMILY
+            return cls(parent, submitted["count"], tuple(submitted["tasks"]), tuple(submitted["workflows"]), "", first)
+        return cls(parent, first_ancestor=first) if parent else NO_FAMILY
 
 
 NO_FAMILY = Family()

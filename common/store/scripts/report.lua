@@ -138,6 +138,9 @@ local function report(task, history, log, held, at)
   end
   local charged = budget == 'none' and stage5.max_lost(task) and 'lost' or budget
   local after, wait, failures, lost = outcome(task, found, status, charged, tonumber(jitter), reason)
+  if after == 'FAILED' and (found.linked or found.cancelRequested) and stage5.cancelled_in_family(task) then
+    after = 'CANCELLED'
+  end
   if after == 'FAILED' and charged == 'lost' then
     error_text = stage5.with_max_lost(task, error_text, lost)
   end

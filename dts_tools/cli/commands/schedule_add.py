@@ -38,6 +38,7 @@ from dts_tools.output.console import print_note
 @click.option("--cwd", metavar="DIR", help="Run it in this directory on the agent's machine, not in a new one.")
 @click.option("-e", "--env", type=PairType(), multiple=True, help="Set an environment variable (repeatable).")
 @click.option("--late-after", type=SECONDS, help="Report a run as late if it has not ended so long after its time.")
+@click.option("--submits", is_flag=True, help="Let it submit tasks; see `dts docs subtasks` (stage 5).")
 @include_option
 @label_option
 @notify_options
@@ -94,6 +95,7 @@ def _fields(
     task = {"content": command, "env": dict(env), "labels": dict(given.pop("labels"))}
     task |= {name: given.pop(name) for name in ("type", "timeout", "retries", "cwd")} | {
         "maxLost": given.pop("max_lost"),
+        "submits": given.pop("submits") or None,
         "files": list(given.pop("include")) or None,
     }
     task = {name: value for name, value in task.items() if value not in (None, {})}

@@ -2,11 +2,15 @@
 
 from collections.abc import Sequence
 
+from common.domain.stage5.family import Family
+from common.domain.stage5.job_run import Origin
 from common.domain.task import Task
 from common.store.codec import StoredRun
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.descendants.keys import CANCELS
+from stage5_ops.base.runs import RunRef
+from stage5_ops.base.store.runs import read_runs
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
 
@@ -41,3 +45,12 @@ def pass_cancels_on(store: TaskStore, by: str) -> bool:
             return False
     store.cancel_together([], by)
     return True
+
+
+def ancestors_of(store: TaskStore, ref: RunRef) -> dict[str, str]:
+    """Return the fields that name the ancestors of a descendant in its notifications; nothing for other work."""
+    (run,) = read_runs(store, [ref], StoredRun.ancestry, StoredRun.submitted_by, StoredTask.origin_json, strict=False)
+    if not (run.submitted_by and run.ancestry):
+        return {}
+    job, first = Origin.of(run.origin_json).job, Family.of(run.fields).first_ancestor
+    return {"submittedBy": run.submitted_by, "firstAncestor": first, "job": job.job_id if job else ""}

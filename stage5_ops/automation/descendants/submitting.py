@@ -19,7 +19,7 @@ from common.process.tokens import Role
 from common.service.codecs import SUBMISSION, SUBMITTED, WORKFLOW, Codec, many
 from common.service.operations import Document, From, Operations, changes, reads
 from common.service.store_service import StoreService
-from dts_client.inheritance import child_task, child_workflow
+from dts_client.inheritance import OWN_ID, child_task, child_workflow
 from dts_client.status import Submitted
 from stage5_ops.automation.descendants.family_store import descends
 from stage5_ops.automation.descendants.token_store import AttemptTokens, Proof
@@ -78,7 +78,7 @@ class StoreSubmitting(Operations):
         tasks, workflows = self._existing("task", ids), self._existing("workflow", ids)
         own = descends(self._store, proof.task_id, tasks, workflows) if tasks or workflows else []
         if not all(own):
-            raise NeedsAdmin(f"the id {[*tasks, *workflows][own.index(False)]} belongs to other work; choose another")
+            raise NeedsAdmin(f"the id {[*tasks, *workflows][own.index(False)]} belongs to other work; use {OWN_ID}")
 
     def _existing(self, kind: Kind, ids: Sequence[str]) -> list[str]:
         try:

@@ -45,7 +45,7 @@ def approval_refusal(job_id: str) -> str:
     """Return why `submits` is refused under the approval of this job."""
     english = (
         "the job {} needs an approval, which can't cover the tasks that a task submits. "
-        "Remove `submits`, and make those tasks steps of the job"
+        "Remove `submits` if it is still there, make those tasks steps of the job, and start a new run"
     )
     return phrase("approval.submits", english, job_id)
 
@@ -77,6 +77,10 @@ class AttemptTokens:
         if job_id is None and (runs := self.runs_behind(task)):
             job_id = self._scripts.call("later_approval", "", [], [part for run in runs for part in run]) or None
         return "" if job_id is None else approval_refusal(job_id)
+
+    def why_no_retry(self, task_id: str) -> str:
+        """Like `why_needs_approval`, for the id of a task."""
+        return self.why_needs_approval(read_task(self._store, task_id, *_OF_TASK))
 
     def runs_behind(self, task: StoredTask) -> list[OriginRun]:
         """Return the runs of jobs that the task or its first ancestor is a part of, the nearest first."""

@@ -26,6 +26,7 @@ from common.store.clock import SMALL_STEP
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from dts_client.status import warning_documents
+from stage5_ops.automation.descendants.family_store import ancestors_of
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.audience import find_subject, parse_receivers
@@ -139,18 +140,20 @@ class NotificationPlanner(Service):
             marks, warned = self._warned(end)
             counts += [*end.marks, *marks]
             cause = cache(partial(cause_fields, self._store, end.ref, end.data.get("attempt")))
+            workflow_id = end.data.get("workflow")
+            ancestors = ancestors_of(self._store, RunRef("workflow", workflow_id) if workflow_id else end.ref)
             for number, receiver in enumerate(end.receivers):
                 # Each receiver has its own count, because each has its own `after`.
                 where = first._replace(field=f"{first.field}:{number}") if number else first
                 before = FailureStreak.parse(self._notifications.counted(where))
-                row, event = update_streak(before, end.status, receiver)
+                row, event = update_streak(before, end.status, _for_descendant(receiver) if ancestors else receiver)
                 counts.append(where._replace(value=str(row)))
                 event = "" if end.is_left_to_outer_run(event, receiver) else event
                 for name in filter(None, (event, "warning" if receiver in warned else "")):
                     failures = row.failures or before.failures
                     data = {**end.data, "schedule": schedule, "failures": failures, "finishedAt": payload["at"]}
                     data["warnings"] = warning_documents(end.warnings) or None
-                    data["run"] = self._runs.name_of(end.ref)
+                    data |= {"run": self._runs.name_of(end.ref), **ancestors}
                     data |= cause() if name == "failed" and self._output else {}
                     body = webhook_body(end.kind, name, payload["at"], data)
                     job = self._notifications.job_of(end.ref.key(self._store.keys)) if secret_of(receiver.url) else ""
@@ -296,6 +299,11 @@ class NotificationPlanner(Service):
         if run and self._project_of(run[1]) == end.project and self._store.schedules([run[1]])[0]:
             return FailureCounter(keys.schedule(run[1]), f"{FIELD}{run[3] or ''}"), run[1]
         return FailureCounter(end.ref.key(keys), FIELD), ""
+
+
+def _for_descendant(receiver: Notify) -> Notify:
+    """A descendant runs once, so `after` would hide its failure. Its success would look like that of the whole run."""
+    return receiver.model_copy(update={"after": 1, "on": [event for event in receiver.on if event != "succeeded"]})
 
 
 def _warning_receivers(receivers: Sequence[Notify]) -> list[Notify]:

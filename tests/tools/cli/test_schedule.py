@@ -106,6 +106,10 @@ def test_a_line_with_late_after_needs_stage_5(dts: Dts) -> None:
     )
 
 
+def test_a_line_passes_submits_on(dts: Dts) -> None:
+    assert "`submits` needs stage 5" in dts("schedule", "add", "s", "--every", "1h", "--submits", "true").stderr
+
+
 def test_a_line_without_a_time_says_what_to_give(dts: Dts) -> None:
     refused = dts("schedule", "add", "nightly", "backup")
     assert refused.exit_code == ExitCode.USAGE

@@ -50,6 +50,12 @@ local function family_cancel_comes(path)
   end
 end
 
+-- Returns whether a running task of a family is being cancelled. It can submit nothing, so it often fails before it is stopped.
+local function cancelled_in_family(task)
+  local path, cancelled, workflow, when = unpack(fields(task, 'ancestry', 'cancelRequested', 'workflow', 'when'), 1, 4)
+  return path and (cancelled == '1' or not (workflow and when == 'always') and family_cancel_comes(path))
+end
+
 -- Returns whether the task or workflow with this key descends from the task `parent`.
 local function descends(key, parent)
   local path, workflow = unpack(fields(key, 'ancestry', 'workflow'), 1, 2)

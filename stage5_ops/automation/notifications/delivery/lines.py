@@ -109,6 +109,7 @@ def _end_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]) ->
     about = data.get(f"{kind}Id", "")
     run = _run_title(data)
     known = {"run": run, kind: about} | {name: data.get(name) for name in ("name", "reason", "error", "agent")}
+    known |= {name: data.get(name) for name in ("job", "submittedBy", "firstAncestor")}
     if known["error"] in [f"warning: {warning['message']}" for warning in data.get("warnings", ())]:
         del known["error"]
     cause = _cause_lines(words, data, about) if event == "failed" else []

@@ -15,6 +15,9 @@ from stage5_ops.system.problems.finding.store import AgentLoad, SurveyStore
 from stage5_ops.system.problems.finding.survey import NAMED
 from stage5_ops.system.problems.finding.waiting import Waiting
 
+_PARENTS_WAIT = 10
+"""After so many seconds, a task with `submits` may be waiting for its children."""
+
 
 @dataclass(frozen=True, slots=True)
 class Holders:
@@ -40,7 +43,7 @@ def read_holders(store: TaskStore, full: Sequence[AgentLoad], now: float, projec
             parts.append(phrase("team.full", "{} is full with tasks of other projects", load.name))
     if full[NAMED:]:
         parts.append(phrase("found.full-more", "further agents that fit and are full: {}", len(full) - NAMED))
-    if tasks and all(held.task.spec.submits for held in tasks):
+    if tasks and now - _began(tasks[0]) >= _PARENTS_WAIT and all(held.task.spec.submits for held in tasks):
         text = "all these tasks have `submits`, and hang if they wait for their children (see `dts docs subtasks`)"
         parts.append(phrase("found.full-parents", text))
     return Holders(tasks, in_sequence(parts) if parts else "")

@@ -1,12 +1,20 @@
 """Descendants get what their first ancestor has, and no more. The rules of its job hold for them."""
 
+import json
+import os
+import uuid
 from typing import Any
 
 import pytest
 
+from common.clock import SystemClock
+from common.domain.ids import IdGenerator
+from common.domain.result import exit_result
 from dts_tools.doctor.history.secret_uses import check_secret_uses
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
 from stage5_ops.automation.jobs.flows.services import create_kinds
+from stage5_ops.automation.notifications.delivery.lines import message_lines
+from stage5_ops.automation.notifications.planner import NotificationPlanner
 from tests.stage5.access.attempts.conftest import SUBMITS, running, started
 from tests.stage5.access.trust.office import KEY, MENDED, PLAIN, SHIP, Office
 from tests.stage5.automation.approvals.conftest import steps
@@ -122,6 +130,9 @@ def test_submits_under_an_approval_is_refused_early(office: Office) -> None:
     office.put("root", "jobs/push", task=SUBMITS)
     office.put("root", "jobs/release", workflow=steps(push={"job": "push"}), approval=True)
     assert "Remove `submits`" in office.refused("ann", "POST", "jobs/release/runs", params={})
+    office.put("root", "jobs/middle", workflow=steps(push={"job": "push"}))
+    office.put("root", "jobs/release", workflow=steps(first={}, middle={"job": "middle"}), approval=True)
+    assert "Remove `submits`" in office.refused("ann", "POST", "jobs/release/runs", params={})
 
 
 @pytest.mark.parametrize("changed", ["push", "release"])
@@ -138,6 +149,9 @@ def test_a_later_approval_stops_the_tokens_and_the_waiting_descendants(office: O
         assert f"403 the job {changed} needs an approval" in office.refused(who, "POST", "tasks", **PLAIN)
     assert not office.runs(waiting)
     assert "needs an approval" in office.error(waiting)
+    office.backend.ends(office.backend.task(parent), exit_result(1))
+    for failed in (waiting, parent):
+        assert "start a new run" in office.refused("root", "POST", f"tasks/{failed}/retry")
 
 
 def test_an_old_run_gets_no_token_by_being_approved(office: Office) -> None:
@@ -159,9 +173,10 @@ def test_the_approval_of_another_step_does_not_matter(office: Office) -> None:
 
 @pytest.mark.parametrize("later", [False, True])
 def test_the_approval_around_a_child_run_counts(office: Office, later: bool) -> None:
-    office.put("root", "jobs/push", workflow=steps(a=SUBMITS))
+    office.put("root", "jobs/push", workflow=steps(a={}))
     office.put("root", "jobs/release", workflow=steps(push={"job": "push"}), approval=not later)
     run = office.start("release")
+    office.put("root", "jobs/push", workflow=steps(a=SUBMITS))
     if not later:
         resolve_steps(office)
         office.post("bob", f"tasks/{run}/approve")
@@ -196,3 +211,30 @@ def test_they_stay_in_the_project_whose_audit_log_has_the_refusals(office: Offic
     assert office.refused(parent, "POST", "tasks", **PLAIN, project="default").startswith("403 project:")
     office.api.app.refusals.step()
     assert [one["project"] for one in office.get("audit?verb=refused")["entries"]] == ["shop"]
+
+
+@pytest.mark.parametrize("kind", ["task", "workflow"])
+def test_receivers_get_each_failure_of_a_descendant_and_no_success(office: Office, kind: str) -> None:
+    notify = {"url": "https://example.com/hook", "on": ["failed", "succeeded"], "after": 2}
+    office.put("root", "jobs/push", task=SUBMITS | {"notify": notify})
+    first = started(office, office.start("push"))
+    parent = running(office, first)
+    for code in (0, 1):
+        child = office.post(parent, f"{kind}s", **SUBMITS if kind == "task" else steps(a=SUBMITS))
+        task_id = started(office, child if kind == "task" else f"{child}.a")
+        office.backend.ends(office.backend.task(task_id), exit_result(code))
+
+    NotificationPlanner(office.store, "m1", IdGenerator(SystemClock())).step()
+
+    redis = office.store.redis
+    (body,) = (json.loads(str(redis.hget(key, "body"))) for key in redis.keys("notification:*"))
+    assert body["type"] == f"{kind}.failed"
+    assert {"job: push", f"submitted by: {parent}", f"first ancestor: {first}"} <= set(message_lines(body))
+
+
+def test_the_advice_on_ids_gives_each_parent_one_workflow(office: Office, monkeypatch: pytest.MonkeyPatch) -> None:
+    for parent in (running(office), running(office)):
+        monkeypatch.setenv("TASK_ID", parent)
+        advice = office.refused(parent, "POST", "workflows", **steps(a={}), workflowId="k")
+        own = eval(advice.partition(", or use ")[2], {"os": os, "uuid": uuid})
+        assert [office.post(parent, "workflows", **steps(a={}), workflowId=own) for _ in range(2)] == [own, own]

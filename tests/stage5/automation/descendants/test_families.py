@@ -222,3 +222,17 @@ def test_a_family_goes_to_the_archive_and_comes_back(
     assert families.add("last", "new") == ["OK"]
     set_limits(families.store, run_budget=2)
     assert families.add("last", "more") == ["family.budget"]
+
+
+def test_tasks_that_fail_during_the_cancel_of_their_family_are_cancelled(families: Families) -> None:
+    families.chain("other", "its-child")
+    families.chain("root", "t1")
+    families.add("root", *(f"t{number}" for number in range(2, 251)))
+    families.start("t99")
+    families.store.cancel(["root"], BOB)
+    assert families.states("t1", "t99") == ["STOPPING", "RUNNING"]
+
+    families.end("root", "t1", "t99", "its-child", ok=False)
+
+    assert families.states("root", "t1", "t99", "its-child") == ["CANCELLED", "CANCELLED", "CANCELLED", "FAILED"]
+    assert pass_cancels_on(families.store, "manager-1")

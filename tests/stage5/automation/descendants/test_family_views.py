@@ -35,6 +35,8 @@ def test_commands_show_a_family_and_cancel_it_after_the_end_of_its_head(app: Con
     runner = CliRunner(env={"DTS_API_URL": app.serve()})
     shown = runner.invoke(root, ["get", "middle"]).output
     assert "submittedBy\tw.a" in shown
+    for descendant in ("middle", "t20", "inner.a"):
+        assert "firstAncestor\tw\n" in runner.invoke(root, ["get", descendant]).output
     assert "t18, workflow inner and 2 more" in shown
     assert json.loads(runner.invoke(root, ["get", "inner", "--tree", "--json"]).stdout)["submittedBy"] == "middle"
 

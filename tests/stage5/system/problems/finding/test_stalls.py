@@ -96,6 +96,7 @@ def test_parents_in_all_slots_are_named_as_a_cause(system: Watched) -> None:
     for parent in system.run(4):
         system.redis.hset(system.store.keys.task(parent.task_id), "submits", "true")
     (child,) = system.submit()
-    assert "hang if they wait for their children" in (system.service.explain(child) or {})["heldBy"]
+    assert "hang if they wait for their children" not in (system.service.explain(child) or {})["heldBy"]
     assert later(system, 400) == ["agent-full:db1"]
+    assert "hang if they wait for their children" in (system.service.explain(child) or {})["heldBy"]
     assert "dts docs subtasks" in system.only("agent-full:db1").summary
