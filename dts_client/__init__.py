@@ -13,7 +13,12 @@ It needs only the standard library. dts_client.errors has a picture of its error
 
 from __future__ import annotations
 
+import sys
 from importlib import import_module
+
+# Agents set this attribute. The files of a task never change.
+if not hasattr(sys, "_dts_agent"):
+    import_module("dts_client.import_times")
 
 # The small parent process of an agent loads this: `typing` would be a tenth of its memory.
 TYPE_CHECKING = False

@@ -22,7 +22,7 @@ Progress = Callable[[int, int], object]
 """Called with the bytes that the server has so far, and those of the packed bundle."""
 _PutPiece = Callable[[str, str, int, int, bytes], Mapping[str, Any]]
 _SETBACKS = 5
-_OLD_CODE = "{} changed after this process imported it, so tasks get the earlier files. Restart it to send the new ones"
+_OLD_CODE = "{} changed after this process started, so tasks get the earlier files. Restart it to send the new ones"
 
 
 class FilesWarning(UserWarning):

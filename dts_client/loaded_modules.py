@@ -4,15 +4,15 @@ import hashlib
 import os
 import sys
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from functools import cache
-from importlib.machinery import PathFinder, SourceFileLoader
+from importlib.machinery import PathFinder
 from pathlib import Path
-from types import CodeType, FunctionType, ModuleType
+from types import ModuleType
 from typing import Any, NamedTuple
 
-from dts_client.names import Wrapper
+from dts_client.import_times import IMPORTS
 
 _IMPORTED = time.time()
 
@@ -23,7 +23,7 @@ class Source(NamedTuple):
     file: str
     real_path: str
     sha256: str
-    """Empty if the file had changed before it was recorded."""
+    """Empty if the file may have changed before it was recorded."""
 
 
 class LoadedModules:
@@ -81,31 +81,11 @@ def _attributes(value: object) -> dict[str, Any]:
 
 
 def _is_outdated(name: str, file: str) -> bool:
-    """Return whether a file was written after the process started, and now lacks a function of its module."""
-    module = _attributes(sys.modules.get(name))
-    try:
-        # Other loaders, like that of pytest, rewrite the code.
-        if type(module.get("__loader__")) is not SourceFileLoader or Path(file).stat().st_ctime < _process_start():
-            return False
-        on_disk = set(_nested(compile(Path(file).read_bytes(), file, "exec", dont_inherit=True)))
-    except (OSError, SyntaxError, ValueError):
-        return True
-    values = list(module.values())
-    values += [member for value in values if issubclass(type(value), type) for member in list(vars(value).values())]
-    return any(code.co_filename == file and code not in on_disk for value in values for code in _code_of(value))
-
-
-def _code_of(value: object) -> Iterator[CodeType]:
-    # `isinstance` would evaluate proxies like Flask's `request`.
-    if type(value) is FunctionType:
-        yield value.__code__
-    if issubclass(type(value), FunctionType | Wrapper) and (inner := vars(value).get("__wrapped__")) is not value:
-        yield from _code_of(inner)
-
-
-def _nested(code: CodeType) -> Iterator[CodeType]:
-    yield code
-    yield from (inner for constant in code.co_consts if isinstance(constant, CodeType) for inner in _nested(constant))
+    """Return whether a file may have been written after the import of its module."""
+    with suppress(OSError):
+        status = Path(file).stat()
+        return status.st_size > 0 and status.st_ctime > (IMPORTS.times.get(name) or _process_start())
+    return True
 
 
 @cache
@@ -120,4 +100,5 @@ def _process_start() -> float:
             if stack and (fields[25] != stack or stack == "0"):
                 break
             start, process, stack = booted + int(fields[19]) / os.sysconf("SC_CLK_TCK"), fields[1], fields[25]
-    return start
+    # /proc rounds down to hundredths of a second.
+    return start + 0.01

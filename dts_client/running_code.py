@@ -10,6 +10,7 @@ from pathlib import Path
 from dts_client.bundle_cache import select_and_pack
 from dts_client.bundle_files import Selected, parse
 from dts_client.bundle_format import MAX_PACKED, InvalidBundle, Reader, bundle_id, pack
+from dts_client.bundle_ignored import work_tree
 from dts_client.loaded_modules import LoadedModules, hash_of
 
 SNAPSHOTS = 32
@@ -27,10 +28,10 @@ class _Snapshot:
     roots: frozenset[str] = frozenset()
     """The folders that its root has led to, each with a slash at its end."""
     data: set[str] = field(default_factory=set)
-    """Files that have changed while the code did not. The program may write them, so they are always read again."""
+    """Files that the program may have written, so they are always read again."""
 
     def choose(self, selection: object) -> tuple[Selected, list[str]]:
-        """Return the files to send, and the imported ones that differ on disk. Raises InvalidBundle."""
+        """Return the files to send, and the imported ones and data files that differ on disk. Raises InvalidBundle."""
         try:
             disk = select_and_pack(selection)
         except InvalidBundle:
@@ -45,18 +46,22 @@ class _Snapshot:
         before, self.latest = self.latest or disk, disk
         changed = self._differing(disk)
         written = {entry.path for entry in {*disk.entries} ^ {*before.entries}}
-        if written.isdisjoint(path for path, _ in self._loaded(disk)):
-            self.data |= {path for path in written if not path.endswith(_CODE)}
+        without_code = written.isdisjoint(path for path, _ in self._loaded(disk))
+        if without_code or (disk.root == before.root and _is_script(disk)):
+            self.data |= {path for path in written if not path.endswith(_CODE) and not _is_pulled(disk.root / path)}
         if not changed:
             if not self.files or self.files.bundle_id == disk.bundle_id or self._differing(self.files):
                 self.files = disk
             return disk, []
         if not self.files or self._differing(self.files):
             raise InvalidBundle(
-                f"{', '.join(changed[:5])} changed after this process imported it, so the process can't send the code "
-                "that it runs. Nothing was submitted. Restart the process, or in a notebook reload the changed modules"
+                f"{', '.join(changed[:5])} changed after this process started, so it can't be sure to send the code "
+                "that it runs. Nothing was submitted. Restart the process, or in a notebook reload the changed "
+                "modules. To avoid this, import dts_client first, and your tasks and views at the start"
             )
-        return self._with_data(self.files, disk), changed
+        files = self._with_data(self.files, disk)
+        held_back = {entry.path for entry in {*disk.entries} - {*files.entries} if not entry.path.endswith(_CODE)}
+        return files, [*sorted(held_back), *changed]
 
     def _loaded(self, files: Selected) -> list[tuple[str, str]]:
         """Return the path and hash of each imported file that belongs to the selection."""
@@ -88,6 +93,21 @@ class _Snapshot:
         return replace(kept, entries=entries, bundle_id=bundle_id(entries), packed=pack(entries, contents.__getitem__))
 
 
+def _is_script(files: Selected) -> bool:
+    """Return whether the program is a notebook or one of these files. Unlike servers, those often write data files."""
+    main = Path(os.path.realpath(getattr(sys.modules["__main__"], "__file__", None) or os.sep))
+    return hasattr(sys, "ps1") or any(files.root / entry.path == main for entry in files.entries)
+
+
+def _is_pulled(file: Path) -> bool:
+    """Return whether git may have written a file. Git writes its index after the files."""
+    with suppress(OSError):
+        return (top := work_tree(file.parent)) is not None and file.stat().st_ctime <= (
+            top / ".git/index"
+        ).stat().st_mtime
+    return False
+
+
 _snapshots: dict[tuple[str, str], _Snapshot] = {}
 
 
@@ -103,7 +123,7 @@ def take_snapshot(selection: object) -> None:
 
 
 def files_to_send(selection: object) -> tuple[Selected, list[str]]:
-    """Return the packed files, and the imported ones that have changed since. Thread-safe. Raises InvalidBundle."""
+    """Return the packed files, and the paths whose changes they lack. Thread-safe. Raises InvalidBundle."""
     snapshot = _snapshots.get(_key(selection))
     # This extension keeps modules equal to their files, in part without importing them again.
     if not snapshot or "IPython.extensions.autoreload" in sys.modules:

@@ -45,7 +45,8 @@ def sh(script):
     assert os.system(script) == 0
 
 def pull(files="*.*"):
-    sh(f"sed -i s/old/new/ {files}")
+    # The times of files are coarse.
+    sh(f"sleep .05; sed -i s/old/new/ {files}")
 
 bundles.send_pieces = show
 sys.path[0] = os.path.abspath(os.environ["ROOT"])
@@ -61,8 +62,8 @@ def run(tmp_path: Path) -> Run:
     for name, text in APPLICATION.items():
         (release / name).write_text(text)
 
-    def run(program: str, **env: str) -> list[str]:
-        command = [sys.executable, "-B", "-c", PROGRAM + program]
+    def run(program: str, start: str = "", **env: str) -> list[str]:
+        command = [sys.executable, "-B", "-c", start + PROGRAM + program]
         env = {**os.environ, "ROOT": ".", "DTS_API_URL": "http://dts.invalid", **env}
         return subprocess.check_output(command, cwd=release, env=env, text=True, timeout=120).splitlines()
 
@@ -112,6 +113,7 @@ def test_a_link_to_a_new_release_does_not_change_what_is_sent(run: Run, tmp_path
     [
         ("import tasks; pull(); import prices; send()", "tasks.py"),
         ("import views; pull(); import tasks; send()", "views.py"),
+        ("import prices; pull(); import tasks; send()", "prices.py"),
         ("import views; pull(); send(lambda: Client().submit(views.pay, files=['.']))", "views.py"),
         ("import tasks; pull(); send(tasks.charge.options(files=['.']).submit)", "tasks.py"),
         (
@@ -122,13 +124,40 @@ def test_a_link_to_a_new_release_does_not_change_what_is_sent(run: Run, tmp_path
 )
 def test_a_process_without_a_copy_of_its_code_asks_for_a_restart(run: Run, program: str, file: str) -> None:
     (error,) = run(program)
-    assert error.startswith(f"files: {file} changed after this process imported it")
+    assert error.startswith(f"files: {file} changed after this process started")
     assert "Restart the process" in error
 
 
 @pytest.mark.long
-def test_a_module_that_was_written_or_touched_before_the_first_decorator_is_sent(run: Run) -> None:
-    assert run("pull(); import views; sh('touch *'); import tasks; send()") == [ALL_NEW]
+def test_a_module_that_was_written_before_its_import_is_sent(run: Run) -> None:
+    assert run("pull(); import views; import tasks; send()") == [ALL_NEW]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("start", "sent"),
+    [
+        pytest.param("import logging, prices; pull(); load('tasks')", "files: prices.py changed", id="first request"),
+        pytest.param("import prices; pull(); import logging; load('tasks')", "files: prices.py changed", id="bare"),
+        pytest.param("import logging; pull(); import prices, tasks", ALL_NEW, id="notebook"),
+        pytest.param("import logging; pull(); load('wsgi')", ALL_NEW, id="reloaded server"),
+        pytest.param("pull(); import logging, prices; load('tasks')", ALL_NEW, id="exec after a pull"),
+    ],
+)
+def test_a_module_from_before_the_client_must_be_older_than_its_import(
+    run: Run, tmp_path: Path, start: str, sent: str
+) -> None:
+    (tmp_path / "v1/wsgi.py").write_text("import prices, tasks")
+    helpers = "import os; from importlib import import_module as load\n"
+    helpers += "def pull(): os.system('sleep .1; sed -i s/old/new/ *.*')\n"
+    assert run("import tasks; send()", helpers + start)[0].startswith(sent)
+
+
+@pytest.mark.long
+def test_a_template_that_was_once_deployed_alone_stays_with_its_code(run: Run) -> None:
+    program = "import tasks; sh('echo older > data.txt; git add .'); send(); pull(); sh('git add .'); send()"
+    written = "sh('sleep .05; echo new > data.txt'); send()"
+    assert run(f"sh('git init -q'); {program}; {written}") == ["old", "old warned", "data.txt warned"]
 
 
 @pytest.mark.long
@@ -147,3 +176,16 @@ settings.configure(TASKS={"default": {"BACKEND": "dts_client.django.Backend", "O
 import tasks; pull(); send(tasks.charge.enqueue)
 """
     assert run(program) == ["old warned"]
+
+
+@pytest.mark.long
+def test_an_edited_script_sends_the_data_that_it_has_just_written(run: Run, tmp_path: Path) -> None:
+    (tmp_path / "v1/script.py").write_text(PROGRAM + "import tasks; pull('tasks.py data.txt'); send()")
+    # The script has the word "new" from the start.
+    assert run("os.execv(sys.executable, [sys.executable, 'script.py'])") == ["data.txt script.py warned"]
+
+
+@pytest.mark.long
+def test_the_warning_names_the_data_files_that_are_held_back(run: Run) -> None:
+    program = "import tasks; pull(); warnings.warn = lambda text, *_, **__: print(text); send()"
+    assert run(program)[0].startswith("data.txt, tasks.py changed")

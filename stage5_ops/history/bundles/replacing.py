@@ -14,7 +14,10 @@ from stage5_ops.history.bundles.store import BundleIndex
 
 _OF_A_JOB = "it belongs to a run of a job, which keeps the files of its revision; apply the job, and start a new run"
 _WITHOUT_FILES = "it has no files, and runs the code that its agent has; retry it without new files"
-_TRUSTED = "it is trusted, and other tasks may use its result, so only an admin can change its files"
+_TRUSTED = (
+    "only an admin can change the files of a trusted task that sends notifications, shares a limit, "
+    "or has a result that other tasks may use"
+)
 _REFUSALS = {
     Answer.STALE_STATE: "it is running with its old files; wait for its end, or cancel it first",
     Answer.TERMINAL: "it succeeded; submit it again to repeat it",

@@ -49,6 +49,9 @@ def test_failed_and_waiting_tasks_and_workflows_get_the_fix(site: Site, dts: Dts
         assert f"dts retry {run}.a --include" in dts("workflow", "retry", run).stderr
         assert client.wait(failed, 120).status == client.wait_for_workflow(run, 120)["status"] == "FAILED"
 
+        whole = dts("retry", *INCLUDE, run)
+        assert (whole.exit_code, "it is a workflow; name one of its" in whole.stdout) == (4, True)
+
         for _ in range(2):
             done = dts("retry", *INCLUDE, failed, waiting.task_id, f"{run}.a")
             assert (done.exit_code, done.stdout.count("the new files"), done.stderr) == (0, 3, "")

@@ -94,6 +94,7 @@ def test_a_refused_task_keeps_its_files(server: Site) -> None:
     server.do(OPERATOR, "PUT", "jobs/ship", task=TASK)
     server.do(OPERATOR, "POST", "workflows", workflowId="mixed", tasks={"a": TASK, "b": {"job": "ship"}})
     server.do(ADMIN, "POST", "workflows", workflowId="trusted", tasks={"a": TASK})
+    server.do(ADMIN, "POST", "tasks", **TASK, taskId="notifies", notify={"url": "https://hooks.invalid/a"})
     server.do(OPERATOR, "POST", "tasks", content="true", taskId="plain")
     server.do(OPERATOR, "POST", "tasks", **TASK, taskId="done")
     assert server.run("done")
@@ -101,6 +102,7 @@ def test_a_refused_task_keeps_its_files(server: Site) -> None:
         server.do(OPERATOR, "POST", "jobs/ship/runs", params={})["taskId"]: "run of a job",
         "mixed.a": "run of a job",
         "trusted.a": "403 .*only an admin",
+        "notifies": "403 .*sends notifications",
         "secret": "key",
         "plain": "has no files",
         "done": "succeeded",
