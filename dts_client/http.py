@@ -42,6 +42,8 @@ LONGEST_REST = 5.0
 """A request is not repeated if the API asks to wait longer than this, in seconds."""
 FAILOVER_WITHIN, FAILOVER_TRIES = 20.0, 25
 """With several APIs, a request is repeated for so many seconds, and at most so often, if they have lost their store."""
+RESTART_WITHIN = 60.0
+"""A request with the token of an attempt is repeated for so many seconds, to outlast a restart of its server."""
 
 Document = dict[str, Any]
 
@@ -188,6 +190,9 @@ class Http:
                 no_store = error if self.has_choice and error.api_code in ("UNAVAILABLE", "UNANSWERED") else no_store
                 if no_store and self.clock.monotonic() < began + FAILOVER_WITHIN:
                     tries, rest = max(FAILOVER_TRIES, count), rest_of(error, 1.0)
+                patient = self.is_attempt and not isinstance(error, Untrusted)
+                if patient and self.clock.monotonic() < began + RESTART_WITHIN:
+                    tries, rest = max(FAILOVER_TRIES, count), max(rest, REST * 2 ** min(number, TRIES))
                 if number >= tries - 1 or not may_repeat or rest > LONGEST_REST:
                     raise unanswered or no_store or error from None
             else:

@@ -1,5 +1,6 @@
 """Inside a task, a client uses the token of the attempt, or says how to get one."""
 
+import socket
 from collections.abc import Iterator
 from contextlib import ExitStack
 from typing import Any
@@ -8,9 +9,10 @@ import pytest
 
 from common.service.client import Client as FullClient
 from dts_client import Client
-from dts_client.errors import BadSetting, NotAllowed
+from dts_client.errors import BadSetting, NotAllowed, Unavailable
 from dts_client.interception import hooks
 from tests.client.backend import ApiBackend
+from tests.client.test_failover import SkippingClock
 
 pytestmark = pytest.mark.parametrize("client", [Client, FullClient])
 
@@ -71,3 +73,16 @@ def test_the_token_of_an_attempt_goes_to_no_other_server(
                 with pytest.raises(NotAllowed):
                     next(dts.follow("t1"))
     assert sent == [None] * 6
+
+
+def test_a_parent_waits_a_minute_for_its_server(client: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    clock = SkippingClock()
+    monkeypatch.setenv("DTS_BOOT", "boot-1")
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        monkeypatch.setenv("TASK_API_URL", f"http://127.0.0.1:{closed.getsockname()[1]}")
+        monkeypatch.setenv("TASK_API_TOKEN", TOKEN)
+        began = clock.monotonic()
+        with client(clock=clock) as dts, pytest.raises(Unavailable):
+            dts.submit("true")
+    assert 60 <= clock.monotonic() - began < 65
