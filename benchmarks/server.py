@@ -10,6 +10,8 @@ processes share memory with the server, and so lower its Pss. On a busy machine,
 
 import json
 import resource
+import shlex
+import subprocess
 import tempfile
 import threading
 import time
@@ -27,6 +29,7 @@ import click
 import psutil
 
 from common.process.environment import without_settings
+from dts_client import submittable
 from dts_tools.bench.server import BenchServer
 from dts_tools.bench.server_speed import CALL, COMMAND, PAUSE, REST
 from tests.stage5.hosting.server.running import ServerProcess
@@ -35,7 +38,7 @@ from tests.upgrade.releases import unpack
 
 MIB = 1_048_576
 JOB = "nothing"
-CLIENTS = 8
+CLIENTS, CALLS = 8, 4000
 ARCHIVING = 1.5
 """Seconds after the last run whose processor time still counts, because the server archives the runs then."""
 Rows = Iterator[tuple[str, float]]
@@ -86,6 +89,27 @@ def runs(server: ServerProcess, scale: float) -> Rows:
     yield from _throughput(f"runs of {CLIENTS} waiting clients", server, run, CLIENTS * round(60 * scale))
 
 
+def mapped(server: ServerProcess, scale: float) -> Rows:
+    with server.client() as client:
+        quote = submittable(client=client, reuse=True)(shlex.quote)
+
+        def run(count: int) -> None:
+            assert quote.map(["a"] * count).submit().get(300) == ["a"] * count
+
+        yield from _throughput("the same by map", server, run, round(CALLS * scale))
+
+
+def single(server: ServerProcess, scale: float) -> Rows:
+    with server.client() as client:
+        quote = submittable(client=client, reuse=True)(shlex.quote)
+
+        def run(count: int) -> None:
+            tasks = [quote.submit("a") for _ in range(count)]
+            assert {task.get(300) for task in tasks[-CLIENTS:]} == {"a"}
+
+        yield from _throughput("the same one by one", server, run, round(600 * scale))
+
+
 def functions(server: ServerProcess, scale: float) -> Rows:
     assert server.process
     with server.client() as client:
@@ -94,10 +118,12 @@ def functions(server: ServerProcess, scale: float) -> Rows:
         def run(count: int) -> None:
             bench.run_all(CALL | {"reuse": True}, count, lambda *_: None)
 
-        yield from _throughput("functions with reuse", server, run, round(2000 * scale))
+        yield from _throughput("functions with reuse", server, run, round(CALLS * scale))
 
 
-MEASUREMENTS = {measure.__name__: measure for measure in (restart, idle, result, command, runs, functions)}
+MEASUREMENTS = {
+    measure.__name__: measure for measure in (restart, idle, result, command, runs, functions, mapped, single)
+}
 
 
 def _throughput(name: str, server: ServerProcess, run: Callable[[int], None], count: int) -> Rows:
@@ -201,7 +227,9 @@ def _print(rows: Mapping[str, Mapping[str, list[float]]], versions: Sequence[str
 @click.option("--only", type=click.Choice(list(MEASUREMENTS)), multiple=True, help="Can be repeated.")
 @click.option("--rounds", type=click.IntRange(1), default=3, show_default=True, help="Each has a new server.")
 @click.option("--scale", type=click.FloatRange(0.1), default=1.0, help="A factor for the length of each measurement.")
-def main(against: str | None, only: tuple[str, ...], rounds: int, scale: float) -> None:
+@click.option("--celery", metavar="PYTHON", help="A Python with celery[redis], to measure that in each round too.")
+def main(against: str | None, only: tuple[str, ...], rounds: int, scale: float, celery: str | None) -> None:
+    of_celery: list[float] = []
     rows: dict[str, dict[str, list[float]]] = defaultdict(dict)
     with tempfile.TemporaryDirectory() as folder:
         versions = {against: {"PYTHONPATH": str(unpack(against, Path(folder)))}} if against else {}
@@ -211,7 +239,12 @@ def main(against: str | None, only: tuple[str, ...], rounds: int, scale: float) 
                 click.echo(f"round {number + 1} of {rounds}: {version}", err=True)
                 for name, value in _measure(env, only or list(MEASUREMENTS), scale):
                     rows[name].setdefault(version, []).append(round(value, 3))
+            if celery:
+                words = [celery, str(Path(__file__).with_name("celery_calls.py")), str(round(CALLS * scale))]
+                of_celery.append(float(subprocess.run(words, capture_output=True, check=True).stdout))
     _print(rows, list(versions))
+    if celery:
+        _print({"functions one by one: a second": {"Celery": of_celery}}, ["Celery"])
 
 
 if __name__ == "__main__":
