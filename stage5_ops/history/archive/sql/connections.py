@@ -16,6 +16,8 @@ from common.domain.errors import BadSetting, Unready
 WRITERS_LOCK = 0x647473
 """The advisory lock that writers take in PostgreSQL: "dts". SQLite has one writer anyway."""
 POOL_SIZE = 8
+CACHED_STATEMENTS = 32
+"""For each connection to SQLite. Each size of a batch has its own statements, which take up to 0.5 MB together."""
 NEWER_SQLITE = (
     "install dts with a Python that has a newer SQLite, like those of uv, or use PostgreSQL (DTS_ARCHIVE_URL)"
 )
@@ -151,7 +153,9 @@ def _open_sqlite(path: Path, timeout: float) -> sqlite3.Connection:
     if problem := sqlite_problem():
         raise sqlite3.NotSupportedError(f"{problem}; {NEWER_SQLITE}")
     _create_private(path)
-    connection = sqlite3.connect(path, timeout=timeout, isolation_level=None, check_same_thread=False)
+    connection = sqlite3.connect(
+        path, timeout=timeout, isolation_level=None, check_same_thread=False, cached_statements=CACHED_STATEMENTS
+    )
     deadline = time.monotonic() + timeout
     while True:
         try:

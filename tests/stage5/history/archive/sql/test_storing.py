@@ -1,5 +1,6 @@
 """Tasks, workflows and runs come back from both databases as they were stored."""
 
+import gc
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -106,3 +107,12 @@ def test_managers_that_start_and_write_at_once_store_each_task_once(archive_sett
 
 def test_rows_of_the_first_version_can_still_be_decompressed() -> None:
     assert rows.unpack(bytes.fromhex("5866b26413aaabc6cc19b50047dc0678"), "a task") == {"status": "SUCCESS"}
+
+
+@pytest.mark.long
+def test_sqlite_does_not_keep_the_statements_for_each_size_of_a_batch(local_archive: Archive) -> None:
+    for size in range(1, 60):
+        local_archive.tables.store([task(f"t{size}-{number}") for number in range(size)], [])
+    with local_archive.tables.reading() as connection:
+        pointed_to = gc.get_referents(*gc.get_referents(connection.connection.driver_connection))
+    assert 0 < sum(type(found).__name__ == "Statement" for found in pointed_to) < 60
