@@ -11,8 +11,6 @@ COMMANDS = {
     "trace": "dts_tools.cli.commands.trace:trace",
     "cancel": "dts_tools.cli.commands.tasks:cancel",
     "retry": "dts_tools.cli.commands.retry:retry",
-    # A plug-in has it, but finding that would take longer than the command.
-    "run": "stage5_ops.automation.jobs.cli.run:run",
     "schedule": "dts_tools.cli.commands.schedule:schedule",
     "workflow": "dts_tools.cli.commands.workflow:workflow",
     "dlq": "dts_tools.cli.commands.dead_letters:dlq",
@@ -38,6 +36,28 @@ COMMANDS = {
     "bench": "dts_tools.cli.commands.bench:bench",
     "completion": "dts_tools.cli.commands.completion:completion",
     "docs": "dts_tools.cli.commands.docs:docs",
+    # Plug-ins have these, but finding one there would load the commands of all.
+    "run": "stage5_ops.automation.jobs.cli.run:run",
+    "job": "stage5_ops.automation.jobs.cli.job:job",
+    "session": "stage5_ops.access.login.commands:session",
+    "secret": "stage5_ops.access.secrets.commands:secret",
+    "token": "stage5_ops.access.tokens.commands:token",
+    "apply": "stage5_ops.automation.apply.commands:apply",
+    "approve": "stage5_ops.automation.approvals.commands:approve",
+    "reject": "stage5_ops.automation.approvals.commands:reject",
+    "calendar": "stage5_ops.automation.calendars.commands:calendar",
+    "late": "stage5_ops.automation.late_runs.commands:late",
+    "notify": "stage5_ops.automation.notifications.commands:notify",
+    "hook": "stage5_ops.automation.webhooks.commands:hook",
+    "archive": "stage5_ops.history.archive.commands:archive",
+    "artifacts": "stage5_ops.history.artifacts.commands:artifacts",
+    "backup": "stage5_ops.hosting.backup.commands:backup",
+    "restore": "stage5_ops.hosting.backup.commands:restore",
+    "server": "stage5_ops.hosting.server.commands:server",
+    "service": "stage5_ops.hosting.systemd.commands:service",
+    "status": "stage5_ops.system.problems.commands:status",
+    "silence": "stage5_ops.system.problems.commands:silence",
+    "project": "stage5_ops.system.projects.commands:project",
 }
 """Where each command is defined. To find it by an entry point takes longer than most commands need."""
 COMPLETE = "_DTS_COMPLETE"

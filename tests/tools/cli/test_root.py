@@ -22,8 +22,9 @@ from common.domain.errors import (
     Unavailable,
     UnsafeServer,
 )
+from common.process.plugins import plugin_modules
 from dts_tools.cli.interrupts import interrupt
-from dts_tools.cli.root import SECTIONS, RootGroup, root
+from dts_tools.cli.root import OWN, SECTIONS, RootGroup, root
 from dts_tools.output.exit_codes import ExitCode
 
 DTS = Path(sys.executable).with_name("dts")
@@ -109,6 +110,13 @@ def test_help_and_ps_import_no_heavy_library(command: str, printed: str, tmp_pat
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, env=environment)
     assert printed in done.stdout + done.stderr
     assert not {"redis", "pydantic", "rich", "psutil", "asyncio", "logging"} & set(done.stderr.split())
+
+
+def test_each_command_of_stage_5_is_found_without_loading_all_plugins() -> None:
+    modules = [module for module in plugin_modules("commands") if module.__name__.startswith("stage5_ops.")]
+    offered = {command.name: command for module in modules for command in getattr(module, "COMMANDS", ())}
+    listed = {name: entry.load() for name, entry in OWN.items() if entry.value.startswith("stage5_ops.")}
+    assert listed == offered, "list it in dts_tools/cli/commands/__init__.py"
 
 
 def test_version_is_that_of_the_package() -> None:
