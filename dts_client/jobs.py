@@ -20,6 +20,8 @@ from dts_client.workflows import PATH as WORKFLOWS
 
 PATH = "/api/v1/jobs"
 PAGE = 100
+JOBS_PAGE = 1000
+"""The largest page that the API allows, because it checks all jobs for failures with each page."""
 PATIENCE = 60.0
 """How long the API may be away before a wait fails, in seconds."""
 
@@ -125,7 +127,7 @@ class Jobs:
 
     def jobs(self, search: str = "") -> Iterator[Document]:
         """Yield the jobs with their last runs, sorted by id. `search` is a part of the id or the description."""
-        return read_all(self._http, PATH, PAGE, [("search", search)] if search else [])
+        return read_all(self._http, PATH, JOBS_PAGE, [("search", search)] if search else [])
 
     def job(self, job_id: str, revision: int | None = None) -> Document | None:
         """Return the job as it is now, or as it was in `revision`; None if that does not exist."""

@@ -1,7 +1,6 @@
 """Completes the ids of jobs, and the names and values of their parameters, in the shell. Internal."""
 
 from collections.abc import Iterator
-from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -14,13 +13,16 @@ _WORDS = {"boolean": ("true", "false"), "date": ("today", "yesterday")}
 
 def job_ids(ctx: click.Context, _: click.Parameter, incomplete: str) -> "list[CompletionItem]":
     """Return the ids that begin with `incomplete`, with their descriptions."""
+    from dts_client.jobs import PATH
+    from dts_client.resources import read_page
     from dts_tools.cli.shell_completion import OFFERED, offered_in_time
     from stage5_ops.automation.jobs.cli.connection import open_jobs
 
     def offers() -> Iterator[tuple[str, str]]:
         with open_jobs(ctx) as api:
-            for job in islice(api.jobs(incomplete), OFFERED):
-                yield job["jobId"], job.get("description") or ""
+            jobs, _ = read_page(api.http, PATH, OFFERED, "", [("search", incomplete)] if incomplete else [])
+        for job in jobs:
+            yield job["jobId"], job.get("description") or ""
 
     return offered_in_time(ctx, incomplete, offers)
 

@@ -112,6 +112,7 @@ def test_a_change_can_require_a_revision(client: Client) -> None:
 
 def test_lists_continue_over_pages(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("dts_client.jobs.PAGE", 1)
+    monkeypatch.setattr("dts_client.jobs.JOBS_PAGE", 1)
     client.put_job("other", task={"content": "true"})
     assert [job["jobId"] for job in client.jobs("re")] == ["release", "report"]
     started = [client.run_job("other").run_id for _ in range(3)]
