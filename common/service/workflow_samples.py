@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 
 from common.domain.status import Status
@@ -15,6 +15,8 @@ FEW = 200
 """A workflow with up to so many items is read completely."""
 KEPT = 16
 """How many archived workflows keep their outline in memory."""
+SUMMARIES = 128
+"""How many ended workflows keep their summary in memory."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +43,22 @@ class Sampler:
     def __init__(self, store: TaskStore) -> None:
         self._store = store
         self._archived = lru_cache(KEPT)(self._read_completely)
+        self._summaries: dict[tuple[object, ...], Sample] = {}
+
+    def summary(self, stored: StoredWorkflow) -> Sample:
+        """Return a sample without `items`, for lists. The items of an ended workflow are read only once."""
+        steps = self._store.members(stored.only_steps())
+        # A retry changes the end of a step. Warnings can be added to ended items without such a change.
+        settled = all(step.status.final for step in steps) and not stored.had_warnings
+        key = stored.workflow_id, stored.created_at, len(stored.names), *(step.finished_at for step in steps)
+        if settled and (known := self._summaries.get(key)):
+            return known
+        sample = replace(self.read(stored), items={})
+        if settled:
+            if len(self._summaries) >= SUMMARIES:
+                self._summaries.clear()
+            self._summaries[key] = sample
+        return sample
 
     def read(self, stored: StoredWorkflow, opened: str = "", page: int = 1, since: str = "") -> Sample:
         """Read a workflow that has `many_items`. The other arguments are those of `with_steps`."""

@@ -114,7 +114,7 @@ class StoreWorkflows(Operations):
         ], following
 
     def _summary_of_large(self, stored: StoredWorkflow) -> Document:
-        sample = self._sampler.read(stored)
+        sample = self._sampler.summary(stored)
         return workflow_document(stored, sample.tasks, whole=False) | {"counts": sample.counts}
 
     @cached_property

@@ -1,6 +1,7 @@
 """Finds the tasks that match a query, by reading the indexes in order. Each call reads a limited number of tasks."""
 
 import json
+from bisect import bisect_left
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
@@ -23,6 +24,8 @@ MAX_SCANNED = 2000
 """How many tasks to read for one page if the query has filters other than statuses."""
 BATCH_SIZE = 200
 """How many tasks to read in one round trip."""
+MANY_TIED = 250
+"""Among more members with the same time, a position is found by bisection, and not by reading them all."""
 
 
 class FilterFields(NamedTuple):
@@ -112,7 +115,7 @@ class TaskFinder:
     def _walk(self, query: Query, entry: IndexEntry | None, count: int) -> list[IndexEntry]:
         """Return the next `count` members of the query's indexes after a position; fewer only at the end."""
         sources = self._sources(query)
-        # Many members can have the same time. Each read starts again from that time, and not from an offset: otherwise
+        # Many members can have the same time. Each read starts again, and not where the last one ended: otherwise
         # a member that is removed between two reads would make the second read skip another member.
         size = count + bool(entry)
         while True:
@@ -142,7 +145,7 @@ class TaskFinder:
     def _slices(
         self, sources: Sequence[str], entry: IndexEntry | None, size: int, query: Query
     ) -> list[list[IndexEntry]]:
-        """Read up to `size` members of each source from the position's time on, in one transaction."""
+        """Read up to `size` members of each source from the position or before it, in one transaction."""
         rising = query.oldest_first
         first, last = _bounds(query) if rising else reversed(_bounds(query))
         first = f"{entry.score:.0f}" if entry else first
@@ -150,10 +153,33 @@ class TaskFinder:
             scores = (first, last) if rising else (last, first)
             parts = self._by_project.slices(scope.since, sources, scores, size, rising=rising)
             return [list(map(IndexEntry._make, part)) for part in parts]
-        with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
-            for source in sources:
-                pipe.zrange(source, first, last, desc=not rising, byscore=True, withscores=True, offset=0, num=size)
-            return [[IndexEntry(float(score), str(name)) for name, score in part] for part in pipe.execute()]
+
+        def read(offsets: Sequence[int]) -> list[list[IndexEntry]]:
+            with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
+                for key, skip in zip(sources, offsets, strict=True):
+                    pipe.zrange(key, first, last, desc=not rising, byscore=True, withscores=True, offset=skip, num=size)
+                return [[IndexEntry(float(score), str(name)) for name, score in part] for part in pipe.execute()]
+
+        if entry and size > MANY_TIED:
+            offsets = [self._offset_of(entry, source, rising=rising) for source in sources]
+            slices = read(offsets)
+            shifted = [part for part, offset in zip(slices, offsets, strict=True) if offset]
+            # Members can be removed meanwhile. A slice has skipped none if it still begins at or before the position.
+            if all(part and not _after(part[0], entry, rising=rising) for part in shifted):
+                return slices
+        return read([0] * len(sources))
+
+    def _offset_of(self, entry: IndexEntry, source: str, *, rising: bool) -> int:
+        """Return how many members with the position's time a slice can leave out. A workflow's items share one time."""
+        time: Any = f"{entry.score:.0f}"
+
+        def is_after(offset: int) -> bool:
+            found = self._redis.zrange(source, time, time, desc=not rising, byscore=True, offset=offset, num=1)
+            return not found or _after(entry._replace(task_id=str(found[0])), entry, rising=rising)
+
+        with redis_errors():
+            tied = self._redis.zcount(source, time, time)
+            return max(0, bisect_left(range(tied), True, key=is_after) - 1) if tied > MANY_TIED else 0
 
     def _matching(self, query: Query, entries: Sequence[IndexEntry]) -> list[IndexEntry]:
         """Return the tasks that match the query, without reading their content."""

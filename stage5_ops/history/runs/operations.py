@@ -48,7 +48,7 @@ class StoreRuns(Operations):
         members = iter(self._store.members_of_each([stored for stored in found if not many_items(stored)]))
         summaries = []
         for stored in found:
-            sample = self._sampler.read(stored) if many_items(stored) else None
+            sample = self._sampler.summary(stored) if many_items(stored) else None
             tasks = sample.tasks if sample else next(members)
             summary = workflow_document(stored, tasks, whole=False) | ({"counts": sample.counts} if sample else {})
             failed = (task_id_of(stored.workflow_id, task.name) for task in tasks if task.fails_run)

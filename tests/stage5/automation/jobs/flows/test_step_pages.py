@@ -32,3 +32,24 @@ def test_a_sample_gives_the_answers_of_all_items(flows: Flows, monkeypatch: pyte
     (step,) = answers(few=0)[2]["steps"]
     assert step["counts"] == {"failed": 1, "succeeded": 3, "skipped": 3}
     assert [task["error"] for task in step["tasks"]] == ["skipped: check (d) failed"]
+
+
+def test_lists_read_ended_items_again_only_after_a_change(flows: Flows, monkeypatch: pytest.MonkeyPatch) -> None:
+    def listed() -> Any:
+        return flows.service.workflows(1)[0][0]
+
+    monkeypatch.setattr(workflow_samples, "FEW", 0)
+    flows.submit({"check": {"forEach": ["a"]}})
+    flows.finish("w.check.0", ok=False)
+    assert listed()["counts"] == {"FAILED": 2}
+    with monkeypatch.context() as patch:
+        patch.setattr(TaskStore, "outlines", lambda *_: pytest.fail("the items were read again"))
+        assert listed()["counts"] == {"FAILED": 2}
+    flows.service.retry_workflow("w", "ann")
+    flows.settle()
+    flows.finish("w.check.0")
+    assert (listed()["counts"], listed()["warnings"]) == ({"SUCCESS": 2}, [])
+    # This is what `add_warnings` writes, for example if a file is lost after the task's end.
+    flows.redis.hset(flows.keys.task("w.check.0"), "warnings", '{"kind":"restarted","agent":"a"}\n')
+    flows.redis.hset(flows.keys.workflow("w"), "hadWarnings", 1)
+    assert [warning["kind"] for warning in listed()["warnings"]] == ["restarted"]
