@@ -11,7 +11,10 @@ from redis import Redis
 from common.domain.errors import Unanswered
 from common.domain.result import Reason, Result, failure, success
 from common.domain.status import Status
+from common.domain.task import Submission
 from dts_tools.doctor.history.checker import CheckSettings, HistoryChecker
+from dts_tools.doctor.history.fault_periods import FaultPeriods
+from dts_tools.doctor.history.liveness import AvailableAgents, check_liveness
 from dts_tools.doctor.history.reader import TaskRecordsReader
 from tests.common.workflows.conftest import NIGHTLY, WorkflowHarness, seeds
 from tests.support.task_driver import AGENT, BOOT, EPOCH
@@ -76,6 +79,14 @@ def test_a_task_that_nobody_judges_comes_to_light(flow: WorkflowHarness) -> None
     flow.ends("extract")
     flow.ends("check")
     assert any("nobody judged it" in one for one in find_violations(flow.redis, later=60))
+
+
+def test_a_limit_is_a_reason_to_wait_beside_free_slots(flow: WorkflowHarness) -> None:
+    flow.service.submit_all([Submission(task_id=name, content="true", limits={"db": 1}) for name in "ab"], "test")
+    assert len(flow.takes()) == 1
+    lives = TaskRecordsReader(flow.redis, flow.keys)
+    (waiting,) = (life for life in lives.all() if life.task_id == "b")
+    assert not list(check_liveness(waiting, AvailableAgents(room=2), now=lives.now() + 600, quiet=FaultPeriods()))
 
 
 class RandomFaults:
