@@ -21,6 +21,8 @@ LARGEST = 1_000_000
 even that, the requests are made smaller."""
 LISTED = 1000
 """The most tasks in one page of a list."""
+WITH_TASK = "return=representation"
+"""The preference (RFC 7240) that adds the task to the answer for a batch of one. Internal."""
 _CANCELLED = {200: Answer.OK, 202: Answer.REQUESTED, 404: Answer.NOT_FOUND, 409: Answer.TERMINAL}
 _REFUSED = {
     "NOT_FINAL": Answer.STALE_STATE,
@@ -141,6 +143,13 @@ class Api(Generic[T]):
         If an answer is lost, the request is repeated only if each task has a taskId or requestId.
         """
         return [submitted for submitted, _ in self._send_with_warnings(tasks)]
+
+    def _send_one(self, task: Document) -> tuple[Submitted, Document | None]:
+        """Submit a task that has a taskId or requestId. Also returns the stored task, if the API has included it."""
+        answer = self._http.ask("POST", "/api/v1/tasks:batch", {"tasks": [task]}, headers={"Prefer": WITH_TASK})
+        (result,) = answer["results"]
+        _check_valid([result])
+        return _submitted(result), result.get("task")
 
     def _send_with_warnings(self, tasks: Sequence[Document]) -> list[tuple[Submitted, str]]:
         """Like `_send`. Each answer comes with the reason why no agent can run the task now, or ''."""

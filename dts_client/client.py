@@ -105,7 +105,7 @@ class Tasks(Api[T]):
         document = self._document(with_bundle_ids(fields, uploader(self._http)))
         repeat = ("request_id", document["requestId"]) if "requestId" in document else ("task_id", document["taskId"])
         try:
-            (submitted,) = self._send([document])
+            submitted, stored = self._send_one(document)
         except Unanswered as lost:
             raise repeat_with(lost, *repeat) from lost
         if submitted.answer is Answer.CONFLICT:
@@ -116,7 +116,8 @@ class Tasks(Api[T]):
             raise Rejected(f"there is no task {submitted.task_id}, which this one needs; nothing was submitted")
         if submitted.answer is Answer.FULL:
             raise Rejected(submitted.reason or "the task queue is full; nothing was submitted. Try again later")
-        return self._stored(submitted.task_id)
+        # Servers before 0.13.0 answer without the task.
+        return self._read(stored) if stored else self._stored(submitted.task_id)
 
     def task(self, task_id: TaskOrId) -> T:
         """Return the task. Raises Rejected if it does not exist."""

@@ -11,6 +11,7 @@ from common.domain.tracing import acting_as
 from common.service.operations import role_of
 from common.service.schedules import Document
 from common.service.store_service import StoreService
+from dts_client.api import WITH_TASK
 from stage4_api.api import models, requests
 from stage4_api.api.problems import (
     INVALID_BODY,
@@ -24,7 +25,7 @@ from stage4_api.api.problems import (
 )
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import Body, Context, Handler, Reply, Request, ResponseSpec, Route, retry_once
-from stage4_api.api.tasks import log_outcomes, retry_response, with_task_id
+from stage4_api.api.tasks import log_outcomes, read_task, retry_response, with_task_id
 
 
 def submit_batch(context: Context, request: Request) -> Reply:
@@ -52,6 +53,10 @@ def submit_batch(context: Context, request: Request) -> Reply:
             results.append(_done(200, answered.task_id))
         else:
             results.append(_failed(REFUSED["submit", answered.answer].problem(answered.reason), answered.task_id))
+    if len(results) == 1 and not results[0]["problem"] and _wants_task(request):
+        # The task is stored, so a failed read must not fail the request.
+        with suppress(DtsError, Problem):
+            results[0]["task"] = read_task(context, results[0]["taskId"])
     return Reply({"results": results, "nextCursor": None})
 
 
@@ -128,6 +133,10 @@ def _chosen(context: Context, chosen: requests.Chosen) -> tuple[Sequence[str], s
     return [task.task_id for task in page.tasks], page.next_cursor
 
 
+def _wants_task(request: Request) -> bool:
+    return WITH_TASK in map(str.strip, request.headers.get("Prefer", "").split(","))
+
+
 def _read(item: str, context: Context) -> Submission | Problem:
     try:
         return with_task_id(Submission.parse(item), context)
@@ -159,20 +168,27 @@ def _failed(problem: Problem, task_id: str | None) -> Document:
     return {"status": problem.kind.status, "taskId": task_id, "problem": document(problem, "")}
 
 
-def _bulk_route(verb: str, method: Callable[..., Any], handler: Handler, body: Body) -> Route:
+def _bulk_route(verb: str, method: Callable[..., Any], handler: Handler, body: Body, **headers: str) -> Route:
     return Route(
         method="POST",
         path=f"/api/v1/tasks:{verb}",
         role=role_of(method),
         handler=handler,
         body=body,
+        headers=headers,
         answers={200: ResponseSpec("The result for each task.", models.Results)},
         problems=(INVALID_BODY, INVALID_TASK),
     )
 
 
 ROUTES = [
-    _bulk_route("batch", StoreService.submit_all, submit_batch, Body(requests.Batch, requests.Batch.parse, None)),
+    _bulk_route(
+        "batch",
+        StoreService.submit_all,
+        submit_batch,
+        Body(requests.Batch, requests.Batch.parse, None),
+        Prefer=f"{WITH_TASK}: if the batch has only one task, its result includes `task`, unless that can't be read",
+    ),
     _bulk_route("cancel", StoreService.cancel, cancel_tasks, json_body(requests.Chosen)),
     _bulk_route("retry", StoreService.retry, retry_tasks, json_body(requests.Chosen)),
 ]

@@ -296,6 +296,7 @@ class Item(BaseModel):
     taskId: str | None = None  # noqa: N815  the name in JSON
     problem: Problem | None = None
     warning: str | None = None
+    task: Task | None = None
 
 
 class Results(ApiModel):

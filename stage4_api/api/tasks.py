@@ -5,6 +5,7 @@
 
 import logging
 from collections.abc import Iterable
+from functools import partial
 from typing import Any
 
 from common.domain.errors import InvalidTask, Unanswered
@@ -68,11 +69,12 @@ def get_task(context: Context, request: Request) -> Reply:
     """Get a task: its fields, status and result. With `Prefer: wait=N` the answer waits up to N seconds until the task
     has ended or, with If-None-Match, until it has changed.
     """
-    task = _task(context, request)
+    read = partial(read_task, context, request.path["taskId"], request.query.logs)
+    task = read()
     waited = preferred_wait(request)
     if not waited:
         return Reply(task)
-    task = awaited_task(context, request, task, waited, lambda: _task(context, request))
+    task = awaited_task(context, request, task, waited, read)
     return Reply(task, headers={"Preference-Applied": f"wait={waited}"})
 
 
@@ -136,17 +138,16 @@ def log_outcomes(what: str, request: Request, answers: Iterable[tuple[Answer, st
     log_by_outcome(log, f"{what} by {request.by}", [(answer, task_id, 0) for answer, task_id in answers])
 
 
-def _task(context: Context, request: Request) -> Document:
+def read_task(context: Context, task_id: str, log_bytes: int = 0) -> Document:
     """Return the task's document, with the addresses of its output. Raises Problem if it does not exist."""
-    task_id = request.path["taskId"]
     task = context.service.document(task_id)
     if task is None:
         raise task_not_found(task_id)
     href = f"/api/v1/tasks/{task_id}/log"
     logs: dict[str, Any] = {"href": href, "stream": f"{href}/stream", "attempt": task["attempt"]}
     logs |= dict.fromkeys(("text", "offset", "nextOffset"))
-    if request.query.logs and task["attempt"]:
-        page = context.service.read_log(task_id, task["attempt"], -request.query.logs, request.query.logs)
+    if log_bytes and task["attempt"]:
+        page = context.service.read_log(task_id, task["attempt"], -log_bytes, log_bytes)
         logs |= {"text": page.text, "offset": page.offset, "nextOffset": page.next_offset}
     return task | {"logs": logs}
 
