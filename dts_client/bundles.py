@@ -22,6 +22,8 @@ Progress = Callable[[int, int], object]
 """Called with the bytes that the server has so far, and those of the packed bundle."""
 _PutPiece = Callable[[str, str, int, int, bytes], Mapping[str, Any]]
 _SETBACKS = 5
+_CONFIRMED_FOR = 1.0
+"""For so many seconds, `submit` does not offer the same files again. It is short, because an offer repairs a bundle."""
 _OLD_CODE = "{} changed after this process started, so tasks get the earlier files. Restart it to send the new ones"
 
 
@@ -32,8 +34,9 @@ class FilesWarning(UserWarning):
 class Bundles:
     """`client.bundles`. Thread-safe; calls block. Raises Rejected, NotAllowed and Unavailable."""
 
-    def __init__(self, http: Http) -> None:
-        self._http = http
+    def __init__(self, http: Http, skipped: list[Selected] | None = None) -> None:
+        """`skipped` is internal. It collects the files that the server has just confirmed, in place of their upload."""
+        self._http, self._skipped = http, skipped
 
     def upload(self, files: Selected | Selection, progress: Progress | None = None, *, project: bool = False) -> str:
         """Upload files, like ["report.py", "sql/"], and return the id of their bundle, which `files=` also takes.
@@ -47,7 +50,14 @@ class Bundles:
             notes = [_OLD_CODE.format(", ".join(changed[:5]))] if changed else check_project(files) if project else []
             for text in (*files.warnings, *notes):
                 warnings.warn(text, FilesWarning, stacklevel=2)
-        send_pieces(files, self._put_piece, progress)
+        now, confirmed = self._http.clock.monotonic(), self._http.confirmed_bundles
+        recent = {bundle_id: at for bundle_id, at in confirmed.items() if now - at < _CONFIRMED_FOR}
+        if self._skipped is not None and files.bundle_id in recent:
+            self._skipped.append(files)
+        else:
+            send_pieces(files, self._put_piece, progress)
+            # The dict is replaced, because other threads may be reading it.
+            self._http.confirmed_bundles = recent | {files.bundle_id: now}
         return files.bundle_id
 
     def get(self, bundle_id: str) -> Document | None:

@@ -41,6 +41,7 @@ from dts_client.webhooks import Webhooks
 from dts_client.workflows import LOOK_EVERY, Workflows, read_steps, rest_until, went_well
 
 if TYPE_CHECKING:
+    from dts_client.bundle_files import Selected
     from dts_client.bundles import Bundles
 
 
@@ -102,10 +103,11 @@ class Tasks(Api[T]):
         fields = with_options({"content": content, **fields})
         if not any(fields.get(name) for name in ("request_id", "task_id", "requestId", "taskId")):
             fields["request_id"] = uuid.uuid4().hex
-        document = self._document(with_bundle_ids(fields, uploader(self._http)))
+        skipped: list[Selected] = []
+        document = self._document(with_bundle_ids(fields, uploader(self._http, skipped)))
         repeat = ("request_id", document["requestId"]) if "requestId" in document else ("task_id", document["taskId"])
         try:
-            submitted, stored = self._send_one(document)
+            submitted, stored = self._send_with_files(document, skipped)
         except Unanswered as lost:
             raise repeat_with(lost, *repeat) from lost
         if submitted.answer is Answer.CONFLICT:
@@ -242,6 +244,17 @@ class Tasks(Api[T]):
     def _document(self, fields: Mapping[str, Any]) -> Document:
         """Return the JSON document for these fields."""
         raise NotImplementedError
+
+    def _send_with_files(self, task: Document, skipped: "Sequence[Selected]") -> tuple[Submitted, Document | None]:
+        """Like `_send_one`. If the task is refused, it uploads the skipped files, which the server may have lost."""
+        try:
+            return self._send_one(task)
+        except InvalidTask:
+            if not skipped:
+                raise
+        for files in skipped:
+            self.bundles.upload(files)
+        return self._send_one(task)
 
     def _stored(self, task_id: str) -> T:
         """Return a task that was just submitted."""

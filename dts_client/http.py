@@ -80,6 +80,8 @@ class Http:
         self._pools: dict[str, Pool] = {}
         self._first, self._token = 0, token
         self.urls, self.project, self.clock = urls, project, clock
+        self.confirmed_bundles: dict[str, float] = {}
+        """Internal. The monotonic times at which the server last had these bundles."""
         # A module that creates a client is also imported by tasks that send nothing, and by DTS_PRELOAD.
         if urls or "DTS_BOOT" not in os.environ:
             self._use(urls, ca)

@@ -10,11 +10,15 @@ from dts_client.errors import InvalidTask
 from dts_client.interception import hooks
 
 if TYPE_CHECKING:
+    from dts_client.bundle_files import Selected
     from dts_client.http import Http
 
 
-def uploader(http: "Http") -> Callable[[Any, bool], str]:
-    """Return a `bundle_id` for `with_bundle_ids`. It uploads each distinct selection once, so use it for one call."""
+def uploader(http: "Http", skipped: "list[Selected] | None" = None) -> Callable[[Any, bool], str]:
+    """Return a `bundle_id` for `with_bundle_ids`. It uploads each distinct selection once, so use it for one call.
+
+    For `skipped`, see Bundles.
+    """
     ids: dict[tuple[str, bool], str] = {}
 
     def upload(selection: Any, project: bool) -> str:
@@ -26,7 +30,7 @@ def uploader(http: "Http") -> Callable[[Any, bool], str]:
             # A task in the test mode passes on all its files, so this selection need not be a whole project.
             project = False
         if (key := (repr(selection), project)) not in ids:
-            ids[key] = Bundles(http).upload(selection, project=project)
+            ids[key] = Bundles(http, skipped).upload(selection, project=project)
             if hooks.answer:
                 hooks.selections[ids[key]] = selection
         return ids[key]

@@ -8,6 +8,7 @@ import pytest
 
 import dts_client
 from common.service.client import Client
+from dts_client.pool import Pool, Request
 from tests.client.backend import ApiBackend
 
 
@@ -27,6 +28,19 @@ def backend() -> Iterator[ApiBackend]:
 def client(backend: ApiBackend) -> Iterator[Client]:
     with Client(backend.url) as client:
         yield client
+
+
+@pytest.fixture
+def requests_sent(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """The last part of the path of each request that a client sends."""
+    sent, request = list[str](), Pool.request
+
+    def record(pool: Pool, asked: Request) -> Any:
+        sent.append(asked.path.rpartition("/")[2])
+        return request(pool, asked)
+
+    monkeypatch.setattr(Pool, "request", record)
+    return sent
 
 
 @pytest.fixture

@@ -24,6 +24,7 @@ from dts_tools.cli.uploads import upload
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.store import ArchivedStore
 from tests.client.backend import ApiBackend
+from tests.stage2.conftest import StoppedClock
 from tests.tools.cli.test_console import Terminal
 
 Command = Callable[[str], Result]
@@ -164,3 +165,26 @@ def test_a_definition_sends_the_files_beside_it(command: Command, client: Any, w
     if client.schedule("s"):
         client.run_schedule("s")
     assert [task.spec.files for task in client.tasks()] == [bundle]
+
+
+def test_submit_offers_files_again_only_if_they_are_changed_lost_or_unconfirmed_for_a_second(
+    backend: ApiBackend, requests_sent: list[str]
+) -> None:
+    clock = StoppedClock()
+    with Client(backend.url, clock=clock) as client:
+
+        def submit() -> str:
+            requests_sent.clear()
+            task = client.submit("true", files=["a"])
+            sent = " ".join(requests_sent)
+            assert client.bundles.read(task.spec.files, "a") == Path("a").read_bytes()
+            return sent
+
+        assert [submit(), submit()] == ["pieces pieces tasks:batch", "tasks:batch"]
+        clock.ahead += 1
+        assert submit() == "pieces tasks:batch"
+        Path("a").write_text("changed")
+        assert submit() == "pieces pieces tasks:batch"
+        backend.redis.delete(*backend.redis.keys("bundles*"))
+        assert submit() == "tasks:batch pieces pieces tasks:batch"
+        assert len(list(client.tasks())) == 5
