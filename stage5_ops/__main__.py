@@ -47,6 +47,7 @@ from stage5_ops.agents.artifacts.wiring import support_artifacts
 from stage5_ops.agents.bundles.wiring import support_bundles
 from stage5_ops.agents.dependencies.wiring import support_dependencies
 from stage5_ops.agents.gateway.scheduling.duties import JoinedScheduling
+from stage5_ops.agents.gateway.scheduling.gathering import Gathering
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
 from stage5_ops.agents.sandbox.wiring import support_sandbox
 from stage5_ops.agents.secrets.wiring import support_secrets
@@ -118,6 +119,7 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     joined, seen = JoinedScheduling(resources), LeaderMetrics(metrics)
     export_joined_load(metrics, joined.loads)
     leader = Leader(resources, joined.orders, StoreMetrics(metrics), narrow=SecretLabels, marks_late=True)
+    leader.pause_after = Gathering(leader.store, resources.clock).pause_after
 
     def duties(term: Term) -> Sequence[Service]:
         live, pulse = joined.live(), joined.heartbeats(term)

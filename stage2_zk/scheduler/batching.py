@@ -51,6 +51,8 @@ class ReadyBatches:
 
     If the store syncs each write to disk, an early mark delays the start of the task.
     """
+    pause_after: Callable[[Sequence[Task]], float] | None = None
+    """Returns the seconds to rest after all ready tasks were assigned, so that the next batch is larger."""
 
     def __init__(
         self,
@@ -129,6 +131,7 @@ class ReadyBatches:
             self._mark_early()
             if answers.count(Answer.OK) == len(ready):
                 self._empty_until = now + READ_ANYWAY
+                return self.pause_after(ready) if self.pause_after else 0
         return LOOK_AGAIN if Answer.FENCED in answers else 0
 
     def _mark_due(self, now: float) -> None:

@@ -49,6 +49,8 @@ class Leader:
         store, and returns the `narrow` argument of Placement. For `marks_late` see ReadyBatches.
         """
         self._marks_late = marks_late
+        self.pause_after: Callable[[Sequence[Task]], float] | None = None
+        """Internal. See ReadyBatches."""
         self._unneeded = STORED_BY_AGENT if managed else frozenset()
         # Report a mistake in the settings now, and not only when this scheduler is elected.
         check_strategy(resources.settings.strategy, load_strategies(resources.settings.strategies))
@@ -117,7 +119,7 @@ class Leader:
             assigned=self.activity.begin,
             activity=self.activity,
         )
-        assigner.batches.marks_late = self._marks_late
+        assigner.batches.marks_late, assigner.batches.pause_after = self._marks_late, self.pause_after
         judge.interrupt, schedules.interrupt = self._needs_bell.interrupt, self._schedules_bell.interrupt
         assigner.interrupt = self._bell.interrupt
         return [

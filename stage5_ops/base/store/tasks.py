@@ -43,6 +43,7 @@ class StoredTask(StoredRun):
     # Its state.
     status = text_field("status")
     attempt = number_field("attempt")
+    watches = text_field("watches")
     agent = text_field("agent")
     boot = text_field("boot")
     updated_at = text_field("updatedAt")
