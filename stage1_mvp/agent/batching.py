@@ -69,7 +69,9 @@ class Reporter(Service):
         self._own_turn = False
         """Whether the service's thread has the turn or waits for it. Other threads then leave their results to it."""
         self.claim_follows = False
-        """While this is True, results wait for `deliver_by`. The next step resets it, which limits their wait."""
+        """While this is True, results wait for `deliver_by`. The steps reset it, which limits their wait."""
+        self._delivered = False
+        """Whether `deliver_by` has reported results since the last step."""
 
     def deliver(self) -> None:
         """Write the results of ended attempts to disk, and report them.
@@ -107,7 +109,9 @@ class Reporter(Service):
             self._spooler.write()
             ends = self._outbox.results()
             fits = 0 < len(ends) <= BATCH and sum(characters(end.log) for _, end in ends) <= COMMAND_CHARACTERS
-            return self._sender.send(ends, send) if fits else None
+            answer = self._sender.send(ends, send) if fits else None
+            self._delivered = fits
+            return answer
         finally:
             self._turn.release()
 
@@ -121,6 +125,11 @@ class Reporter(Service):
 
     def step(self) -> float:
         busy = self._runs.wait_held(IDLE)
+        delivered, self._delivered = self._delivered, False
+        if delivered and self.claim_follows and all(run.seconds < LIVE_EVERY for run in self._runs.running()):
+            # Taking the turn would split the next batch into several requests. If none follows, the next step reports.
+            self._spooler.offer()
+            return LIVE_EVERY / 2
         self._own_turn = True
         try:
             with self._turn:

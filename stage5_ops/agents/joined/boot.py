@@ -89,7 +89,7 @@ def compose(
     orders.on_stop = partial(leases.set_unready, agent, boot, STOPPING)
     spooler, reporter = process.reporting(report)
     exchange = Exchange(asking, backend, assigned, process.runs, reporter)
-    exchange.on_all_started = poller.wakeup.set
+    exchange.on_few_left, poller.waiting = poller.wakeup.set, assigned
     wait = support_wait(process, assigned, exchange.start, backend.confirm)
     # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, cancellations arrive,
     # results are reported, and newly assigned tasks are returned.

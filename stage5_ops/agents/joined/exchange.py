@@ -15,6 +15,7 @@ from stage1_mvp.agent.running_tasks import RunningTasks
 from stage2_zk.agent.inbox import AssignedAttempts
 from stage5_ops.agents.joined.backend import GatewayBackend, read_grants
 from stage5_ops.agents.joined.client import GatewayClient, Revoked
+from stage5_ops.agents.joined.orders import FEW
 from stage5_ops.agents.joined.report import log_answers
 from stage5_ops.base.agent_api.conversion import attempt_ids, end_to_wire
 from stage5_ops.base.agent_api.protocol import MAX_BATCH, START, Refused, StartAnswer, StartRequest
@@ -37,8 +38,8 @@ class Exchange:
     ) -> None:
         self._client, self._backend = client, backend
         self._assigned, self._runs, self._reporter = assigned, runs, reporter
-        self.on_all_started: Callable[[], None] = lambda: None
-        """Called when the gate has answered for the last attempts that waited."""
+        self.on_few_left: Callable[[], None] = lambda: None
+        """Called when the gate has answered and the number of waiting attempts has fallen to FEW, or to 0."""
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, Any]]]:
         """Ask for permission to start attempts, and report what has ended. Raises Unavailable."""
@@ -49,8 +50,9 @@ class Exchange:
             another_follows = len(self._assigned) > 0 and self._runs.can_hold(len(attempts) + 1)
             if another_follows and all(task.get("reuse") for _, task in grants):
                 self._runs.expect_short()
-            if not self._assigned:
-                self.on_all_started()
+            left = len(self._assigned)
+            if not left or left <= FEW < left + len(attempts):
+                self.on_few_left()
             return grants
         finally:
             self._reporter.hold_results(hold=another_follows and self._backend.takes_results)

@@ -2,7 +2,7 @@
 
 import logging
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sized
 
 from common.clock import Clock
 from common.contracts import Report
@@ -26,6 +26,8 @@ REST = 0.3
 """Seconds between two steps of Orders."""
 BUSY_REST = 0.03
 """Seconds between two polls while attempts wait here. Each start changes the answer, so polls would not wait."""
+FEW, BACKLOG_REST = 8, 0.1
+"""While more than FEW attempts wait here, polls are only needed for cancels, and come every BACKLOG_REST seconds."""
 
 
 class Orders(Service):
@@ -93,7 +95,9 @@ class OrderPoller(Service):
         self._version, self._hung_up = "", False
         self.wait = LONGEST_WAIT
         self.wakeup: threading.Event = threading.Event()
-        """Set it when no attempts wait any more."""
+        """Set it when only FEW attempts are left to start, and when none is."""
+        self.waiting: Sized = ()
+        """The attempts that wait here."""
 
     def step(self) -> float:
         if self._hung_up:
@@ -121,7 +125,8 @@ class OrderPoller(Service):
         self._version = state.version
         if state.version == version:
             return self._unchanged(self._clock.monotonic() - began)
-        return BUSY_REST if state.assigned else 0
+        rest = BACKLOG_REST if len(self.waiting) > FEW else BUSY_REST
+        return rest if state.assigned else 0
 
     def _unchanged(self, waited: float) -> float:
         if waited < self.wait / 2:

@@ -21,6 +21,7 @@ from stage1_mvp.agent.safety.spool import Spool
 from stage2_zk.agent.inbox import AssignedInbox
 from stage5_ops.agents.joined.exchange import Exchange
 from stage5_ops.agents.joined.http import Response
+from stage5_ops.agents.joined.orders import FEW
 from stage5_ops.base.agent_api.protocol import REPORT, START
 from tests.stage5.agents.joined.in_process import AGENT, BOOT, INFO, Joined, problem
 
@@ -37,7 +38,7 @@ class Busy(Joined):
         self.runs.deliver = self.reporter.deliver
         exchange = Exchange(self.client, self.backend, self.assigned, self.runs, self.reporter)
         self.polls = threading.Event()
-        exchange.on_all_started = self.polls.set
+        exchange.on_few_left = self.polls.set
         self.inbox = AssignedInbox(self.assigned, exchange.start, self.report, decode=self.backend.decode)
         self.assigned.add(self.assign(name)[:2] for name in "abc")
         assert self.start_next() == ["a"]
@@ -149,3 +150,36 @@ def test_a_large_result_gets_a_request_of_its_own(agent: Busy, text: str) -> Non
     assert agent.start_next() == ["b"]
     assert agent.reports_separately()
     assert [path for path, _ in agent.sent] == [START.path, REPORT.path]
+
+
+def test_one_poll_is_due_before_a_backlog_runs_out(agent: Busy) -> None:
+    agent.assigned.add(agent.assign(f"more-{number}")[:2] for number in range(FEW))
+    polled_at = []
+    while agent.assigned:
+        agent.polls.clear()
+        agent.end()
+        agent.start_next()
+        if agent.polls.is_set():
+            polled_at.append(len(agent.assigned))
+    assert polled_at == [FEW, 0]
+
+
+def test_the_reporter_leaves_a_result_to_a_series_of_starts_for_one_step(agent: Busy, tmp_path: Path) -> None:
+    agent.end()
+    assert agent.start_next() == ["b"]
+    agent.end()
+    agent.reporter.step()
+    assert [path for path, _ in agent.sent] == [START.path]
+    assert [end.task.task_id for end in Spool(tmp_path, "next-boot").unreported()] == ["b"]
+    agent.reporter.step()
+    assert agent.task("b").status is Status.SUCCESS
+
+
+def test_a_series_of_starts_does_not_delay_the_output_of_a_long_task(agent: Busy) -> None:
+    agent.end()
+    assert agent.start_next() == ["b"]
+    (run,) = agent.runs.running()
+    run.began -= 1
+    run.output.write(b"working\n")
+    agent.reporter.step()
+    assert agent.log("b") == b"working\n"
