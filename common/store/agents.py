@@ -102,6 +102,10 @@ class AgentReader:
 
     def held(self, agent_ids: Sequence[str]) -> list[int]:
         """Return how many tasks each of these agents holds, in the given order."""
+        if len(agent_ids) == 1:
+            # The leader asks this up to 50 times a second, and a pipeline takes more processor time.
+            with redis_errors():
+                return [self._redis.zcard(self.keys.held_tasks(agent_ids[0]))]
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for agent_id in agent_ids:
                 pipe.zcard(self.keys.held_tasks(agent_id))

@@ -56,13 +56,14 @@ local function lacks_group_place(task, id, group)
   end
 end
 
--- Has `judge` look at the held members from one rank to another.
-local function wake_held(held, first, last)
+-- Has `judge` look at the held members from one rank to another. With `later`, it may take until the next regular
+-- call of `promote`.
+local function wake_held(held, first, last, later)
   local ids = redis.call('ZRANGE', held, first, last)
   for _, id in ipairs(ids) do
     redis.call('ZADD', space .. 'queue:delayed', now_text, id)
   end
-  if ids[1] then
+  if ids[1] and not later then
     ring('bell:needs')
   end
 end
@@ -164,8 +165,8 @@ local function leave_group(task, id, after, group, on_ended)
   elseif waves and decides_wave(id, group, waves) then
     wake_held(held, 0, -1)
   elseif free > 0 then
-    -- Those before it were woken by earlier ends.
-    wake_held(held, free - 1, free - 1)
+    -- Those before it were woken by earlier ends. While hundreds have a place, the next ones get theirs in batches.
+    wake_held(held, free - 1, free - 1, free < 50 and tonumber(at_once) - free >= 500)
   end
 end
 

@@ -2,7 +2,9 @@
 
 import json
 
-from common.domain.result import Reason, failure
+import pytest
+
+from common.domain.result import Reason, failure, success
 from common.domain.status import Answer
 from tests.stage5.automation.jobs.rollouts.conftest import Rollout
 from tests.support.task_driver import AGENT, EPOCH
@@ -147,3 +149,17 @@ def test_a_lost_queue_releases_nothing_and_an_end_that_was_missed_is_made_up_for
     rollout.redis.zadd(rollout.keys.delayed, {"nightly.s.2": 0})
     rollout.judges()
     assert rollout.takes() == ["s.1"]
+
+
+@pytest.mark.parametrize(("at_once", "batch"), [(2, 1), pytest.param(550, 50, marks=pytest.mark.long)])
+def test_only_a_wide_step_gives_out_free_places_in_batches(rollout: Rollout, at_once: int, batch: int) -> None:
+    rollout.of(at_once + batch, atOnce=at_once)
+    while rollout.takes():
+        pass
+    bell = rollout.store.keys.needs_bell
+    rollout.redis.delete(bell)
+    for number in range(batch):
+        assert not rollout.redis.exists(bell)
+        rollout.life.report(f"nightly.s.{number}", success())
+    assert rollout.redis.exists(bell)
+    assert set(rollout.takes()) == {f"s.{at_once + number}" for number in range(batch)}
