@@ -31,7 +31,8 @@ import psutil
 from common.process.environment import without_settings
 from dts_client import submittable
 from dts_tools.bench.server import BenchServer
-from dts_tools.bench.server_speed import CALL, COMMAND, PAUSE, REST
+from dts_tools.bench.server_speed import CALL, COMMAND, PAUSE
+from stage5_ops.hosting.server.rest import TICKS
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.stage5.processes import run_dts
 from tests.upgrade.releases import unpack
@@ -41,6 +42,8 @@ JOB = "nothing"
 CLIENTS, CALLS = 8, 4000
 ARCHIVING = 1.5
 """Seconds after the last run whose processor time still counts, because the server archives the runs then."""
+AFTER_WORK = 55.0
+"""Seconds until the server has dropped the output of its last run from the store, and rests."""
 Rows = Iterator[tuple[str, float]]
 
 
@@ -54,11 +57,12 @@ def restart(server: ServerProcess, _scale: float) -> Rows:
 
 
 def idle(server: ServerProcess, scale: float) -> Rows:
-    _pause(REST)
-    began, before = time.monotonic(), _processor_seconds(server)
-    # One period of the search for problems.
-    _pause(15 * scale)
-    yield from _by_part("idle: % of a core", _used_since(before, server), 100 / (time.monotonic() - began))
+    _pause(AFTER_WORK)
+    woken, began, before = _wake_ups(server), time.monotonic(), _processor_seconds(server)
+    _pause(max(TICKS.values()) * max(1, round(scale)))
+    seconds = time.monotonic() - began
+    yield from _by_part("idle: % of a core", _used_since(before, server), 100 / seconds)
+    yield "idle: wake-ups a second", sum(n - woken.get(thread, 0) for thread, n in _wake_ups(server).items()) / seconds
     yield from _by_part("idle: MiB (Pss)", _read_parts(server, lambda part: part.memory_full_info().pss), 1 / MIB)
 
 
@@ -175,6 +179,16 @@ def _processor_seconds(server: ServerProcess) -> dict[str, float]:
         return time.clock_gettime((~part.pid << 3) | 2) + ended.children_user + ended.children_system
 
     return _read_parts(server, read)
+
+
+def _wake_ups(server: ServerProcess) -> dict[Path, int]:
+    """Return how often each thread of the server has been given a processor."""
+    counts = {}
+    for part in server.descendants():
+        for file in Path(f"/proc/{part.pid}/task").glob("*/schedstat"):
+            with suppress(OSError):
+                counts[file] = int(file.read_text().split()[2])
+    return counts
 
 
 def _used_since(before: Mapping[str, float], server: ServerProcess) -> dict[str, float]:

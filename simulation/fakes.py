@@ -23,7 +23,7 @@ from common.executors.lookup import load_executors
 from common.messaging.factory import create_bus
 from common.process.failpoints import failpoint
 from common.process.plugins import plugin_packages
-from common.process.service import Service
+from common.process.service import Service, until_tick
 from common.registries.factory import create_registry
 from common.rpc import server as rpc_server
 from common.rpc.protocol import dial
@@ -165,6 +165,8 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         create_bus: lambda settings, client, ids, name: create_bus(settings, client.at("bus"), ids, name),
         dial: lambda address, *_: FakeSocket(exchange(), address),
         connection: FakeRpcConnection,
+        # All simulated machines share one clock, so common ticks would hide many orders of events.
+        until_tick: lambda period, _: period,
         rpc_server._Server: lambda owner, *_: FakeRpcListener(exchange(), owner),  # noqa: SLF001
         WorkDirectory: _FakeWorkDirectory,
         AutoEnclosures: _Enclosures,

@@ -128,6 +128,8 @@ class FakeRpcConnection:
 class FakeRpcListener:
     """Replaces the listening socket of an RpcServer."""
 
+    interrupt = None
+
     def __init__(self, exchange: RpcRouter, owner: Any) -> None:
         self._exchange, self._owner = exchange, owner
         self.host, self.port = process().name, 7000

@@ -74,6 +74,8 @@ from stage5_ops.system.metrics.store import StoreMetrics, TaskLatencyMetrics
 if TYPE_CHECKING:
     from stage4_api.api.routes import Route
 
+CreateResources = Callable[[Settings, Callable[..., Redis], str], Resources]
+
 
 def compose_agent(
     settings: Settings, client: Callable[..., Redis], signals: Signals, fence_link: FenceLink
@@ -108,13 +110,15 @@ def compose_agent(
     )
 
 
-def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
+def compose_scheduler(
+    settings: Settings, client: Callable[..., Redis], create_resources: CreateResources = Resources
+) -> RegisteredProcess:
     """Create one boot of a scheduler. `client` is the same as in `compose_agent`."""
     if settings.ping_url:
         # Imported here, because other processes and schedulers need no client for webhooks.
         from stage5_ops.system.problems.outside.ping import Ping
 
-    resources = Resources(settings, client, settings.scheduler)
+    resources = create_resources(settings, client, settings.scheduler)
     metrics, first = process_metrics(resources, "scheduler")
     joined, seen = JoinedScheduling(resources), LeaderMetrics(metrics)
     export_joined_load(metrics, joined.loads)
@@ -129,13 +133,14 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
             ),
             0.4,
         )
-        return [
+        services = [
             *(leader.slowed(scan) for scan in joined.scans(leader.store, term)),
             *bus_services(leader, joined.orders, term, live, pulse),
             rebalance,
             leader.slowed(seen.of_term(term, live.agents), 2.0),
             *([Ping(settings.ping_url, leader.store, resources.registry, term)] if settings.ping_url else []),
         ]
+        return [resources.paced(service) for service in services]
 
     return scheduler_process(resources, duties, *first).announcing(STAGE_5_FEATURES)
 
@@ -147,6 +152,7 @@ def compose_manager(
     watchdog: bool = True,
     members: Callable[[Resources], Members] | None = None,
     beside: Sequence[Callable[[Resources], Service]] = (),
+    create_resources: CreateResources = Resources,
 ) -> RegisteredProcess:
     """Create one boot of a task-manager. `client` is the same as in `compose_agent`.
 
@@ -165,7 +171,7 @@ def compose_manager(
     from stage5_ops.system.problems.outside.watchdog import StoreWatchdog
     from stage5_ops.system.problems.scan import ProblemScan
 
-    resources, name = Resources(settings, client, settings.manager), settings.manager
+    resources, name = create_resources(settings, client, settings.manager), settings.manager
     metrics, first = process_metrics(resources, "manager")
     measured = JoinedEndMetrics(metrics, TaskLatencyMetrics(metrics, StoreMetrics(metrics)))
     store = manager_store(resources, HookMetrics(metrics, measured))
@@ -218,6 +224,7 @@ def compose_api(
     *,
     task_service: Callable[[ManagerClient, Resources], RemoteService] = lambda managers, _: RemoteService(managers),
     unlisted: Sequence["Route"] = (),
+    create_resources: CreateResources = Resources,
 ) -> RegisteredProcess:
     """Create one boot of a task-api. `client` is the same as in `compose_agent`; only a registry in Redis needs it.
 
@@ -233,7 +240,7 @@ def compose_api(
     from stage5_ops.system.metrics.api import RequestMetrics, routes
     from stage5_ops.system.pages.blueprint import add_to as add_console
 
-    resources = Resources(settings, client, settings.api)
+    resources = create_resources(settings, client, settings.api)
     metrics, first = process_metrics(resources, "api")
     service = task_service(resources.opened(ManagerClient(settings, resources.registry, resources.clock)), resources)
     ready, more = partial(why_not_ready, service), routes(metrics, resources.registry)

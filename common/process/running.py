@@ -6,6 +6,7 @@ import logging
 import signal
 import sys
 import threading
+import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from queue import SimpleQueue
@@ -14,6 +15,7 @@ from typing import Protocol, runtime_checkable
 from common.domain.errors import BadSetting, Unavailable
 from common.process import logs, memory
 from common.process.events import ForwardingEvent, forward
+from common.process.service import until_tick
 from common.process.settings import Settings
 
 SWITCH_INTERVAL = 0.0005
@@ -101,7 +103,7 @@ def run(boot: Callable[[], Lifecycle], signals: Signals) -> None:
             break
         every = SIGNAL_CHECK_INTERVAL if forwarded and forward(current.lost, over) else LOST_CHECK_INTERVAL
         while not (signals.stop.is_set() or current.lost.is_set()):
-            over.wait(every)
+            over.wait(until_tick(every, time.monotonic()))
             over.clear()
         if isinstance(current, Drainable) and signals.stop.is_set():
             current.leave(signals.hurry.wait)

@@ -32,6 +32,8 @@ class Service(ABC):
     """Setting it ends the rest after a step. If it is set during a step, the next one follows at once."""
     interrupt: Callable[[], None] | None = None
     """Ends a wait within `step`. A stopping host calls it from its own thread, until that step has returned."""
+    aligned = False
+    """Whether a rest ends early, at the next multiple of its length. Threads that wake together cost much less."""
 
     @abstractmethod
     def step(self) -> float:
@@ -42,6 +44,11 @@ class Service(ABC):
 
     def after_crash(self) -> None:  # noqa: B027 - most services have none
         """Release the files, sockets and threads that end with a crashed process. Only simulated crashes need this."""
+
+
+def until_tick(period: float, now: float) -> float:
+    """Return the seconds from `now` until the next multiple of `period`. Internal."""
+    return period - now % period
 
 
 def interrupt_of(source: object) -> Callable[[], None] | None:
@@ -146,6 +153,8 @@ class _Runner:
                 rest = self._service.step()
                 health.step_ended(None, self._clock.monotonic())
                 self._log_recovery()
+                if rest > 0 and self._service.aligned:
+                    rest = until_tick(rest, self._clock.monotonic())
                 if rest > 0 and self._clock.wait(self._woken, rest):
                     self._woken.clear()
             except Exception as error:  # noqa: BLE001

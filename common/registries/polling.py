@@ -66,6 +66,10 @@ class PollingRegistry(ABC):
     @abstractmethod
     def leader(self, office: str) -> tuple[str, int] | None: ...
 
+    def renew(self) -> None:
+        """Renew all entries and poll all watches now. Does not block. Internal."""
+        self._wake_all()
+
     def close(self) -> None:
         workers = self._all()
         # End all at once, because each may have to wait. What can't be released now expires with the session.

@@ -26,7 +26,7 @@ from common.transports.redis.client import ReplicatedClient, redis_errors
 
 LISTEN = 0.3
 """How long one step listens, in seconds. It is short, so that a shutdown is noticed soon."""
-LISTEN_LONG = 5.0
+LISTEN_LONG = 30.0
 """The same if it can be interrupted."""
 
 
@@ -118,7 +118,8 @@ class _Subscriber:
 
     def __init__(self, redis: Redis, channel: str, hint: Callable[[], None], clock: Clock) -> None:
         self._channel, self._hint = channel, hint
-        self._listening = redis.pubsub(ignore_subscribe_messages=True)  # type: ignore[no-untyped-call]
+        # The confirmation of a subscription is a hint too, because changes before it were missed.
+        self._listening = redis.pubsub(ignore_subscribe_messages=False)  # type: ignore[no-untyped-call]
         self._interrupt = Interruption()
         self._seconds = LISTEN_LONG if isinstance(redis, ReplicatedClient) else LISTEN
         self._loop = PeriodicThread(f"hints on {channel}", self._step, self._listening.close, clock)

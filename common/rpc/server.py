@@ -1,6 +1,7 @@
 """RpcServer: serves calls. Each connection has its own thread, which answers its calls one by one."""
 
 import logging
+import select
 import socket
 import ssl
 import threading
@@ -35,6 +36,8 @@ from common.rpc.protocol import (
 )
 from common.rpc.transport import ThreadPerConnection, connection
 
+ACCEPT_WITHIN = 30.0
+"""How many seconds one step waits for a connection."""
 READ_TIMEOUT = 30.0
 """How long a client may pause in the middle of a message, in seconds."""
 MOST = 2_000
@@ -84,6 +87,7 @@ class RpcServer(Service):
             raise BadSetting(f"DTS_RPC_LISTEN: can't listen at {listen!r}: {error}") from error
         self.address = f"{self._server.host}:{self._server.port}"
         self._server.open()
+        self.interrupt = self._server.interrupt
 
     def step(self) -> float:
         self._server.accept()
@@ -177,9 +181,24 @@ class _Server(ThreadPerConnection):
 
     def __init__(self, owner: RpcServer, host: str, port: int) -> None:
         super().__init__(owner.serve, host, port)
+        self._interrupted, self._interrupter = socket.socketpair()
+
+    def interrupt(self) -> None:
+        """End the wait of `accept`, now and from now on. Thread-safe."""
+        self._interrupter.close()
+
+    def close(self) -> None:
+        super().close()
+        self._interrupter.close()
+        self._interrupted.close()
 
     def accept(self) -> None:
-        """Accept a connection. Waits for up to half a second."""
+        """Accept a connection. Waits for up to ACCEPT_WITHIN."""
+        waiting = select.poll()
+        for source in (self.listener, self._interrupted):
+            waiting.register(source, select.POLLIN)
+        if self.listener.fileno() not in dict(waiting.poll(1000 * ACCEPT_WITHIN)):
+            return
         try:
             sock, _ = self.listener.accept()
         except TimeoutError:

@@ -32,6 +32,7 @@ class RegisteredProcess:
             )
             self._announcer.used, self._announcer.wakeups = resources.used_features, resources.feature_wakeups
             services = [self._announcer, *services]
+        services = [resources.paced(service) for service in services]
         self.resources, self.host = resources, ServiceHost(services, resources.clock, resources.health)
 
     def announcing(self, features: Iterable[str]) -> Self:

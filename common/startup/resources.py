@@ -10,7 +10,7 @@ from common.clock import SystemClock
 from common.contracts import Bus, Queue, Registry
 from common.domain.ids import IdGenerator
 from common.domain.messages import StatusUpdate
-from common.process.service import ServiceHealth
+from common.process.service import Service, ServiceHealth
 from common.process.settings import Settings
 from common.store.keys import Keys
 
@@ -50,6 +50,8 @@ class Resources:
         """The `wakeup` of each such service. They are set when another feature comes into use."""
         self.health: list[ServiceHealth] = []
         """An entry for each running service of this boot."""
+        self.paced: Callable[[Service], Service] = lambda service: service
+        """Wraps each service of a scheduler, task-manager or task-api. `dts server` uses it to let them rest."""
         self._client, self._opened = client, ExitStack()
 
     def redis(self, **options: Any) -> "Redis":

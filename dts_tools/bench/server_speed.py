@@ -24,8 +24,8 @@ COMMAND = {"content": "true"}
 CALL = {"type": "CALL", "content": "os:getpid"}
 PAUSE = 0.05
 """Seconds between two single tasks, so that each finds the server at rest."""
-REST = 5.0
-"""Seconds from the last task to the measurement of idle load. The scheduler slows its scans after three."""
+REST = 8.0
+"""Seconds from the last task to the measurement of idle load. By then the server rests."""
 ECHO = "import os\nwhile line := os.read(0, 100): os.write(1, line)"
 
 

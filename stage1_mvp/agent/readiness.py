@@ -29,6 +29,7 @@ class Readiness(Service):
     """
 
     name = "readiness"
+    aligned = True
 
     def __init__(self, leases: LeaseStore, agent: str, boot: str, slots: int) -> None:
         self._leases, self._agent, self._boot, self._slots = leases, agent, boot, slots

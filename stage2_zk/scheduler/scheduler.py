@@ -15,7 +15,7 @@ from common.process.service import Service, ServiceHealth, ServiceHost
 log = logging.getLogger("dts.scheduler")
 
 OFFICE = "scheduler"
-CHECK_EVERY = 1.0
+CHECK_EVERY = 10.0
 """Seconds between two checks whether the term is over. The end of a term also wakes the leader at once."""
 
 

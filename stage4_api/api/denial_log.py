@@ -35,6 +35,7 @@ class DenialLog(Service):
     """
 
     name = "refusals"
+    aligned = True
 
     def __init__(self, service: TaskService, api: str, clock: Clock) -> None:
         self._service, self._api, self._clock = service, api, clock

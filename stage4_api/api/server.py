@@ -60,6 +60,7 @@ class ApiServer(Service):
     """
 
     name = "api"
+    aligned = True
 
     def __init__(self, app: Api, settings: Settings) -> None:
         self._app = app

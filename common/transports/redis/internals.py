@@ -52,3 +52,8 @@ class FirstErrorRetry(Retry):
             if doubtful and last is not doubtful[0]:
                 raise doubtful[0] from last
             raise
+
+
+def return_invalidations(connection: Any) -> None:
+    """Let `read_response(push_request=True)` return the messages of CLIENT TRACKING, which it drops otherwise."""
+    connection._parser.set_invalidation_push_handler(lambda message: message)  # noqa: SLF001

@@ -7,6 +7,7 @@ from collections.abc import Callable, Sized
 from common.clock import Clock
 from common.contracts import Report
 from common.domain.errors import Unavailable
+from common.process.events import forward
 from common.process.failpoints import failpoint
 from common.process.logs import task_fields
 from common.process.service import Service
@@ -24,6 +25,8 @@ LATE = 10.0
 """How many seconds after the end of its wait a poll counts as unanswered."""
 REST = 0.3
 """Seconds between two steps of Orders."""
+IDLE_REST = 1.0
+"""Seconds between two steps while nothing is to be cancelled or returned."""
 BUSY_REST = 0.03
 """Seconds between two polls while attempts wait here. Each start changes the answer, so polls would not wait."""
 FEW, BACKLOG_REST = 8, 0.1
@@ -37,11 +40,14 @@ class Orders(Service):
     """
 
     name = "orders"
+    aligned = True
 
     def __init__(self, assigned: AssignedAttempts, runs: RunningTasks, report: Report, stop: threading.Event) -> None:
         self._assigned, self._runs, self._report, self._stop = assigned, runs, report, stop
         self._cancel: list[tuple[str, int]] = []
         self.draining = False
+        self.wakeup: threading.Event = threading.Event()
+        self._idle_rest = IDLE_REST if forward(stop, self.wakeup) else REST
         self.hang_up: Callable[[], None] = lambda: None
         self.on_stop: Callable[[], None] = lambda: None
         """Called at each step after `stop` was set."""
@@ -58,6 +64,8 @@ class Orders(Service):
         cancelled = set(self._cancel)
         returned = self._assigned.add(one for one in wanted if one not in cancelled)
         self.step()
+        if self._cancel or self.draining:
+            self.wakeup.set()
         if returned:
             self._report.returned(returned)
 
@@ -70,7 +78,8 @@ class Orders(Service):
             self.on_stop()
         if self.draining or self._stop.is_set():
             self.return_waiting()
-        return REST
+            return REST
+        return REST if self._cancel else self._idle_rest
 
     def return_waiting(self) -> None:
         """Return the attempts that have not started."""

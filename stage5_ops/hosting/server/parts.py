@@ -9,17 +9,21 @@ import socket
 import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 from redis import Redis
 
+from common.domain.errors import Unavailable
 from common.process import running
 from common.process.plugins import plugin_modules
-from common.process.service import ServiceHost
+from common.process.service import PAUSE_AFTER_ERROR, Service, ServiceHost
 from common.process.settings import Settings
 from common.startup.resources import Resources
+from common.store.keys import Keys
+from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from stage5_ops.__main__ import compose_api, compose_manager, compose_scheduler
 from stage5_ops.access.secrets.gate import SecretGate
@@ -33,6 +37,9 @@ from stage5_ops.hosting.server.format_marker import FormatMarker
 from stage5_ops.hosting.server.local_agent.files import LocalIdentity
 from stage5_ops.hosting.server.local_agent.run import run_local_agent
 from stage5_ops.hosting.server.member.key_exchange import KeyExchange
+from stage5_ops.hosting.server.rest import SESSION, Rest, RestWatch
+from stage5_ops.hosting.server.rest_store import RestStore
+from stage5_ops.hosting.server.store import ServerStore
 from stage5_ops.hosting.server.store_client import embedded_client
 from stage5_ops.system.problems.outside.outage import OutageFile
 from stage5_ops.system.problems.outside.watchdog import StoreWatchdog
@@ -45,6 +52,8 @@ class Host(NamedTuple):
 
     directory: DataDirectory
     names: Sequence[str]
+    rests: bool = False
+    """Whether the server is alone with its own store, and so can rest."""
 
 
 def roles(
@@ -57,8 +66,10 @@ def roles(
     for part in ("operations", "services"):
         plugin_modules(part)
     client = _client(settings, valkey)
+    if host.rests:
+        settings = settings.model_copy(update={"session": SESSION})
     return {
-        "manager": partial(_run_manager_and_scheduler, with_console(settings, url), client, host.directory),
+        "manager": partial(_run_manager_and_scheduler, with_console(settings, url), client, host),
         "api": partial(_run_api, settings, client, data, host),
     }
 
@@ -68,19 +79,36 @@ def with_console(settings: Settings, url: str) -> Settings:
     return settings.model_copy(update={"console_url": settings.console_url or url})
 
 
-def _run_manager_and_scheduler(settings: Settings, client: Client, directory: DataDirectory) -> None:
+def _run_manager_and_scheduler(settings: Settings, client: Client, host: Host) -> None:
     """They share a process, because each fork takes about 20 MiB (benchmarks/server.py). If one fails, both end."""
     signals = running.start(settings, logging.getLogger("dts.manager"), "manager")
+    directory, rest = host.directory, Rest()
     members = partial(KeyExchange, directory.keys) if directory.state().private_address else None
-    beside = [partial(FormatMarker, directory)]
+    beside: list[Callable[[Resources], Service]] = [partial(FormatMarker, directory)]
+    if host.rests:
+        _end_old_sessions(settings, client, signals, "manager", "scheduler")
+        beside.append(partial(RestWatch, rest))
+    resources = rest.resources if host.rests else Resources
     manager = partial(
         compose_manager, _later_metrics_port(settings, 1), client, watchdog=False, members=members, beside=beside
     )
-    compose = partial(compose_scheduler, _later_metrics_port(settings, 2), client)
+    compose = partial(compose_scheduler, _later_metrics_port(settings, 2), client, resources)
     scheduler = ThreadPoolExecutor(1).submit(running.run, compose, signals)
     scheduler.add_done_callback(lambda _: signals.stop.set())
-    running.run(manager, signals)
+    running.run(partial(manager, create_resources=resources), signals)
     scheduler.result()
+
+
+def _end_old_sessions(settings: Settings, client: Client, signals: running.Signals, *names: str) -> None:
+    """End the long sessions of the last process with these roles, which may have been killed. Waits for the store."""
+    while not signals.stop.is_set():
+        with suppress(Unavailable), client() as redis:
+            store = TaskStore(redis, Keys(settings.namespace))
+            if "scheduler" in names:
+                ServerStore(redis, store.keys).end_term(settings.scheduler)
+            RestStore(store).unregister(names)
+            return
+        signals.stop.wait(PAUSE_AFTER_ERROR)
 
 
 def _later_metrics_port(settings: Settings, by: int) -> Settings:
@@ -101,7 +129,11 @@ def _run_api(settings: Settings, client: Client, data: Path | None, host: Host) 
     signals = running.start(settings, logging.getLogger("dts.api"), "api")
     beside = [partial(ApiSocket, data)] if data else []
     joining = Inviter(host.directory, settings, client, host.names).routes()
-    running.run(partial(compose_api, settings, client, beside, task_service=DirectWaiting, unlisted=joining), signals)
+    api = partial(compose_api, settings, client, beside, task_service=DirectWaiting, unlisted=joining)
+    if host.rests:
+        _end_old_sessions(settings, client, signals, "api")
+        api = partial(api, create_resources=Rest().resources)
+    running.run(api, signals)
 
 
 def run_agent(data: Path, identity: LocalIdentity, settings: Settings, cgroup: Path | None) -> None:

@@ -45,6 +45,7 @@ class OutageGuard(Service):
     """
 
     name = "outage"
+    aligned = True
 
     def __init__(self, process: AgentProcess, start: Start, suspended: Callable[[], float]) -> None:
         self._process, self._start, self._suspended = process, start, suspended

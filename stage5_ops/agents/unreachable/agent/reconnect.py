@@ -23,6 +23,7 @@ class Reconnection(Service):
     """
 
     name = "reconnection"
+    aligned = True
 
     def __init__(self, guard: OutageGuard, confirm: Confirm, agent: str, boot: str) -> None:
         self._guard, self._confirm, self._agent, self._boot = guard, confirm, agent, boot

@@ -30,6 +30,7 @@ class UnusedGrants(Service):
     """Use its `start` for the start gate. `held` returns the attempts that run or are not reported yet. Thread-safe."""
 
     name = "unused-grants"
+    aligned = True
     _report: Report
 
     def __init__(
