@@ -28,7 +28,7 @@ USED = {
         "kazoo.protocol.connection:ConnectionHandler": "_connect _connection_routine _invoke _read_socket _socket",
     },
     "common/transports/redis/internals.py": {
-        "redis:Connection": "_connect _sock",
+        "redis:Connection": "_connect _parser _sock",
         "redis.retry:Retry": "_supported_errors",
     },
     "common/rpc/transport.py": {
