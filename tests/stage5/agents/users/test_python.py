@@ -77,10 +77,11 @@ def test_functions_work_if_dts_and_the_agents_directory_are_private(
     monkeypatch.chdir(tmp_path)
     with Agent(tmp_path, python=SYSTEM_PYTHON) as agent:
         assert agent.run("os:getuid", type="CALL")[0].returned == uid("nobody")
-        cent = {"$dts": "decimal", "value": "0.01"}
-        assert agent.run("builtins:abs", type="CALL", args=[cent], encoded=[0])[0].returned == cent
         parent = agent.run("os:getppid", type="CALL")[0].returned
         assert Path(f"/proc/{parent}/cwd").readlink() == Path("/")
+        # Only now, because the agent then replaces that parent by one that has `decimal` loaded.
+        cent = {"$dts": "decimal", "value": "0.01"}
+        assert agent.run("builtins:abs", type="CALL", args=[cent], encoded=[0])[0].returned == cent
         error = agent.run("functions:who", type="CALL")[0].error
     assert f"the user nobody can't enter the agent's working directory {tmp_path}" in error
 

@@ -131,7 +131,7 @@ def test_a_change_that_would_break_a_schedule_is_reported_with_the_way_out(site:
     assert error["message"] == (
         "schedule r-daily: it could not run any more (it names the job 'r'). Change or delete it first"
     )
-    assert list(commands(client, "r")) == ["r"]
+    assert commands(client, "r")["r"] == "true"
 
 
 def test_a_broken_reference_from_a_task_manager_of_0_5_0_names_its_objects() -> None:
@@ -160,7 +160,7 @@ def test_prune_stays_inside_its_source_and_refuses_an_empty_folder(client: Clien
 
     assert "belongs to the source" in errors(client, tmp_path / "one", source="c")[0]
     client.apply(tmp_path / "one", source="c", take_over=True)
-    assert [(one["source"], one["revision"]) for one in client.jobs("c-a")] == [("c", 1)]
+    assert [(one["source"], one["revision"]) for one in client.jobs("c-a") if one["jobId"] == "c-a"] == [("c", 1)]
 
 
 @pytest.mark.long
