@@ -17,7 +17,8 @@ from common.domain.errors import Unavailable
 from common.store.tasks import TaskStore
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import LabError
-from dts_tools.lab.until import until
+from dts_tools.lab.until import WaitTimeout, until
+from tests.chaos.background import loads_paused
 from tests.chaos.faults import AT_ONCE, FOR_LONG, WITHIN, FaultInjector, FaultKind, InjectedFault
 from tests.chaos.flows.crashes import crash_settings, planned
 from tests.chaos.load import Load, answered
@@ -33,12 +34,13 @@ JOINED = "joined"
 REFUSING_SEAT = "1"
 """Its agent joins with `--untrusted refuse`, and restarts without that option."""
 BURST = 100
+UNDER_LOAD = 5.0
+"""For how many seconds an exchange is awaited before the other loads pause."""
 SEVERAL_LEASES = (2.0, 3.5)
 HARMLESS = ("cut off", "away for long", "gets 502", "loses connections", "loses an exchange", "without APIs", "filled")
 """Faults that end no process of the agent."""
 REFUSED, UNAVAILABLE = 4, 5
 """Exit codes of `dts`. `dts agent lost` is refused until the lease has ended."""
-AGENT_SETTINGS = ("DTS_SLOTS", "DTS_GRACE", "DTS_CLUSTER")
 
 
 @dataclass(slots=True)
@@ -61,6 +63,8 @@ class Setting:
     lease: float
     on_call: OnCall | None
     """Only in stage 5."""
+    agent_env: Mapping[str, str]
+    """The settings of joined agents."""
 
 
 class JoinedFaults:
@@ -107,7 +111,7 @@ class JoinedFaults:
             if witness.survives:
                 # The next fault might end its agent before the result is stored.
                 witness.dismiss()
-                until(lambda: self._has_ended(witness), WITHIN, every=0.1, what=f"the end of {witness.task_id}")
+                until(lambda: self._has_ended(witness.task_id), WITHIN, every=0.1, what=f"the end of {witness.task_id}")
         finally:
             witness.dismiss()
         return InjectedFault(kind, name, begun, healed)
@@ -137,15 +141,22 @@ class JoinedFaults:
     def _fail_in_exchange(self, action: str, seat: Seat) -> None:
         """Only an agent at which tasks wait makes exchanges, so it gets many short ones in one batch."""
         fields, content = {"labels": {"seat": seat.label}}, self._setting.journal.task(0.05)
+        burst: list[str] = []
 
         def reached_or_burst() -> bool:
             if reached.exists():
                 return True
-            self._load.submit_all([f"burst-{next(self._numbers)}" for _ in range(BURST)], content, fields)
+            if not burst or self._has_ended(burst[-1]):
+                requests = [f"burst-{next(self._numbers)}" for _ in range(BURST)]
+                burst[:] = self._load.submit_all(requests, content, fields)
             return False
 
         with planned(seat.agent.home, "exchange-answered", action) as reached:
-            until(reached_or_burst, 3 * WITHIN, every=5, what=f"an exchange of {seat.agent.name}")
+            with suppress(WaitTimeout):
+                until(reached_or_burst, UNDER_LOAD, every=0.2)
+            # On a saturated machine, an agent rarely ends tasks fast enough to get any in advance.
+            with loads_paused():
+                until(reached_or_burst, WITHIN, every=0.2, what=f"an exchange of {seat.agent.name}")
 
     def _cut_power(self, seat: Seat) -> None:
         seat.agent.kill()
@@ -220,11 +231,10 @@ class JoinedFaults:
 
     def _seat(self, label: str) -> Seat:
         self._joined += 1
-        name, cluster = f"{JOINED}-{self._joined}", self._setting.cluster
+        name = f"{JOINED}-{self._joined}"
         proxy = ReverseProxy([api.port or 0 for api in self._apis], random.Random(self._rng.random()))
         self._cleanup.callback(proxy.close)
-        env = {name: cluster.environment.get(name, "") for name in AGENT_SETTINGS}
-        env |= crash_settings(self._setting.folder / name)
+        env = {**self._setting.agent_env, **crash_settings(self._setting.folder / name)}
         agent = self._cleanup.enter_context(JoinedAgent(name, self._setting.folder / name, env))
         made = self._dts("agent", "token", "--json", f"--label=seat={label}", "--url", proxy.url)
         options = ["--untrusted", "refuse"] if label == REFUSING_SEAT else []
@@ -243,9 +253,9 @@ class JoinedFaults:
             raise
         return witness
 
-    def _has_ended(self, witness: Witness) -> bool:
+    def _has_ended(self, task_id: str) -> bool:
         with suppress(Unavailable):
-            return (task := self._setting.store.get(witness.task_id)) is not None and task.status.final
+            return (task := self._setting.store.get(task_id)) is not None and task.status.final
         return False
 
     def _dts(self, *words: str) -> str:

@@ -18,6 +18,7 @@ from dts_client.status import Submitted
 from dts_tools.doctor.history.client_log import ClientLog, record
 from dts_tools.doctor.history.records import ClientCall
 from dts_tools.lab.cluster.cluster import Cluster
+from tests.chaos.background import wait_while_paused
 from tests.support.journal import Journal
 
 T = TypeVar("T")
@@ -120,6 +121,7 @@ class Load:
         try:
             due, count = time.monotonic() + rng.random() * self._every, 0
             while not self._stop.wait(max(0.0, due - time.monotonic())):
+                wait_while_paused()
                 # Don't make up for requests that could not be sent in time: a waiting client sends no others.
                 due, count = max(due + self._every, time.monotonic() - 1), count + 1
                 self._one(f"{number}-{count}", rng)

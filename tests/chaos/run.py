@@ -31,7 +31,7 @@ from tests.chaos.failing_service import FAILING_SERVICE, ServiceFaults
 from tests.chaos.faults import FaultInjector, FaultKind, FaultLoop, kinds
 from tests.chaos.flows.crashes import CRASHES, Crashes, crash_settings
 from tests.chaos.jobs import JobLoad, make_key_file
-from tests.chaos.joined import AGENT_SETTINGS, JOINED, JoinedFaults, Setting
+from tests.chaos.joined import JOINED, JoinedFaults, Setting
 from tests.chaos.leaks import Contents, archive_contents, file_contents, find_leaks, store_contents, topic_contents
 from tests.chaos.load import WAITING, Load, task_client
 from tests.chaos.messages.on_call import OnCall, receiver_settings, save_messages
@@ -47,6 +47,7 @@ from tests.support.journal import Journal
 from tests.support.queue_client import QueueClient
 
 MAX_LOST, GRACE = 1000, 0.3
+AGENT_SETTINGS = {"DTS_SLOTS": "16", "DTS_GRACE": str(GRACE)}
 UNGATED = "3"
 JOINED_LEASES = 2
 """The lease of joined agents, as a multiple of T."""
@@ -96,7 +97,8 @@ class Run:
             load.waiting = WAITING if self._number == "5" else 0.0
             admin = cleanup.enter_context(_api_client(cluster)) if self._number == "5" else None
             on_call = OnCall(receiver, admin, queue_client.store, journal) if admin else None
-            setting = Setting(cluster, queue_client.store, folder, journal, JOINED_LEASES * self._lease, on_call)
+            lease = JOINED_LEASES * self._lease
+            setting = Setting(cluster, queue_client.store, folder, journal, lease, on_call, AGENT_SETTINGS)
             joined = JoinedFaults(setting, faults, load, self._seed, cleanup)
             joined.join(plan.joined)
             of_stage_5 = [*CRASHES, FAILING_SERVICE] if admin else []
@@ -144,8 +146,8 @@ class Run:
         return storm, replace(verdict, witnesses=len(joined.witnesses), harmed=harmed), wrong
 
     def _cluster(self, home: Path, receiver: WebhookReceiver) -> AbstractContextManager[Cluster]:
-        times = {"DTS_LEASE": self._lease, "DTS_SESSION": self._lease, "DTS_GRACE": GRACE, "DTS_HEARTBEAT": 0.5}
-        settings = {**times, "DTS_SLOTS": 16, "DTS_MAX_LOST": MAX_LOST, "DTS_RPC_TIMEOUT": 2}
+        times = {"DTS_LEASE": self._lease, "DTS_SESSION": self._lease, "DTS_HEARTBEAT": 0.5}
+        settings = {**times, **AGENT_SETTINGS, "DTS_MAX_LOST": MAX_LOST, "DTS_RPC_TIMEOUT": 2}
         settings["DTS_JOINED_LEASE"] = JOINED_LEASES * self._lease
         env = {name: str(value) for name, value in settings.items()}
         if self._number == "5":
@@ -206,8 +208,8 @@ def _team_load(
     cleanup.callback(proxy.close)
 
     def join(name: str, token: str) -> None:
-        env = {key: cluster.environment.get(key, "") for key in AGENT_SETTINGS}
-        cleanup.enter_context(JoinedAgent(name, setting.folder / f"{JOINED}-{name}", env)).join(proxy.url, token)
+        agent = JoinedAgent(name, setting.folder / f"{JOINED}-{name}", setting.agent_env)
+        cleanup.enter_context(agent).join(proxy.url, token)
 
     reader = TaskRecordsReader(store.redis, store.keys, archive)
     projects = ProjectLoad(

@@ -49,7 +49,11 @@ def receiving(tls: ssl.SSLContext | None = None, port: int = 0) -> Iterator[Webh
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
-            body = self.rfile.read(int(self.headers["Content-Length"]))
+            length = int(self.headers["Content-Length"])
+            body = self.rfile.read(length)
+            if len(body) < length:
+                # Its sender was killed. The message has not arrived, and must come again.
+                return
             receiver.times.append(time.time())
             receiver.paths.append(self.path)
             receiver.got.append(({name.lower(): value for name, value in self.headers.items()}, body))
