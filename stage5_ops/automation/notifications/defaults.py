@@ -12,7 +12,7 @@ from stage5_ops.automation.notifications.audience import parse_receivers
 
 
 class DefaultReceivers:
-    """Reads each project once, so create one for each round. Raises Unavailable."""
+    """Reads each project once, so create one for each round. Thread-safe; raises Unavailable."""
 
     def __init__(self, store: TaskStore, of_server: Sequence[Notify]) -> None:
         self._store, self.of_server = store, list(of_server)
@@ -28,7 +28,8 @@ class DefaultReceivers:
             receivers = parse_receivers(self.projects.get(project, Project(project)).notify)
             stored = SecretStore(self._store).read([name for one in receivers if (name := secret_of(one.url))])
             usable = {"", *(name for name, secret in stored.items() if not secret.record.labels)}
-            self._own[project] = [receiver for receiver in receivers if secret_of(receiver.url) in usable]
+            # All threads must get the same objects, because the planner recognizes a default by its identity.
+            self._own.setdefault(project, [receiver for receiver in receivers if secret_of(receiver.url) in usable])
         return self._own[project]
 
     def of(self, project: str) -> list[Notify]:

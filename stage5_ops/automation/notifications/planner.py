@@ -3,9 +3,11 @@
 import json
 import logging
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
-from dataclasses import dataclass
+import time
+from collections.abc import Generator, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
 from functools import cache, partial
 from hashlib import sha256
 from typing import Any
@@ -48,6 +50,11 @@ from stage5_ops.history.runs.reader import RunReader
 log = logging.getLogger("dts.notifications")
 
 BATCH_SIZE = 100
+ALONE_FOR, READERS = 0.1, 6
+"""If a batch takes more seconds than this, its thread mostly waits for the store. So many threads then plan the rest.
+
+READERS is below the SLOTS of the archive's Guard, so that requests can still read the archive.
+"""
 REST = 0.5
 """Seconds between two looks at the store."""
 RUN = re.compile(r"(.+)\.(\d{8}T\d{6}Z)(?:\.run)?(\..+)?")
@@ -93,6 +100,19 @@ class EndEvent:
         )
 
 
+@dataclass(frozen=True, slots=True)
+class _Plan:
+    """What follows from a note, provided that its counts still have the values in `assumed`."""
+
+    notifications: list[Mapping[str, str]] = field(default_factory=list)
+    counts: list[FailureCounter] = field(default_factory=list)
+    assumed: dict[tuple[str, str], str] = field(default_factory=dict)
+
+    def is_outdated(self, written: Mapping[tuple[str, str], str]) -> bool:
+        places = {(count.owner, count.field) for count in self.counts}
+        return any(written[place] != self.assumed.get(place) for place in places & written.keys())
+
+
 class NotificationPlanner(Service):
     """Reads the notes that ended tasks leave, oldest first. Several may run: each note counts once."""
 
@@ -115,13 +135,28 @@ class NotificationPlanner(Service):
     def step(self) -> float:
         notes = self._notifications.notable(BATCH_SIZE)
         self._defaults = DefaultReceivers(self._store, self._defaults.of_server)
-        for note in notes:
-            if self._notifications.notice(note, self._outcome(note), self._by) is not Answer.OK:
-                # Another task-manager is faster. Its decisions change what follows.
-                return REST
+        written: dict[tuple[str, str], str] = {}
+        with closing(self._plan_ahead(notes)) as plans:
+            for note, early in zip(notes, plans, strict=True):
+                plan = self._plan(note) if early.is_outdated(written) else early
+                outcome = Outcome(plan.counts, {self._ids.new(): fields for fields in plan.notifications})
+                if self._notifications.notice(note, outcome, self._by) is not Answer.OK:
+                    # Another task-manager is faster. Its decisions change what follows.
+                    return REST
+                written |= {(count.owner, count.field): count.value for count in plan.counts}
         return 0 if len(notes) == BATCH_SIZE else REST
 
-    def _outcome(self, note: str) -> Outcome:
+    def _plan_ahead(self, notes: Sequence[str]) -> Generator[_Plan, None, None]:
+        """Yield a plan for each note. It may have been made before the earlier ones were stored."""
+        left, until = iter(notes), time.monotonic() + ALONE_FOR
+        for note in left:
+            yield self._plan(note)
+            if time.monotonic() >= until:
+                break
+        with ThreadPoolExecutor(READERS, self.name) as readers:
+            yield from readers.map(self._plan, left)
+
+    def _plan(self, note: str) -> _Plan:
         try:
             payload = json.loads(note)
             if "event" in payload:
@@ -130,24 +165,26 @@ class NotificationPlanner(Service):
         except (ValueError, KeyError, TypeError, CorruptTask, InvalidSchedule) as error:
             # Somebody has changed the data. Without this note, the others can be read.
             log.warning("a notification is not sent, because its data is invalid: %s", error)
-            return Outcome()
+            return _Plan()
 
-    def _ended(self, payload: Mapping[str, Any]) -> Outcome:
-        counts: list[FailureCounter] = []
-        notifications: dict[str, Mapping[str, str]] = {}
+    def _read_count(self, where: FailureCounter, plan: _Plan) -> str:
+        return plan.assumed.setdefault((where.owner, where.field), self._notifications.counted(where) or "")
+
+    def _ended(self, payload: Mapping[str, Any]) -> _Plan:
+        plan = _Plan()
         for end in self._ends(payload):
             first, schedule = self._count_of(end)
-            marks, warned = self._warned(end)
-            counts += [*end.marks, *marks]
+            plan.counts.extend(end.marks)
+            warned = self._warned(end, first, schedule, plan)
             cause = cache(partial(cause_fields, self._store, end.ref, end.data.get("attempt")))
             workflow_id = end.data.get("workflow")
             ancestors = ancestors_of(self._store, RunRef("workflow", workflow_id) if workflow_id else end.ref)
             for number, receiver in enumerate(end.receivers):
                 # Each receiver has its own count, because each has its own `after`.
                 where = first._replace(field=f"{first.field}:{number}") if number else first
-                before = FailureStreak.parse(self._notifications.counted(where))
+                before = FailureStreak.parse(self._read_count(where, plan))
                 row, event = update_streak(before, end.status, _for_descendant(receiver) if ancestors else receiver)
-                counts.append(where._replace(value=str(row)))
+                plan.counts.append(where._replace(value=str(row)))
                 event = "" if end.is_left_to_outer_run(event, receiver) else event
                 for name in filter(None, (event, "warning" if receiver in warned else "")):
                     failures = row.failures or before.failures
@@ -157,33 +194,33 @@ class NotificationPlanner(Service):
                     data |= cause() if name == "failed" and self._output else {}
                     body = webhook_body(end.kind, name, payload["at"], data)
                     job = self._notifications.job_of(end.ref.key(self._store.keys)) if secret_of(receiver.url) else ""
-                    notifications |= self._notification(receiver, end.run, body, job, end.project)
-        return Outcome(counts, notifications)
+                    plan.notifications.extend(self._notification(receiver, end.run, body, job, end.project))
+        return plan
 
-    def _warned(self, end: EndEvent) -> tuple[list[FailureCounter], list[Notify]]:
-        """Return what to store about the warnings of a run, and who gets them."""
-        keys, marks, new = self._store.keys, [], bool(end.warnings)
-        counter, schedule = self._count_of(end)
+    def _warned(self, end: EndEvent, counter: FailureCounter, schedule: str, plan: _Plan) -> list[Notify]:
+        """Return who gets the warnings of a run, and add to the plan what to store about them."""
+        keys, new = self._store.keys, bool(end.warnings)
         workflow_id, own_job = end.data.get("workflow"), self._project_of(end.job) == end.project
         if end.status is not Status.CANCELLED and (schedule or (end.job and not workflow_id and own_job)):
             owner = keys.schedule(schedule) if schedule else JobKeys(keys).job(end.job)
             where = FailureCounter(owner, counter.field.replace(FIELD, WARNED, 1))
-            row, new = _update_row(self._notifications.counted(where), end.warnings)
-            marks.append(where._replace(value=row))
+            row, new = _update_row(self._read_count(where, plan), end.warnings)
+            plan.counts.append(where._replace(value=row))
         receivers = _warning_receivers(end.receivers) if new else []
         if receivers and workflow_id and (stored := self._store.workflows([workflow_id])[0]):
             # The receivers of the workflow get one message at its end, and the others one from its first such task.
             later = {receiver.url for receiver in _warning_receivers(self._of_workflow(stored))}
             receivers = [one for one in receivers if one.url not in later and _receiver_mark(one) not in stored.fields]
-            marks += [FailureCounter(keys.workflow(workflow_id), _receiver_mark(one), "1") for one in receivers]
-        return marks, receivers
+            marks = [FailureCounter(keys.workflow(workflow_id), _receiver_mark(one), "1") for one in receivers]
+            plan.counts.extend(marks)
+        return receivers
 
-    def _missed(self, payload: Mapping[str, Any]) -> Outcome:
+    def _missed(self, payload: Mapping[str, Any]) -> _Plan:
         """Return what follows from times of a schedule at which nothing could run."""
         schedule_id = payload["schedule"]
         (stored,) = self._store.schedules([schedule_id])
         if stored is None:
-            return Outcome()
+            return _Plan()
         schedule, project = stored.schedule, self._project_of(schedule_id)
         own = schedule.notify or (schedule.task or schedule.workflow or schedule).notify or self._of_job(schedule.job)
         receivers = [one for one in parse_receivers(own) or self._defaults.of(project) if "missed" in one.on]
@@ -191,7 +228,7 @@ class NotificationPlanner(Service):
             # The problem clock-jumped is one message for all schedules.
             receivers = [one for one in receivers if "problem" not in one.on]
         if not receivers:
-            return Outcome()
+            return _Plan()
         noted = {"at": payload["at"], "outcome": "missed"}
         history = self._store.schedule_history(schedule_id, LAST)
         last: Mapping[str, Any] = next((one for one in reversed(history) if noted.items() <= one.items()), {})
@@ -199,7 +236,7 @@ class NotificationPlanner(Service):
         data |= {name: last.get(name) for name in ("time", "until", "reason")}
         body = webhook_body("schedule", "missed", payload["at"], data)
         each = (self._notification(receiver, schedule_id, body, schedule.job or "", project) for receiver in receivers)
-        return Outcome((), {name: fields for one in each for name, fields in one.items()})
+        return _Plan([fields for one in each for fields in one])
 
     def _follows_jump(self, at: str) -> bool:
         """Return whether the store's clock jumped ahead at this timestamp."""
@@ -207,7 +244,7 @@ class NotificationPlanner(Service):
         jump = self._store.last_clock_jump()
         return jump is not None and jump.kind != "back" and abs(to_seconds(at) - jump.after) <= SMALL_STEP
 
-    def _reported(self, payload: Mapping[str, Any]) -> Outcome:
+    def _reported(self, payload: Mapping[str, Any]) -> _Plan:
         """Return what follows from an event that is not an end (stage5_ops.automation.notifications.audience)."""
         subject, event = find_subject(self._store, payload), payload["event"]
         data = {**subject.data, **(payload.get("data") or {})}
@@ -215,7 +252,7 @@ class NotificationPlanner(Service):
         body = webhook_body(subject.kind, event, payload["at"], data | {"run": ref and self._runs.name_of(ref)})
         receivers = subject.receivers(event, self._defaults.of(subject.project))
         each = (self._notification(one, subject.id, body, subject.job_of(one), subject.project) for one in receivers)
-        return Outcome((), {name: fields for one in each for name, fields in one.items()})
+        return _Plan([fields for one in each for fields in one])
 
     def _project_of(self, name: str) -> str:
         return project_of_name(name, self._defaults.projects)
@@ -230,11 +267,11 @@ class NotificationPlanner(Service):
 
     def _notification(
         self, notify: Notify, about: str, body: Mapping[str, Any], job: str, project: str
-    ) -> dict[str, Mapping[str, str]]:
+    ) -> list[Mapping[str, str]]:
         if self._store.now() - to_seconds(body["timestamp"]) > TRIED_FOR:
             # No task-manager ran for a long time, or this was an earlier stage until now.
             log.warning("the notification about %s is not sent, because it is more than a day late", about)
-            return {}
+            return []
         if project != DEFAULT_PROJECT:
             body = {**body, "data": {**body["data"], "project": project}}
             if any(notify is default for default in self._defaults.of(project)):
@@ -243,8 +280,8 @@ class NotificationPlanner(Service):
         for number, default in enumerate(self._defaults.of_server):
             if notify is default:
                 # A default is read again when it is sent: it may be a secret, and is stored nowhere.
-                return {self._ids.new(): {**notification("", about, body, default=number), **of_job}}
-        return {self._ids.new(): {**notification(notify.url, about, body, notify.headers), **of_job}}
+                return [{**notification("", about, body, default=number), **of_job}]
+        return [{**notification(notify.url, about, body, notify.headers), **of_job}]
 
     def _ends(self, payload: Mapping[str, Any]) -> Iterator[EndEvent]:
         """Yield what has ended with this task: the task itself, and perhaps its workflow."""
@@ -311,13 +348,13 @@ def _warning_receivers(receivers: Sequence[Notify]) -> list[Notify]:
     return [receiver for receiver in receivers if "warning" in receiver.on or "failed" in receiver.on]
 
 
-def _update_row(row: str | None, warnings: Warnings) -> tuple[str, bool]:
+def _update_row(row: str, warnings: Warnings) -> tuple[str, bool]:
     """Return the field WARNED after one more run, and whether that run has a new loss.
 
     A run without warnings ends the row. Another machine or failed step is a new loss. Another file is not, because
     the names of files often contain the date.
     """
-    known = set((row or "").split())
+    known = set(row.split())
     named = LEFT_OUT, ALLOWED_FAILURE
     losses = {
         _digest(without_advice(warning.message) if warning.kind in named else warning.kind) for warning in warnings
