@@ -1,5 +1,6 @@
 """The person behind DTS_NOTIFY_URL in a chaos run of stage 5."""
 
+import itertools
 import json
 import time
 from collections.abc import Iterator, Mapping
@@ -41,6 +42,7 @@ class OnCall:
     def __init__(self, receiver: WebhookReceiver, admin: Client, store: TaskStore, journal: Journal) -> None:
         self._receiver, self._admin, self._store, self._journal = receiver, admin, store, journal
         self._absences: list[rule.Absence] = []
+        self._numbers = itertools.count(1)
         # The API silences only a problem that exists, and its message might come first.
         answered(lambda: [ProblemStore(store).silence(name, LONGEST_SILENCE, "admin") for name in SILENCED])
         self._ready = time.time()
@@ -48,7 +50,7 @@ class OnCall:
     @contextmanager
     def schedule_for(self, labels: Mapping[str, str]) -> Iterator[str]:
         """Yield a new schedule that needs these labels, and skips its times while a run waits."""
-        name = f"one-machine-{len(self._absences) + 1}"
+        name = f"one-machine-{next(self._numbers)}"
         task = {"content": self._journal.task(0), "labels": labels, "onAgentLost": "requeue"}
         answered(lambda: self._admin.apply_schedule(name, task=task, every="1s", overlap="skip"))
         yield name
