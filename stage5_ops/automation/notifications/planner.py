@@ -296,7 +296,7 @@ class NotificationPlanner(Service):
             job = payload.get("job", "")
             yield EndEvent("task", payload["taskId"], status, receivers, data, (), warnings, job, project=project)
         if payload.get("notifies") == "workflow":
-            yield from self._workflow(payload["workflow"])
+            yield from self._workflow(payload)
 
     def _left_out(self, payload: Mapping[str, Any]) -> Warnings:
         """Return the machines that were left out, for the own receivers of a task with `onEach`."""
@@ -308,8 +308,9 @@ class NotificationPlanner(Service):
     def _of_workflow(self, stored: StoredWorkflow) -> list[Notify]:
         return parse_receivers(json.loads(stored.spec_json or "{}").get("notify")) or self._defaults.of(stored.project)
 
-    def _workflow(self, workflow_id: str) -> Iterator[EndEvent]:
+    def _workflow(self, payload: Mapping[str, Any]) -> Iterator[EndEvent]:
         """Yield the end of a workflow, if all its tasks have ended and nobody has noticed that so far."""
+        workflow_id = payload["workflow"]
         (stored,) = self._store.workflows([workflow_id])
         if stored is None:
             return
@@ -319,6 +320,9 @@ class NotificationPlanner(Service):
         tasks = self._store.members(stored)
         status = workflow_status(tasks)
         ended = max((task.finished_at for task in tasks), default="")
+        if payload.get("workflowStatus") == Status.FAILED and status is not Status.FAILED:
+            # It was retried while its note waited.
+            status, ended = Status.FAILED, f"retried after {payload['at']}"
         if not status.final or stored.fields.get(NOTICED) == ended:
             return
         failed = failed_steps(task_documents(stored, tasks))

@@ -43,6 +43,7 @@ local function on_end(task, id, after, notify, notifies, approval, followed)
     redis.call('HSET', task, 'unapproved', 1)
     redis.call('ZREM', space .. 'approvals:waiting', id)
   end
+  local workflow_status
   if followed or notifies == 'workflow' then
     local workflow = fields(task, 'workflow')[1]
     local status = not workflow and after or workflow_end(workflow)
@@ -50,7 +51,7 @@ local function on_end(task, id, after, notify, notifies, approval, followed)
       on_run_end(workflow and 'workflow:' .. workflow or 'task:' .. id, status)
     end
     -- Only the last task of a workflow leaves a note for the whole.
-    notifies = status and notifies
+    notifies, workflow_status = status and notifies, workflow and status or nil
   end
   if not (notify or notifies) then
     return
@@ -58,7 +59,7 @@ local function on_end(task, id, after, notify, notifies, approval, followed)
   local names = { 'name', 'workflow', 'attempt', 'agent', 'reason', 'exitCode', 'error', 'notify', 'notifies',
     'notifiesSuccess', 'warnings', 'job', 'project' }
   local values = fields(task, unpack(names))
-  local note = { taskId = id, status = after }
+  local note = { taskId = id, status = after, workflowStatus = workflow_status }
   for i, name in ipairs(names) do
     note[name] = values[i] or nil
   end

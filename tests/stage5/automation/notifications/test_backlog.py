@@ -6,6 +6,7 @@ from collections.abc import Callable
 import pytest
 
 from common.domain.errors import Unavailable
+from common.domain.result import Reason, failure, success
 from common.domain.workflows.workflow import Workflow
 from stage5_ops.automation.notifications import planner
 from stage5_ops.automation.notifications.store import FailureCounter, NotificationStore
@@ -71,3 +72,14 @@ def test_a_task_manager_that_is_overtaken_repeats_nothing(harness: NotificationH
     after_read("a", lambda: others and others.pop().step())
     assert [about for _, about in events(harness)] == ["first", "a", "b", "c"]
     assert not others
+
+
+@pytest.mark.parametrize("succeeds", [True, False])
+def test_a_workflow_that_is_retried_before_its_turn_is_reported(harness: NotificationHarness, succeeds: bool) -> None:
+    harness.service.submit_workflow("flow", Workflow.of({"tasks": {"a": {"content": "x"}}, "notify": HOOK}), "tester")
+    life = harness.life
+    life.report(life.claim("flow.a").task_id, failure(Reason.EXIT_CODE, "no", exit_code=1))
+    harness.service.retry_workflow("flow", "tester")
+    if succeeds:
+        life.report(life.claim("flow.a").task_id, success())
+    assert events(harness) == [("workflow.failed", "flow"), *[("workflow.recovered", "flow")] * succeeds]
