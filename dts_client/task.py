@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from functools import lru_cache
 from types import SimpleNamespace
 from typing import Any
@@ -109,6 +109,14 @@ class Task:
     """With `submitted_by`: the id of the task or workflow that began its family. Cancel that to stop them all."""
     submitted: Mapping[str, Any] | None = None
     """If it has submitted tasks: their `count`, and the ids of the first 20 in `tasks` and `workflows`."""
+    _: KW_ONLY  # New fields go below this line.
+
+    def __post_init__(self) -> None:
+        # Programs for 0.7.1 pass `warnings` in the position that `project` has now.
+        given: object = self.project
+        if isinstance(given, tuple | list):
+            object.__setattr__(self, "warnings", given)
+            object.__setattr__(self, "project", "default")
 
 
 _TEXTS = (

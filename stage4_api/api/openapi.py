@@ -9,6 +9,7 @@ from pydantic.json_schema import GenerateJsonSchema, JsonSchemaMode
 
 from common.domain.coercion import widen_schema
 from common.domain.task import Submission
+from common.moved.schemas import RENAMED_SCHEMAS
 from common.process.release import release
 from stage4_api.api import models, problems
 from stage4_api.api.problems import CONTENT_TYPE, ProblemType
@@ -159,6 +160,7 @@ def _schemas(routes: Sequence[Route]) -> dict[str, Any]:
     # Queries are lists of parameters, so only the schemas that they refer to are needed.
     bodies = {name: widen_schema(schema) for name, schema in _defined(taken, "validation").items()}
     found = _defined(queries, "validation") | _defined(given, "serialization") | bodies
+    found |= {old: found[new] | {"title": old} for old, new in RENAMED_SCHEMAS.items() if new in found}
     return {name: found[name] for name in sorted(set(found) - {one.__name__ for one in queries})}
 
 

@@ -1,13 +1,17 @@
-"""Modules, classes and functions that have moved can still be imported by their old names."""
+"""Released names still work: also after a move, and with their arguments in the same order."""
 
 import subprocess
 import sys
 from importlib import import_module
 from pathlib import Path
+from pkgutil import resolve_name
+from typing import Any
 
 import pytest
 
 from common.moved import MOVED, RENAMED
+from dts_client import RunWarning, Task
+from tests.upgrade.signatures import ARGUMENTS, SCHEMAS, positional, read, schemas
 
 
 def test_a_moved_module_is_the_same_object_by_its_old_name() -> None:
@@ -25,6 +29,31 @@ def test_everything_that_was_released_can_be_imported() -> None:
 
 def _has(module: str, name: str) -> bool:
     return hasattr(import_module(module), name)
+
+
+def test_positional_arguments_are_as_released() -> None:
+    """If this fails: make the new argument or field keyword-only.
+
+    A NamedTuple can't do that. Add its field at the end, with a default, and to its line in released_arguments.txt.
+    """
+    released = read(ARGUMENTS)
+    assert "dts_client.task:Task" in released
+    assert {name: positional(resolve_name(name)) for name in released} == released
+
+
+def test_a_task_takes_its_warnings_in_both_released_positions() -> None:
+    warnings = (RunWarning("artifacts", "a file was too large"),)
+    old: list[Any] = [*range(28), warnings]
+    new: list[Any] = [*range(28), "shop", warnings]
+    assert (Task(*old).project, Task(*old).warnings) == ("default", warnings)
+    assert (Task(*new).project, Task(*new).warnings) == ("shop", warnings)
+
+
+def test_the_openapi_document_has_every_released_schema() -> None:
+    """If this fails: common/moved/schemas.py maps old names to new ones."""
+    released = set(read(SCHEMAS))
+    assert "JobRevision" in released
+    assert released - set(schemas()) == set()
 
 
 def test_a_renamed_class_is_the_same_by_its_old_name() -> None:
