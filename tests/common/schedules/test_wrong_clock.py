@@ -4,14 +4,18 @@ import pytest
 
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
+from common.domain.status import Answer, Status
 from common.domain.task import Submission
 from common.process.settings import Settings
 from common.startup.clock_watch import ClockWatch
 from common.store.clock import DAY
+from common.store.leases import Leases
+from common.store.scripts import Scripts
 from stage5_ops.access.tokens.store import TokenStore
 from stage5_ops.system.problems.finding.clock import jump as clock_problems
 from stage5_ops.system.problems.finding.survey import Survey
 from tests.common.schedules.conftest import ScheduleHarness
+from tests.support.task_driver import AGENT, EPOCH, TaskDriver
 
 IDS = IdGenerator(SystemClock())
 
@@ -143,3 +147,24 @@ def test_the_problem_names_the_jump_and_then_the_run_that_is_not_repeated(harnes
         watch(harness, 0.6 * DAY)
         harness.all_due()
     assert problems() == {}
+
+
+def test_a_running_task_is_not_taken_back_right_after_a_jump(harness: ScheduleHarness) -> None:
+    store = harness.store
+    driver = TaskDriver(store, Leases(store.redis, store.keys))
+    task = driver.task(driver.running())
+    watch(harness)
+    harness.now += 3600
+    # The jump ends the lease in Redis, while the agent still relies on it.
+    store.redis.delete(store.keys.agent(AGENT))
+    assert store.requeue([task], "AGENT_LOST", "leader", EPOCH) == [(Answer.STALE_STATE, Status.RUNNING)]
+    harness.now += 11
+    assert store.requeue([task], "AGENT_LOST", "leader", EPOCH) == [(Answer.OK, Status.PENDING)]
+
+
+def test_the_next_leader_gets_a_larger_epoch_after_the_clock_went_back(harness: ScheduleHarness) -> None:
+    scripts, office = Scripts(harness.redis, harness.store.keys), [harness.store.keys.office("scheduler")]
+    first = int(scripts.call("campaign", "s1", office, [10_000, "token-1"]))
+    scripts.call("resign", "s1", office, ["token-1"])
+    harness.now -= 3600
+    assert int(scripts.call("campaign", "s2", office, [10_000, "token-2"])) > first

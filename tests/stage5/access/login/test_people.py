@@ -104,3 +104,9 @@ def test_a_person_who_is_a_runner_starts_only_their_jobs_under_their_name(team: 
     assert team.ask(secret, f"GET /api/v1/tasks/{task_id}").json["job"]["startedBy"] == f"api-1/{name}"
     assert (name[:3], [one["user"] for one in team.audit("job.run")]) == ("张伟~", [name])
     assert team.ask(secret, "GET /api/v1/agents").json["detail"].startswith(f"{name} has the role runner")
+
+
+def test_userinfo_about_another_subject_is_ignored(team: Team) -> None:
+    team.provider.claims = {"groups": None}
+    team.provider.answers["/userinfo"] = (200, b'{"sub": "somebody-else", "groups": ["admins"]}')
+    assert (team.attempt("ada")[1].status, team.sessions()) == (403, [])

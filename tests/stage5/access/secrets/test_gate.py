@@ -14,6 +14,7 @@ from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import Caller, called_by
+from common.store.leases import Leases
 from common.strategies.lookup import load_strategies
 from stage2_zk.scheduler.placement import Placement
 from stage5_ops.access.secrets.placement import SecretLabels
@@ -148,3 +149,11 @@ def test_the_scheduler_chooses_only_agents_that_may_have_the_secret_and_says_why
     given, (waiting,) = choose(web)
     assert not given
     assert json.loads(waiting.why)["because"].endswith("; the secret db is only for agents with role=db")
+
+
+def test_a_label_in_a_lease_does_not_replace_the_name_of_the_agent(backend: Manager) -> None:
+    only_db2 = {"dts.agent": "db2"}
+    Leases(backend.redis, backend.keys).take("db2", "boot-2", 600, {})
+    backend.put("db", anyTask=True, labels=only_db2)
+    assert backend.start(backend.submit("t", **USES), **only_db2) is None
+    assert "db1 may not have it" in backend.error("t")

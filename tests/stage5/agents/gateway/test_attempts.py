@@ -224,3 +224,13 @@ def test_any_number_of_attempts_can_start_together_with_results(rig: Rig, count:
     end, attempts = agent.running("a") | {"status": "SUCCESS"}, [agent.assigned(f"t{n}") for n in range(count)]
     grants = agent.ask("start", attempts=attempts, ends=[end])["grants"]
     assert [grant["task"]["taskId"] for grant in grants] == [attempt["taskId"] for attempt in attempts]
+
+
+@pytest.mark.parametrize(("wanted", "log"), [("", "text"), ("trusted", ""), ("none", "")])
+def test_an_attempt_cannot_read_output_that_is_withheld_from_it(rig: Rig, wanted: str, log: str) -> None:
+    agent = rig.agent("db1")
+    agent.end(agent.running("untrusted"), exitCode=0, log="text")
+    rig.redis.hdel("task:untrusted", "trusted")
+    attempt = agent.running("a")
+    rig.redis.hset("task:a", mapping={"needs": '["untrusted"]', "input": wanted})
+    assert agent.ask("needs/output", **attempt, need="untrusted")["log"] == log

@@ -163,3 +163,10 @@ def test_an_agent_whose_renewals_were_answered_too_late_has_not_crashed(rig: Rig
     old, agent.boot = agent.boot, "second-boot"
     agent.ask("lease", info=INFO, ended=[{"boot": old, "how": "agent"}], lapsed=True)
     assert rig.redis.hexists("agent:db1", "lapsedAt")
+
+
+def test_an_evicted_boot_cannot_renew_a_lease_that_still_exists(rig: Rig) -> None:
+    agent = rig.agent("db1")
+    # `evict` would also delete the lease, which alone refuses the renewal.
+    rig.redis.zadd(rig.store.keys.evicted, {agent.boot: 2**50})
+    assert agent.refused("renew").startswith("LEASE_LOST")

@@ -160,3 +160,9 @@ def test_a_loan_warns_of_an_old_agent_and_of_an_unchecked_name(teams: Teams) -> 
     old, unchecked = change_machine(teams.admin("billing"), "share", "build1", "shop", "test").warnings
     assert ("takes no guests" in old, "shop is spelled right" in unchecked) == (True, True)
     assert change_machine(teams.admin("shop"), "accept", "build1", "", "test").warnings == [old]
+
+
+def test_the_store_assigns_no_guest_to_an_old_agent(teams: Teams) -> None:
+    old, new = teams.machine("old1", "billing", "shop", fields=["sandbox"]), teams.machine("new1", "billing", "shop")
+    teams.submit("guest", "shop")
+    assert [teams.assign("guest", old), teams.assign("guest", new)] == ["SHUT", "OK"]

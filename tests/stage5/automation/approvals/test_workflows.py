@@ -229,3 +229,13 @@ def test_the_request_of_a_workflow_is_announced_as_that_of_its_job(
     subject = find_subject(store.store, {"event": "approval", "taskId": f"{run}.first", "data": {"scope": "workflow"}})
     assert (subject.data["job"], subject.data["params"]) == ("release", {"version": "1.4.2"})
     assert [one.url for one in subject.receivers("approval", [])] == [f"mailto:{told}@example.com"]
+
+
+def test_a_shared_request_needs_an_admin_if_one_of_its_tasks_does(store: Store) -> None:
+    inner = store.put("inner", task={"content": "true"})
+    run = store.start(store.put("outer", workflow=steps(a={}, b={"job": inner, "needs": ["a"]}), approval={}))
+    assert store.approve(run) == "OK"
+    store.finish(f"{run}.a", fails=True)
+    store.put(inner, task={"content": "true"}, approval={"role": "admin"})
+    assert (store.ready(), store.service.retry_workflow(run, ANN)) == ([], Answer.OK)
+    assert (store.ready(), store.approve(f"{run}.a"), store.approve(f"{run}.a", admin=True)) == ([], "FORBIDDEN", "OK")

@@ -44,6 +44,7 @@ BAD: dict[str, dict[str, str | bytes | None]] = {
     "a stream out of order": {STORE: '["a","stream",-1,[["2-0","a","b"],["1-0","a","b"]]]'},
     "a wrong manifest": {MANIFEST: json.dumps(GOOD | {"keys": "many"})},
     "a key file that is a folder": {"keys/a": "x", "keys/a/b": "x"},
+    "a key file outside of its folder": {"keys/../a": "x"},
     "no rows": {ROWS: None},
     "an unknown row": {ROWS: '["hunter2"]'},
     "a row with a wrong id": {ROWS: '["audit","hunter2",{}]'},

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from redis import Redis
 
 from common.clock import SystemClock
 from common.domain.attempt import Attempt
@@ -14,6 +15,7 @@ from common.store.attempts import Assignment
 from common.store.scheduling import ScheduleChange
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.store import NotificationStore, Outcome, notification
+from stage5_ops.hosting.backup.store.hold import HoldControl
 from tests.stage5.hosting.backup.helpers import driver_on, dts, dts_json
 from tests.support.servers import RedisProcess
 from tests.support.task_driver import AGENT, BOOT
@@ -110,3 +112,21 @@ def test_restore_and_resume_name_the_old_agents_that_tasks_wait_for(
         assert f"1 task will wait for the agent {AGENT}" in dts(*command, "--redis-url", target.url)
     dts("agent", "lost", AGENT, "--yes", "--redis-url", target.url)
     assert target.client().hexists("task:waits", "declaredLostBy")
+
+
+def test_the_start_gate_refuses_an_assigned_task_until_the_resume(redis: Redis) -> None:
+    driver = driver_on(redis)
+    hold, attempts = HoldControl(driver.store), [Attempt(driver.scheduled(), 1)]
+    hold.begin_restore("first", "2026-01-01T00:00:00.000Z")
+    hold.end_restore("first", led=True)
+    assert driver.store.start(attempts, AGENT, BOOT)[0][0] is Answer.STALE_STATE
+    hold.resume()
+    assert driver.store.start(attempts, AGENT, BOOT)[0][0] is Answer.OK
+
+
+def test_a_replaced_restore_cannot_mark_the_store_as_complete(redis: Redis) -> None:
+    hold = HoldControl(TaskStore(redis))
+    for restore_id in ("first", "second"):
+        hold.begin_restore(restore_id, "2026-01-01T00:00:00.000Z")
+    assert (hold.end_restore("first", led=True), hold.resume()) == (Answer.CONFLICT, Answer.STALE_STATE)
+    assert (hold.end_restore("second", led=True), hold.resume()) == (Answer.OK, Answer.OK)

@@ -6,6 +6,7 @@ import pytest
 
 from common.domain.errors import NeedsAdmin
 from common.domain.rights import Grant, Rights, Role
+from common.domain.schedules.schedule import Schedule
 from common.domain.task import Submission
 from common.service.operations import From, operation_of, reads
 from stage5_ops.automation.jobs.model import Job
@@ -88,3 +89,11 @@ def test_a_member_decides_on_a_run_of_its_project_by_the_runs_id(teams: Teams, d
     assert (
         bob.approval("zebra-ship-run") == getattr(bob, decide)("zebra-ship-run", "api/bob") == {"answer": "NOT_FOUND"}
     )
+
+
+def test_a_call_for_two_projects_is_trusted_only_from_an_admin_of_both(teams: Teams) -> None:
+    schedule = Schedule.of({"cron": "0 3 * * *", "task": {"content": "true"}})
+    for role, trusted in (("operator", False), ("admin", True)):
+        person: Any = member(teams.service, billing="admin", zebra=role)
+        person.put_schedules([(f"billing-{role}", schedule), (f"zebra-{role}", schedule)], "api/ann")
+        assert [stored and stored.trusted for stored in teams.store.schedules([f"zebra-{role}"])] == [trusted]

@@ -2,6 +2,7 @@
 
 import pytest
 
+from common.domain.attempt import Attempt
 from common.domain.status import Answer, Status
 from common.store.attempts import Assignment
 from tests.stage5.automation.jobs.flows.stepped import ANN
@@ -89,3 +90,11 @@ def test_each_of_many_projects_has_its_turn(team: Team) -> None:
     add_projects(team.store, *names)
     first = {team.add(3, name)[0].task_id for name in names}
     assert set(team.offered(150)) == first
+
+
+def test_a_task_on_the_way_to_its_agent_counts(team: Team) -> None:
+    team.set_quotas(maxRunning=1)
+    first, second = (made.task_id for made in team.add(2))
+    assign(team, [first])
+    assert team.store.dispatched([Attempt(first, 1)], "leader", 1) == [Answer.OK]
+    assert assign(team, [second]) == [Answer.FULL]

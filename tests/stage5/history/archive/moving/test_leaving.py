@@ -262,3 +262,11 @@ def test_another_project_cannot_take_an_archived_id(world: World, timing: Timing
     world.settle(timing)
     assert submit("") == submit("shop") == [Answer.CONFLICT, Answer.OK, Answer.CONFLICT]
     assert all(answer.done for answer in submit("billing"))
+
+
+def test_audit_entries_stay_until_their_batch_is_archived(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(mover_module, "AUDIT_BATCH", 2)
+    world.plain.audit([AuditEntry("task.submit", ["a"], "ann")] * 7)
+    world.settle(replace(KEEP_ALL, audit_entries=1))
+    assert world.redis.xlen(world.keys.audit) == 1
+    assert len(world.archive.tables.audit_page(AuditQuery(), 100)[0]) == 7

@@ -1,0 +1,300 @@
+"""Weakens checks of safety and rights as a careless change would, one at a time. A quick test must fail for each.
+
+python -m tests.house.guards          or with words from their names, to try only these
+"""
+
+from tests.stage1.guards import guards_command, tested_by
+
+STORE, ACCESS, AGENTS = "common/store/scripts", "stage5_ops/access", "stage5_ops/agents"
+AUTOMATION = "stage5_ops/automation"
+
+GUARDS = (
+    *tested_by(
+        "stage5/hosting/backup/test_hold.py::test_the_start_gate_refuses_an_assigned_task_until_the_resume",
+        ("start gate: nothing starts on hold", f"{STORE}/start.lua", "elseif stopped or found[9]", "elseif found[9]"),
+    ),
+    *tested_by(
+        "common/store/test_verbs.py::test_a_verb_answers_and_changes_as_the_table_says",
+        ("start gate: only for the boot that got the task", f"{STORE}/start.lua", " or its_boot ~= boot", ""),
+    ),
+    *tested_by(
+        "stage2/test_scans.py::test_a_boot_whose_task_exceeds_its_time_limit_by_far_loses_its_lease",
+        (
+            "lease: an evicted boot gets no new one",
+            f"{STORE}/lease.lua",
+            "if redis.call('ZSCORE', evicted",
+            "if holder and redis.call('ZSCORE', evicted",
+        ),
+    ),
+    *tested_by(
+        "common/schedules/test_wrong_clock.py::test_a_running_task_is_not_taken_back_right_after_a_jump",
+        (
+            "lease: no task is taken back after a jump of the clock",
+            f"{STORE}/requeue.lua",
+            "and leases_in_doubt()",
+            "and false",
+        ),
+    ),
+    *tested_by(
+        "common/schedules/test_wrong_clock.py::test_the_next_leader_gets_a_larger_epoch_after_the_clock_went_back",
+        (
+            "epoch: it grows after the clock went back",
+            f"{STORE}/campaign.lua",
+            "math.max((tonumber(last[2]) or 0) + 1, micros)",
+            "micros",
+        ),
+    ),
+    *tested_by(
+        "common/store/test_verbs.py::test_a_verb_answers_and_changes_as_the_table_says",
+        (
+            "epoch: an old leader takes back no stuck task",
+            f"{STORE}/requeue.lua",
+            "if stale_term then",
+            "if stale_term and reason == 'AGENT_LOST' then",
+        ),
+    ),
+    *tested_by(
+        "common/store/test_assignment.py::test_the_store_enforces_the_limit_of_an_agent",
+        (
+            "scheduler: a batch counts against the agent's limit",
+            f"{STORE}/assign.lua",
+            "given.holds = given.holds + hold(held, id)",
+            "hold(held, id)",
+        ),
+    ),
+    *tested_by(
+        "common/store/test_assignment.py::test_quarantine_ends_automatically_or_by_a_user",
+        (
+            "scheduler: no task for an agent in quarantine",
+            f"{STORE}/assign.lua",
+            " or quarantined(KEYS[11], agent)",
+            "",
+        ),
+    ),
+    *tested_by(
+        "stage5/automation/approvals/test_workflows.py::test_a_shared_request_needs_an_admin_if_one_of_its_tasks_does",
+        (
+            "approval: the rule of each covered task counts",
+            f"{AUTOMATION}/approvals/scripts/decide.lua",
+            "local rule = member.approval",
+            "local rule = approval",
+        ),
+    ),
+    *tested_by(
+        "stage5/automation/jobs/flows/test_allow_failure.py::test_only_an_approved_step_may_fail",
+        (
+            "approval: allowFailure does not excuse an expired one",
+            f"{STORE}/stage5/allowed.lua",
+            ".state ~= 'approved'",
+            ".state == 'rejected'",
+        ),
+    ),
+    *tested_by(
+        "stage5/automation/jobs/test_project_borders.py"
+        "::test_the_runs_of_a_removed_project_are_not_those_of_a_later_one",
+        (
+            "project: no retry in a later project with the same id",
+            f"{AUTOMATION}/borders.py",
+            'or any("" < run.created_at <= self._names.projects[project].since for run in runs)',
+            "",
+        ),
+    ),
+    *tested_by(
+        "stage5/automation/jobs/test_project_borders.py::test_the_same_request_in_another_project_is_a_conflict",
+        (
+            "project: a workflow owns the ids of its later tasks",
+            f"{STORE}/stage5/borders.lua",
+            "string.gmatch(id .. '.', '()%.')",
+            "string.gmatch(id, '()$')",
+        ),
+    ),
+    *tested_by(
+        "stage5/system/confinement/test_rights.py::test_the_patterns_of_a_runner_hold_only_in_their_own_project",
+        (
+            "project: a runner's patterns hold only in their project",
+            "stage5_ops/system/confinement/service.py",
+            " if grant.project in places",
+            "",
+        ),
+    ),
+    *tested_by(
+        "stage5/system/quotas/test_max_running.py::test_a_task_on_the_way_to_its_agent_counts",
+        (
+            "project: maxRunning counts dispatched tasks",
+            f"{STORE}/stage5/quotas.lua",
+            " + count_in_project(project, 'DISPATCHED')",
+            "",
+        ),
+    ),
+    *tested_by(
+        "stage5/system/confinement/test_rights.py::test_a_call_for_two_projects_is_trusted_only_from_an_admin_of_both",
+        (
+            "project: an admin must be one in all projects of a call",
+            "stage5_ops/system/confinement/service.py",
+            "admin = all(",
+            "admin = any(",
+        ),
+    ),
+    *tested_by(
+        "stage5/access/tokens/test_projects.py::test_a_token_with_other_rights_does_not_exist_whatever_its_name",
+        (
+            "token: only an admin of all its projects manages it",
+            f"{ACCESS}/tokens/ownership.py",
+            "all(map(is_admin_of",
+            "any(map(is_admin_of",
+        ),
+    ),
+    *tested_by(
+        "stage5/access/tokens/test_links.py::test_a_link_logs_one_browser_in_until_its_token_is_revoked",
+        (
+            "token: a login link is for one session",
+            f"{ACCESS}/tokens/scripts/use_link.lua",
+            "link.session == ARGV[6] and 'SAME' or 'NOT_FOUND'",
+            "'SAME'",
+        ),
+    ),
+    *tested_by(
+        "stage5/access/attempts/test_token.py::test_it_ends_with_its_attempt_also_in_an_open_stream",
+        (
+            "token: that of an attempt ends with a cancel",
+            f"{AUTOMATION}/descendants/token_store.py",
+            " and not task.cancel_requested",
+            "",
+        ),
+    ),
+    *tested_by(
+        "stage5/access/secrets/test_gate.py::test_a_label_in_a_lease_does_not_replace_the_name_of_the_agent",
+        (
+            "secret: a label can't replace the agent's name",
+            f"{ACCESS}/secrets/gate.py",
+            "labels | {AGENT_LABEL: agent}",
+            "{AGENT_LABEL: agent} | labels",
+        ),
+    ),
+    *tested_by(
+        "stage5/access/trust/test_todays_job.py::test_a_retry_of_many_names_no_run",
+        (
+            "secret: only an automatic retry may be outdated",
+            f"{ACCESS}/secrets/gate.py",
+            "if task.failures or task.lost:",
+            "if task.attempt > 1:",
+        ),
+    ),
+    *tested_by(
+        "stage5/access/login/test_people.py::test_userinfo_about_another_subject_is_ignored",
+        (
+            "login: user info must be about the same person",
+            f"{ACCESS}/login/oidc/provider.py",
+            'claims.get("sub") == subject',
+            'claims.get("sub")',
+        ),
+    ),
+    *tested_by(
+        "stage5/console/test_security.py::test_a_post_from_another_site_is_refused",
+        (
+            "console: another port is another origin",
+            "stage5_ops/console/security.py",
+            "urlsplit(origin).netloc == request.host",
+            'urlsplit(origin).hostname == request.host.partition(":")[0]',
+        ),
+    ),
+    *tested_by(
+        "stage5/automation/webhooks/test_signatures.py"
+        "::test_the_published_signature_of_standard_webhooks_is_accepted_for_five_minutes",
+        (
+            "hook: a timestamp in the future is refused",
+            f"{AUTOMATION}/webhooks/signatures.py",
+            "apart := abs(",
+            "apart := (",
+        ),
+    ),
+    *tested_by(
+        "stage5/automation/webhooks/test_senders.py::test_either_of_gitlabs_two_tokens_may_be_the_secret",
+        (
+            "hook: a second token needs TLS, too",
+            f"{AUTOMATION}/webhooks/signatures.py",
+            "why_incomplete(second) or ",
+            "",
+        ),
+    ),
+    *tested_by(
+        "stage5/agents/gateway/test_leases.py::test_an_evicted_boot_cannot_renew_a_lease_that_still_exists",
+        (
+            "gateway: an evicted boot can't renew",
+            f"{AGENTS}/presence/scripts/renew.lua",
+            " or redis.call('ZSCORE', KEYS[12], boot)",
+            "",
+        ),
+    ),
+    *tested_by(
+        "stage5/agents/gateway/test_attempts.py::test_an_attempt_cannot_read_output_that_is_withheld_from_it",
+        (
+            "gateway: withheld output stays withheld",
+            f"{AGENTS}/gateway/manager/needs.py",
+            "[request.need], needs.workflow, needs.input",
+            '[request.need], needs.workflow, ""',
+        ),
+    ),
+    *tested_by(
+        "stage5/agents/enrollment/test_join.py"
+        "::test_a_revoked_name_needs_its_own_token_and_the_end_of_its_lease_and_tasks",
+        (
+            "join: a name with tasks is not free",
+            f"{AGENTS}/enrollment/scripts/join.lua",
+            "KEYS[12], KEYS[13])",
+            "KEYS[12])",
+        ),
+    ),
+    *tested_by(
+        "stage5/agents/ownership/test_loans.py::test_the_store_assigns_no_guest_to_an_old_agent",
+        (
+            "loan: only an agent that can isolate guests gets them",
+            f"{STORE}/stage5/machines.lua",
+            " and string.find(',' .. (known or '') .. ',', ',guests,', 1, true)",
+            "",
+        ),
+    ),
+    *tested_by(
+        "stage5/agents/ownership/test_owners.py::test_tasks_go_only_to_the_machines_of_their_project",
+        (
+            "loan: default needs one for a project's machine",
+            f"{STORE}/assign.lua",
+            "(given.projects or found[15])",
+            "found[15]",
+        ),
+    ),
+    *tested_by(
+        "stage5/history/archive/moving/test_leaving.py::test_audit_entries_stay_until_their_batch_is_archived",
+        (
+            "archive: only archived audit entries are trimmed",
+            "stage5_ops/history/archive/scripts/audit_archived.lua",
+            "archived, 'COUNT', BATCH",
+            "'+', 'COUNT', BATCH",
+        ),
+    ),
+    *tested_by(
+        "stage5/history/bundles/test_cleanup.py::test_an_apply_during_the_search_keeps_its_bundle",
+        (
+            "bundle: one that was just renewed stays",
+            "stage5_ops/history/bundles/scripts/discard.lua",
+            " and tonumber(used) <= tonumber(ARGV[4])",
+            "",
+        ),
+    ),
+    *tested_by(
+        "stage5/hosting/backup/test_hold.py::test_a_replaced_restore_cannot_mark_the_store_as_complete",
+        (
+            "backup: a replaced restore can't finish",
+            "stage5_ops/hosting/backup/store/scripts/end_restore.lua",
+            "redis.call('HGET', KEYS[8], 'restoring') ~= ARGV[3]",
+            "not redis.call('HGET', KEYS[8], 'restoring')",
+        ),
+    ),
+    *tested_by(
+        "stage5/hosting/backup/test_check.py::test_both_refuse_a_file_that_dts_did_not_write",
+        ("backup: keys stay in their folder", "stage5_ops/hosting/backup/file.py", '{"", ".", ".."}', '{"", "."}'),
+    ),
+)
+
+if __name__ == "__main__":
+    guards_command(GUARDS)(prog_name="python -m tests.house.guards")
