@@ -182,7 +182,8 @@ class ControlGroups:
         while time.monotonic() < deadline:
             unknown_pids = read_pids(self._listed) - self._own - orphans
             ours = [pid for pid in unknown_pids if self._is_orphan(pid, main)]
-            if not ours:
+            # Read the list again, because a listed process may have forked and ended before it was examined.
+            if not ours and (not unknown_pids or read_pids(self._listed) - self._own - orphans <= unknown_pids):
                 return True
             for pid in ours:
                 slot.enter(pid)

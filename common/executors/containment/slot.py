@@ -36,7 +36,9 @@ class CgroupSlot:
             self._kill = self._file(directory / "cgroup.kill", os.O_WRONLY)
             for place in beside:
                 place.mkdir()
-            self._joined = [self._procs, *(self._file(place / "cgroup.procs", os.O_WRONLY) for place in beside)]
+            # The group of version 2 comes last. A child that is forked during `enter` then starts in the agent's
+            # group, where ControlGroups finds and moves it. In the other order, it would be here without its limits.
+            self._joined = [*(self._file(place / "cgroup.procs", os.O_WRONLY) for place in beside), self._procs]
             for one, place in self._limits:
                 one.apply(place)
         except OSError:
