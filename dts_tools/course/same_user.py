@@ -38,8 +38,10 @@ def _held_by_own_process(connection: socket.socket) -> bool:
         ends = [connection.getpeername(), connection.getsockname()]
     except OSError:
         return False
-    # The newest process is the most likely one.
-    for pid in reversed(psutil.pids()):
+    # Search the student's programs first. Searching all processes can take longer than a client waits for Redis.
+    descendants = {child.pid for child in psutil.Process().children(recursive=True)}
+    highest_first = reversed(psutil.pids())
+    for pid in sorted(highest_first, key=lambda pid: pid not in descendants):
         with suppress(psutil.Error, OSError):
             process = psutil.Process(pid)
             for one in process.net_connections("tcp") if process.uids().effective == os.geteuid() else ():

@@ -28,7 +28,8 @@ def processes_in(folder: Path) -> list[psutil.Process]:
 @pytest.mark.long
 @pytest.mark.timed
 def test_a_right_agent_passes_and_leaves_no_process(tmp_path: Path) -> None:
-    assert learn(tmp_path, "1.5", solutions_of(1, 5)["agent"].read_text())["code"] == 0
+    verdict = learn(tmp_path, "1.5", solutions_of(1, 5)["agent"].read_text())
+    assert verdict["code"] == 0, json.dumps(verdict, indent=2)
     assert not processes_in(tmp_path)
 
 
