@@ -136,19 +136,21 @@ def test_a_stage_with_servers_leaves_no_port_open() -> None:
 def test_the_next_boot_reports_the_result_that_a_killed_agent_has_on_disk(
     dts_stage: StageFactory, tmp_path: Path
 ) -> None:
-    stage = dts_stage(1)
-    task = stage.submit(f"until [ -e {tmp_path}/go ]; do sleep 0.02; done")
-    stage.wait(task, "RUNNING", within=60)
+    stage = dts_stage(1, settings=LONG_LEASES)
+    task = stage.submit("touch started; until [ -e go ]; do sleep 0.02; done", cwd=str(tmp_path))
+    # A task is RUNNING before its agent has read the answer that grants it. Killing Redis then loses that answer.
+    until((tmp_path / "started").exists, within=60)
     stage.kill("redis")
     (tmp_path / "go").touch()
     until(lambda: any(file.stat().st_size for file in stage._world.home.glob("*/spool/*/*")), within=60)
 
     stage.kill("agent-1")
     stage.start("redis")
+    stage.redis.delete("agent:agent-1")
     stage.start("agent-1")
 
     until(lambda: "1 results of an earlier boot are reported now" in stage.log("agent-1"), within=60)
-    stage.wait(task, within=60)
+    assert stage.wait(task, within=60)["attempt"] == "1"
 
 
 @pytest.mark.long
