@@ -9,13 +9,17 @@ from stage1_mvp.__main__ import main as stage_1
 from stage1_mvp.agent.backend import RedisBackend
 from stage1_mvp.agent.safety.lease import LeaseTiming
 
+RESERVE = "LEASE_RESERVE"
+"""The variable for the argument `reserve` of AgentProcess."""
 _timing = RedisBackend.timing
 
 
 def renewing_often(backend: RedisBackend) -> LeaseTiming:
     """Replaces `RedisBackend.timing`, so that an agent soon notices that its long lease is lost."""
     usual = _timing(backend)
-    return replace(usual, renew_after=min(usual.renew_after, 0.5))
+    # The client keeps its usual time limit. So a longer `answer_within` only makes the agent stop renewing earlier.
+    answer_within = usual.answer_within + float(os.environ.get(RESERVE, "0"))
+    return replace(usual, renew_after=min(usual.renew_after, 0.5), answer_within=answer_within)
 
 
 def main() -> None:

@@ -18,8 +18,10 @@ from tests.support.journal import Journal
 from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
 
-LEASE = 3
+LEASE = 15
 """Seconds, for tests that wait for its end. On a busy machine, an agent can miss a shorter lease."""
+RESERVE = 5.5
+"""Seconds that an agent without Redis gets to act before its fence does, instead of up to a tenth of its lease."""
 ESCAPE = "env -i setsid sh -c 'setsid sh -c \"echo \\$\\$ >> {pids}; exec sleep 60\" & exec sleep 60' >/dev/null 2>&1 &"
 """A daemon without its task's group, session, parent and variables."""
 
@@ -187,15 +189,13 @@ def test_a_long_outage_of_redis_ends_the_tasks_and_the_process_continues_as_a_ne
 ) -> None:
     server = own_redis()
     real_client = QueueClient(server.client())
-    # The agent has a tenth of its lease to end its tasks before the fence does. On a busy machine, that takes long.
-    lease = 10
-    agent = agents(server.url, lease=lease).ready()
+    agent = agents(server.url, lease=LEASE, reserve=RESERVE).ready()
     body = agent.body
     task_id = real_client.push("echo $$; " + journal.task(0.3) + "; [ $TASK_ATTEMPT -gt 1 ] || sleep 60")
     real_client.printed(task_id, "\n")
     pid = int(real_client.log(task_id).split()[0])
     server.freeze()
-    until(lambda: gone(pid), within=lease + 1)
+    until(lambda: gone(pid), within=LEASE)
     server.thaw()
     (task,) = real_client.succeeded(task_id)
     assert agent.body == body
@@ -209,11 +209,12 @@ def test_a_long_outage_of_redis_ends_the_tasks_and_the_process_continues_as_a_ne
 def test_an_idle_agent_waits_for_redis_without_a_restart(own_redis: OwnRedis, agents: StartAgent) -> None:
     server = own_redis()
     real_client = QueueClient(server.client())
-    agent = agents(server.url, lease=LEASE).ready()
+    agent = agents(server.url, lease=LEASE, reserve=RESERVE).ready()
     body = agent.body
     server.freeze()
     agent.says("lease lost")
-    passed(1)
+    # Wait until the last deadline that the fence has received is over.
+    passed(RESERVE + LEASE / 10 + 1)
     server.thaw()
     real_client.works()
     assert agent.body == body

@@ -78,10 +78,10 @@ def test_a_running_task_survives_an_outage_shorter_than_the_lease(
 def test_in_an_outage_longer_than_the_lease_tasks_are_ended_in_time_and_run_again(
     own_redis: OwnRedis, bare_agents: StartAgent, journal: Journal
 ) -> None:
-    lease = 2.0
+    lease = 10.0
     server = own_redis(*KEPT)
     queue_client = client_at(server)
-    agent = bare_agents(server.url, lease=lease, grace=10).ready()
+    agent = bare_agents(server.url, lease=lease, grace=5 * lease).ready()
     stubborn = queue_client.push("trap '' TERM; echo $$; " + journal.task(ENDLESS_AT_FIRST))
     sneaky = queue_client.push(f"trap '' TERM; setsid sh -c 'echo $$; exec sleep {ENDLESS_AT_FIRST}' & wait; wait")
     unwanted = queue_client.push("trap '' TERM; echo $$; while :; do sleep 0.05; done")
@@ -154,7 +154,7 @@ def test_freezing_redis_for_a_second_has_no_effect(
 def test_if_redis_is_frozen_longer_than_the_lease_tasks_are_ended_in_time_and_run_again(
     own_redis: OwnRedis, bare_agents: StartAgent, journal: Journal
 ) -> None:
-    lease = 2.0
+    lease = 10.0
     server = own_redis()
     queue_client = client_at(server)
     agent = bare_agents(server.url, lease=lease).ready()

@@ -113,3 +113,19 @@ def test_it_gives_up_before_others_consider_it_lost(harness: KeeperHarness) -> N
     harness.registry_until = harness.clock.now + 5
     harness.after(T - 1.2)
     assert harness.lost, "an answer could not come in time any more"
+
+
+def test_without_answers_it_gives_up_before_the_deadline_of_its_fence(
+    harness: KeeperHarness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def time_out() -> None:
+        harness.clock.now += 0.5
+        raise Unavailable("no answer")
+
+    pause = harness.keeper.step()
+    monkeypatch.setattr(harness.leases, "answer", time_out)
+    while not harness.lost and harness.clock.now < harness.promised:
+        # A real thread always wakes a little late.
+        harness.clock.now += pause + 0.001
+        pause = harness.keeper.step()
+    assert harness.promised - harness.clock.now == pytest.approx(0.5, abs=0.01)

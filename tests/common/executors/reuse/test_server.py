@@ -17,7 +17,7 @@ from tests.common.executors.reuse.calls import PID, Family, call_of
 from tests.stage1.processes import gone
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.agents.users.agents import SYSTEM_PYTHON
-from tests.stage5.hosting.server.running import OWN_USER, QUICK
+from tests.stage5.hosting.server.running import OWN_USER, STEADY
 from tests.support.archives import local_variables
 
 pytestmark = pytest.mark.long
@@ -127,7 +127,7 @@ def test_files_and_needed_results_belong_to_their_call(client: Client, tmp_path:
 @pytest.fixture
 def impatient(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Site, Client]]:
     """A server with short leases, and its client."""
-    with Site(tmp_path_factory.mktemp("site"), QUICK) as site:
+    with Site(tmp_path_factory.mktemp("site"), STEADY) as site:
         agent = site.start().join("app1")
         with site.client() as client:
             yield site, client

@@ -17,7 +17,7 @@ from stage5_ops.base.children import die_with
 from tests.stage5.access.secrets.conftest import VALUE, key_file
 from tests.stage5.agents.joined.machines import SERVER, Network, run_nginx
 from tests.stage5.agents.joined.servers import Site
-from tests.stage5.hosting.server.running import QUICK, ServerProcess
+from tests.stage5.hosting.server.running import STEADY, ServerProcess
 
 pytestmark = pytest.mark.long
 
@@ -61,7 +61,7 @@ def test_a_task_waits_for_an_agent_that_may_have_its_secret(site: Site) -> None:
 
 @pytest.mark.timed
 def test_a_running_task_outlasts_the_server_and_its_secret(tmp_path: Path) -> None:
-    with Site(tmp_path, QUICK) as site, site.start().client() as client:
+    with Site(tmp_path, STEADY) as site, site.start().client() as client:
         agent = site.join("db1")
         client.put_secret("once", VALUE, any_task=True)
         script = f"touch {tmp_path}/runs; until [ -e {tmp_path}/stop ]; do sleep 0.1; done"

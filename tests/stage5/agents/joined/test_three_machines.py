@@ -26,7 +26,7 @@ CRONTAB = """\
 # dts-id: as-daemon
 25 6 1 1 * daemon id -un; cat {data}/* >/dev/null 2>&1 || echo closed
 """
-LEASE, STEP = 3.0, 0.1
+LEASE, STEP = 12.0, 0.1
 COUNT = "n=0; until [ -e {0}/stop ]; do n=$((n + 1)); echo line $n | tee -a {0}/lines; sleep {1}; done"
 """A task that prints numbered lines, also into a file, until it is told to stop."""
 

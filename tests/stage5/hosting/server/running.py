@@ -26,6 +26,8 @@ from tests.support import patience
 
 QUICK = {"DTS_LEASE": "3", "DTS_SESSION": "3", "DTS_JOINED_LEASE": "3"}
 """For tests that wait for the end of a lease. They need the mark `timed`."""
+STEADY = dict.fromkeys(QUICK, "12")
+"""For such tests if a live agent must keep its lease. With QUICK, a stall of a second or two ends it."""
 OWN_USER = pwd.getpwuid(os.geteuid()).pw_name
 AS_OWN_USER = {"DTS_TASK_USER": OWN_USER, "DTS_USERS": OWN_USER}
 """Lets tasks use the test's folders and its Python, also if the tests run as root."""

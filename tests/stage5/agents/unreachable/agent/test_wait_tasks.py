@@ -17,12 +17,16 @@ from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.base.valkey import SOCKET
 from stage5_ops.hosting.server.shared_keys import SharedKeys
 from tests.stage5.agents.joined.servers import JoinedAgent, Site
-from tests.stage5.hosting.server.running import QUICK, runs
+from tests.stage5.hosting.server.running import STEADY, runs
 from tests.stage5.processes import start
 
 pytestmark = [pytest.mark.long, pytest.mark.timed]
 
-LEASE, TICK = 2.0, 0.2
+LEASE = float(STEADY["DTS_LEASE"])
+"""Seconds. A joined agent gets tasks as soon as it has its lease, but renews the lease only after its start. If the
+start takes too long for the lease, the tasks are taken back and get one more attempt.
+"""
+TICK = 0.2
 KINDS = ("direct", "joined")
 
 
@@ -87,7 +91,7 @@ class Ticker:
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    with Site(tmp_path_factory.mktemp("w"), QUICK | {"DTS_JOINED_LEASE": f"{LEASE:g}"}) as started:
+    with Site(tmp_path_factory.mktemp("w"), STEADY) as started:
         yield started.start()
 
 
@@ -136,7 +140,7 @@ def test_the_fence_alone_ends_the_task_of_a_frozen_agent_after_its_timeout(
     tasks, frozen_at = [], []
     for kind, agent in agents.items():
         frozen = agent.part()
-        tasks.append(Ticker(site, kind, tmp_path / kind, on_agent_lost="wait", timeout=3))
+        tasks.append(Ticker(site, kind, tmp_path / kind, on_agent_lost="wait", timeout=2 * LEASE))
         frozen.suspend()
         frozen_at.append(time.time())
     for task, moment in zip(tasks, frozen_at, strict=True):
