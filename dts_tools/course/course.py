@@ -1,5 +1,6 @@
 """The course: its stages and steps in their order, with numbers like 1.6."""
 
+import shlex
 import sys
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -127,7 +128,7 @@ def write_programs(programs: Mapping[str, str], folder: Path) -> Mapping[str, st
     (folder / "opentelemetry.py").write_text("raise ImportError\n")
     for role, text in programs.items():
         (folder / f"{role}.py").write_text(text, encoding="utf-8")
-    return {role: f"{sys.executable} {role}.py" for role in programs}
+    return {role: f"{shlex.quote(sys.executable)} {role}.py" for role in programs}
 
 
 def _name(stage: int) -> str:

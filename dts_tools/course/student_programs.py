@@ -1,6 +1,7 @@
 """StudentPrograms: the student's programs of one check. Starts them, each with its own cables, and causes faults."""
 
 import secrets
+import shlex
 import sys
 import threading
 import time
@@ -178,8 +179,9 @@ class StudentPrograms:
 
     def _begin(self, program: Program) -> None:
         setting = f"PORT={program.port}" if program.port else f"DTS_AGENT={program.name}"
-        self.did(f"{setting} {program.command.replace(sys.executable, 'python')}")
-        self.trace.add(program.name, "", program.command.replace(sys.executable, "python"))
+        shown = program.command.replace(shlex.quote(sys.executable), "python")
+        self.did(f"{setting} {shown}")
+        self.trace.add(program.name, "", shown)
         program.start()
 
     def _unanswered(self) -> bool:

@@ -1,6 +1,7 @@
 """Starts the programs of a check as forks of a process that has loaded their libraries. See tests/support/forks.py."""
 
 import runpy
+import shlex
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -20,7 +21,7 @@ _PYTHON = Program(
 
 def spawn(argv: Sequence[str], env: Mapping[str, str], cwd: Path, log: Path) -> Fork:
     """Do what dts_tools.lab.processes.spawn does, for `sh -c "python FILE"`."""
-    file = argv[-1].removeprefix(f"{sys.executable} ")
+    file = argv[-1].removeprefix(f"{shlex.quote(sys.executable)} ")
     with log.open("ab") as output:
         return _PYTHON.start([file], env, cwd, output.fileno(), output.fileno(), own_session=True)
 
