@@ -1,6 +1,6 @@
 """Fixtures for all tests: a Redis, fake or real, empty for each test.
 
-If a server is missing, its tests are skipped. If CI or DTS_REQUIRE_SERVERS is set, they fail.
+A server that pip does not bring is a need: see tests/support/needs.py.
 """
 
 import functools
@@ -15,7 +15,7 @@ from collections import defaultdict
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import Any
 
 import pytest
 from redis import Redis
@@ -32,6 +32,7 @@ from tests.stage5.shared import *  # noqa: F403  fixtures
 from tests.support.archives import *  # noqa: F403  fixtures
 from tests.support.caches import cache_templates, cache_url_rules
 from tests.support.forks import load_more
+from tests.support.needs import skip_or_fail
 from tests.support.patience import LIMITS, PATIENCE
 from tests.support.reusable_stage import ReusableStage
 from tests.support.servers import USUAL, FakeRedisServer, RedisProcess, RedisServer, SharedDatabase
@@ -46,7 +47,9 @@ ReusableStages = Callable[[str, str, float], ReusableStage]
 SHARED = pytest.StashKey[SharedServers | RemoteSharedServers]()
 LOGIN = pytest.StashKey[Path]()
 TEMPLATES = pytest.StashKey[str]()
-ALL_LONG = re.compile(rb"^pytestmark = \[?pytest\.mark\.long\b", re.MULTILINE)
+ALL_LONG = re.compile(rb"^pytestmark = \[?pytest\.mark\.(long|needs)\b", re.MULTILINE)
+WITH_SERVERS = {"zookeeper", "kafka", "ensemble", "own_servers", "program_of", "shared_browser"}
+"""Fixtures with servers that pip does not bring. Their tests are long."""
 
 
 class _Loggers(dict[str, Any]):
@@ -116,13 +119,6 @@ def pytest_configure_node(node: Any) -> None:
     node.workerinput["templates"] = node.config.stash[TEMPLATES]
 
 
-def skip_or_fail(missing: MissingServer) -> NoReturn:
-    """Skip or fail the test because of a missing server. Only this function does that."""
-    if os.environ.get("CI") or os.environ.get("DTS_REQUIRE_SERVERS"):
-        pytest.fail(str(missing))
-    pytest.skip(str(missing))  # noqa: TID251
-
-
 @pytest.fixture(scope="session")
 def binary_of() -> BinaryOf:
     """Returns the Redis binary of a profile."""
@@ -186,9 +182,9 @@ def redis(redis_at: RedisServer) -> Redis:
 def own_redis(request: pytest.FixtureRequest, binary_of: BinaryOf, tmp_path: Path) -> Iterator[OwnRedis]:
     """Starts a server only for this test, with further options. The test may stop, freeze and kill it.
 
-    It is the redis-server of this machine, unless a parameter selects the profile.
+    It is of the usual kind, unless a parameter selects the profile.
     """
-    profile = getattr(request, "param", "real")
+    profile = getattr(request, "param", USUAL)
     with ExitStack() as cleanup:
 
         def serve(*options: str) -> RedisProcess:
@@ -275,6 +271,11 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     """`make test` does not load files that have only long tests."""
     quick = config.option.markexpr == "not long" and collection_path.match("test_*.py")
     return True if quick and ALL_LONG.search(collection_path.read_bytes()) else None
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if WITH_SERVERS.intersection(item.fixturenames):
+        item.add_marker(pytest.mark.long)
 
 
 @pytest.hookimpl(tryfirst=True)

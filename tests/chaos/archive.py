@@ -2,6 +2,7 @@
 
 import hashlib
 import random
+import shlex
 import sys
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -26,7 +27,7 @@ LEAVING = 120.0
 NOISE_BYTES = 40_000
 """So much output is too long for the database, even when compressed: it becomes an object."""
 NOISE = (
-    f"{sys.executable} -ISc 'import hashlib, sys; "
+    f"{shlex.quote(sys.executable)} -ISc 'import hashlib, sys; "
     f'print(hashlib.shake_128(sys.argv[1].encode()).hexdigest({NOISE_BYTES}))\' "$TASK_ID $TASK_ATTEMPT"'
 )
 SUBMIT_EVERY, RETRY_EVERY, LIST_EVERY = 1.0, 2.0, 1.0

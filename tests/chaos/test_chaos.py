@@ -64,6 +64,7 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
     assert all(f"{name}\t0 of " in shown.stdout for name in (*loads, "projects"))
 
 
+@pytest.mark.needs("root", "bwrap")
 @pytest.mark.long
 @pytest.mark.timed
 @ONE_AT_A_TIME
@@ -76,6 +77,7 @@ def test_a_wait_task_outlasts_a_joined_agents_outage_and_does_not_overlap_after_
     assert '"agent-lost:joined-' in (tmp_path / "messages.jsonl").read_text()
 
 
+@pytest.mark.needs("root", "bwrap")
 @pytest.mark.long
 @pytest.mark.timed
 @ONE_AT_A_TIME

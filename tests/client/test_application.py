@@ -51,6 +51,7 @@ def on_the_server(site: Site, command: str, given: str = "") -> str:
     return done.stdout.strip()
 
 
+@pytest.mark.needs("curl")
 def test_a_flask_application_grows_from_an_empty_folder(own_site: Site, shell: Shell, tmp_path: Path) -> None:
     of_flask = ("blinker", "click", "itsdangerous", "jinja2", "markupsafe", "werkzeug")
     index = index_with(tmp_path, "flask", *of_flask)
@@ -88,6 +89,7 @@ def test_a_django_project_and_the_readmes_function_run_on_an_agent(
     assert shell.run(re.findall(r"`(python -c .*?)`", section)[0]) == "4\n[2, 1]\n"
 
 
+@pytest.mark.needs("curl")
 def test_the_recipes_of_the_cookbook_and_the_apis_first_example_work(
     own_site: Site, shell: Shell, tmp_path: Path
 ) -> None:

@@ -10,6 +10,8 @@ from dts_client.bundle_cache import select_and_pack
 from dts_client.bundle_files import select
 from dts_tools.lab.until import until
 
+pytestmark = pytest.mark.needs("git")
+
 FILES = {"root": "current", "include": ["shop/", "*.txt"]}
 
 

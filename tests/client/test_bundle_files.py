@@ -140,6 +140,7 @@ def test_outside_a_repository_hidden_files_and_packages_are_left_out(tmp_path: P
     assert named.startswith(".env: sent because it is named")
 
 
+@pytest.mark.needs("git")
 @pytest.mark.parametrize("trouble", ["no git", "another owner", "a copied submodule"])
 def test_a_deployed_checkout_sends_folders(repository: Path, trouble: str, monkeypatch: pytest.MonkeyPatch) -> None:
     write(repository, "src/a.log", "src/keep.log", "src/build/a", "src/.token")
@@ -156,6 +157,7 @@ def test_a_deployed_checkout_sends_folders(repository: Path, trouble: str, monke
     assert [text.split(":")[0] for text in select(["src"], repository).warnings] == ["src/.token", "src/build"]
 
 
+@pytest.mark.needs("git")
 @pytest.mark.long
 def test_the_same_files_are_ignored_with_and_without_git(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     names = ("a", "b.csv", "B.CSV", "#c", "!d", "e ", "f1", "报表", "x/a", "x/y/b.csv", "y/x")
@@ -171,6 +173,7 @@ def test_the_same_files_are_ignored_with_and_without_git(repository: Path, monke
             assert paths(["data"], repository) == expected, rule
 
 
+@pytest.mark.needs("git")
 def test_ignored_data_and_empty_folders_get_a_warning(repository: Path) -> None:
     write(repository, "src/prices.csv", "src/old/__pycache__/a.pyc", "src/a.egg-info/x", "src/deep/er/a", "build/x")
     write(repository, "src/.gitignore", text="*.csv\n__pycache__\n*.egg-info")
@@ -188,6 +191,7 @@ def test_the_files_of_git_are_never_sent(tmp_path: Path) -> None:
         select([".git/HEAD"], tmp_path)
 
 
+@pytest.mark.needs("git")
 @pytest.mark.long
 def test_folders_leave_out_what_git_ignores(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     write(repository, "keep.log", ":日 志.log", "build/new", "build/tracked", "inner/a.log", "inner/private")
@@ -201,6 +205,7 @@ def test_folders_leave_out_what_git_ignores(repository: Path, monkeypatch: pytes
     assert paths(["."], repository) == paths(["**/*"], repository) == expected
 
 
+@pytest.mark.needs("git")
 @pytest.mark.long
 def test_an_ignored_file_is_sent_only_by_its_name(repository: Path) -> None:
     write(repository, "build/a")
@@ -212,6 +217,7 @@ def test_an_ignored_file_is_sent_only_by_its_name(repository: Path) -> None:
     assert selected.warnings[0].startswith("build/a, src/.env: sent because it is named, although git ignores it")
 
 
+@pytest.mark.needs("git")
 @pytest.mark.long
 def test_links_become_copies_but_bring_no_ignored_file(repository: Path) -> None:
     (repository / "jobs/code").symlink_to("../src")
@@ -220,6 +226,7 @@ def test_links_become_copies_but_bring_no_ignored_file(repository: Path) -> None
     assert select(["jobs"], repository).warnings[0].startswith("jobs/settings: left out")
 
 
+@pytest.mark.needs("git")
 @pytest.mark.long
 def test_the_root_of_a_file_stays_in_its_work_tree(repository: Path) -> None:
     assert paths({"root": "../src", "include": ["."]}, repository / "jobs") == ["a.py"]
@@ -228,6 +235,7 @@ def test_the_root_of_a_file_stays_in_its_work_tree(repository: Path) -> None:
         select({"root": "../..", "include": ["."]}, repository / "jobs")
 
 
+@pytest.mark.needs("git")
 @pytest.mark.long
 def test_a_folder_is_refused_if_git_fails(repository: Path) -> None:
     write(repository, ".git/config", text="[")

@@ -42,6 +42,7 @@ def leave():
 def report():
     return 7
 """
+NEEDS_SANDBOX = pytest.mark.needs("bwrap", "user namespaces")
 WAYS: dict[str, dict[str, Any]] = {
     "fork": {},
     "worker": {"reuse": True},
@@ -107,7 +108,7 @@ def shop(tmp_path: Path) -> dict[str, Any]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("way", [pytest.param(way, marks=NEEDS_SANDBOX if way == "sandbox" else ()) for way in WAYS])
 def test_another_exception_ends_the_retries_and_arrives_masked(admin: Client, shop: dict[str, Any], way: str) -> None:
     admin.put_secret("card", "XYZXYZ-XYZXYZ", any_task=True)
     task = admin.submit("shop:charge", retries=5, retry_on=[OSError], secrets={"KEY": "card"}, **shop, **WAYS[way])

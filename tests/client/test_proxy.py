@@ -33,7 +33,7 @@ class Network:
 
 @pytest.fixture
 def network(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Network]:
-    files = create_certificate(tmp_path, names=f"subjectAltName=DNS:dts.test,IP:{LOOPBACK}")
+    files = create_certificate(tmp_path, names=f"DNS:dts.test,IP:{LOOPBACK}")
     server = ReverseProxy(0)
     server.before = lambda _: 403
     server.socket = Tls("api", None, files.certificate, files.key).server().wrap_socket(server.socket, server_side=True)

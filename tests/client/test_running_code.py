@@ -153,6 +153,7 @@ def test_a_module_from_before_the_client_must_be_older_than_its_import(
     assert run("import tasks; send()", helpers + start)[0].startswith(sent)
 
 
+@pytest.mark.needs("git")
 @pytest.mark.long
 def test_a_template_that_was_once_deployed_alone_stays_with_its_code(run: Run) -> None:
     program = "import tasks; sh('echo older > data.txt; git add .'); send(); pull(); sh('git add .'); send()"

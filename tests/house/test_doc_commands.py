@@ -1,7 +1,6 @@
 """Runs every command in the documentation, and compares the output."""
 
 import os
-import shutil
 import sys
 from collections.abc import Callable
 from contextlib import closing
@@ -15,7 +14,7 @@ from tests.support.doc_pages import ROOT
 from tests.support.doc_shell import DocumentedCommand, Shell, commands_on
 from tests.support.forks import DTS
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.needs("redis-cli")]
 
 IN_A_NEW_PYTHON = ("README.md",)
 """On other pages, `dts` is a fork of a process that has loaded its modules."""
@@ -31,7 +30,6 @@ def test_documented_commands_print_the_documented_output(
     name: str, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory, binary_of: Callable[[str], Path]
 ) -> None:
     binary_of("real")
-    assert shutil.which("redis-cli"), "Debian's redis-server brings redis-cli"
     programs = tmp_path_factory.mktemp("programs")
     forks = [] if name in IN_A_NEW_PYTHON else [DTS.install(programs)]
     with Shell(tmp_path, _environment(programs), forks) as shell:

@@ -13,6 +13,8 @@ import pytest
 from dts_tools import manual
 from tests.support.doc_pages import ROOT
 
+pytestmark = pytest.mark.needs("git")
+
 SECRET = b"do-not-" + b"pack-this"
 PACKAGES = ("common/", "dts_client/", "dts_start/", "dts_tools/", "simulation/", "stage")
 CLIENT_ONLY = {"dts_client/pyproject.toml", "dts_client/README.md"}

@@ -19,6 +19,7 @@ from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.automation.notifications.store import Outcome, notification
 from tests.stage5.roles import WITHIN, roles
 from tests.support.doc_pages import ROOT
+from tests.support.needs import require
 from tests.support.servers import RedisServer
 from tests.upgrade.releases import RELEASES
 
@@ -64,6 +65,7 @@ def test_the_doctor_knows_the_keys_of_a_plug_in(redis_at: RedisServer, tmp_path:
 @pytest.mark.parametrize("written_for", ["today", "0.5.0"])
 def test_a_plug_in_is_used_by_command_api_and_console(redis_at: RedisServer, tmp_path: Path, written_for: str) -> None:
     if written_for in RELEASES:
+        require("git history")
         example = ["git", "archive", f"{RELEASES[written_for]}:tests/plugins", "dts_bookmarks"]
         subprocess.run(["tar", "-x", "-C", tmp_path], input=subprocess.check_output(example, cwd=ROOT), check=True)
     environ = install(tmp_path)

@@ -87,7 +87,7 @@ def frequent_renewals(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture
 def server(shared_servers: Callable[[str], SharedDatabase]) -> Iterator[SharedDatabase]:
     """The shared real server, empty. Tests must not disturb it."""
-    server = shared_servers("real")
+    server = shared_servers(USUAL)
     server.empty()
     yield server
     server.empty()

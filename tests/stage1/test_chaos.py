@@ -14,6 +14,7 @@ from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
 
 
+@pytest.mark.needs("redis-server")
 @pytest.mark.timed
 @pytest.mark.long
 @pytest.mark.usefixtures("server")

@@ -16,7 +16,7 @@ from tests.stage1.conftest import StartThreadAgent
 from tests.stage1.lossy_clients import LossyClients, calls
 from tests.support.journal import Journal
 from tests.support.queue_client import QueueClient
-from tests.support.servers import RedisServer
+from tests.support.servers import REAL, RedisServer
 from tests.support.task_driver import AGENT, BOOT, TaskDriver
 
 
@@ -29,7 +29,7 @@ def driver(queue_client: QueueClient) -> TaskDriver:
     return TaskDriver(queue_client.store, Leases(queue_client.redis, queue_client.keys))
 
 
-@pytest.mark.parametrize("redis_at", ["fake", "embedded", "real"], indirect=True)
+@pytest.mark.parametrize("redis_at", ["fake", "embedded", REAL], indirect=True)
 def test_results_are_stored_first_so_that_their_places_are_free(queue_client: QueueClient, driver: TaskDriver) -> None:
     for name in "abcde":
         driver.submit(task_id=name, limits={"printer": 2})

@@ -1,6 +1,5 @@
 """The fence: no command outlives its agent's lease, and the agent is restarted."""
 
-import os
 import signal
 from pathlib import Path
 
@@ -220,9 +219,9 @@ def test_an_idle_agent_waits_for_redis_without_a_restart(own_redis: OwnRedis, ag
     assert agent.body == body
 
 
+@pytest.mark.needs("root")
 @pytest.mark.long
 def test_an_agent_and_its_fence_share_memory(server: RedisProcess, agents: StartAgent) -> None:
-    assert os.geteuid() == 0, "the memory of an agent can be seen by root alone"
     agent = agents(server.url, new_python=True).ready()
     fence = psutil.Process(agent.process.pid).memory_full_info()
     assert fence.uss < fence.rss / 3

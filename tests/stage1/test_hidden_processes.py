@@ -1,7 +1,6 @@
 """If /proc is mounted with hidepid, an agent without root sees neither its fence nor hidden processes."""
 
 import json
-import os
 import subprocess
 import sys
 
@@ -9,12 +8,13 @@ import pytest
 
 from tests.stage1.processes import ROOT, gone
 
+pytestmark = pytest.mark.needs("root")
+
 HIDE = 'mount -t proc -o hidepid="$1" proc /proc && shift && exec "$@"'
 
 
 @pytest.mark.parametrize("hidepid", [1, 2])
 def test_the_tasks_of_a_frozen_agent_end_before_its_successor_starts(hidepid: int) -> None:
-    assert os.geteuid() == 0, "only root can mount a /proc"
     agent = [sys.executable, "-m", "tests.stage1.hidepid_agent"]
     command = ["unshare", "--mount", "sh", "-c", HIDE, "sh", str(hidepid), *agent]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=60, check=True)

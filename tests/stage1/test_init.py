@@ -1,8 +1,9 @@
 """An agent in a container: process 1 adopts processes of `kubectl exec`."""
 
-import os
 import subprocess
 import sys
+
+import pytest
 
 from tests.stage1.processes import ROOT
 
@@ -17,8 +18,8 @@ signal.pause()
 """
 
 
+@pytest.mark.needs("root")
 def test_the_fence_is_not_process_one_and_signals_and_exit_codes_pass_through() -> None:
-    assert os.geteuid() == 0, "only root can make a PID namespace"
     container = ["unshare", "--pid", "--fork", "--mount-proc", sys.executable, "-c", AGENT]
     done = subprocess.run(container, cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
     assert (done.returncode, done.stdout.split()) == (7, ["2", "3"]), done.stderr

@@ -82,7 +82,7 @@ def beside_the_agent(pid: int) -> bool:
         return False
 
 
-@pytest.fixture(params=["auto", "off"] if GROUPS else ["off"])
+@pytest.fixture(params=[pytest.param("auto", marks=pytest.mark.needs("control groups")), "off"])
 def agent(request: pytest.FixtureRequest, server: RedisProcess, agents: StartAgent) -> AgentProcess:
     """An agent with control groups, and one without."""
     return agents(server.url, cgroups=request.param).ready()
@@ -176,6 +176,7 @@ def test_without_control_groups_an_end_is_not_certain_while_there_is_an_unknown_
     assert [pid for pid in early + late if not gone(pid)] == []
 
 
+@pytest.mark.needs("control groups")
 @pytest.mark.long
 def test_processes_of_a_killed_agent_and_fence_are_ended_by_the_next_boot(
     real_client: QueueClient, server: RedisProcess, agents: StartAgent, tmp_path: Path
@@ -189,7 +190,7 @@ def test_processes_of_a_killed_agent_and_fence_are_ended_by_the_next_boot(
     assert [pid for pid in pids if gone(pid)] == []
     agents(server.url).ready()
     real_client.succeeded(task_id)
-    assert not GROUPS or [pid for pid in pids if not gone(pid)] == []
+    assert [pid for pid in pids if not gone(pid)] == []
 
 
 @pytest.mark.long

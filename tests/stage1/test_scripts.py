@@ -13,13 +13,17 @@ with multiprocessing.Manager() as manager:
 """
 
 
-def test_scripts_run_and_their_files_are_deleted(thread_agents: StartThreadAgent, queue_client: QueueClient) -> None:
+def test_scripts_run_and_their_files_are_deleted(
+    thread_agents: StartThreadAgent, queue_client: QueueClient, tmp_path: Path
+) -> None:
+    # The first line of a script can't name a path with a space.
+    (python := tmp_path / "python").symlink_to(sys.executable)
     thread_agents(agent="agent-with-a-name-that-is-as-long-as-a-name-may-be-in-a-platform")
     pushed = {
         queue_client.push('#!/bin/bash\r\n[[ "$1" == keep ]] && echo keeps\r\n', args=["keep"]): "keeps\n",
         queue_client.push(SOCKET, type="PYTHON", taskId="a-task-" + 121 * "x"): "True [1, 2]\n",
         queue_client.push("pwd", cwd="/usr"): "/usr\n",
-        queue_client.push(f"#!{sys.executable}\nprint('é')", scriptEncoding="utf-8"): "é\n",
+        queue_client.push(f"#!{python}\nprint('é')", scriptEncoding="utf-8"): "é\n",
         queue_client.push("sleep 60 >/dev/null 2>&1 & sleep 60 >/dev/null 2>&1 &"): "",
     }
     ended = queue_client.succeeded(*pushed)

@@ -19,7 +19,8 @@ def seen_by_a_task():
     os.wait()
     return os.read(reader, 16).decode()
 
-os.setresuid(65534, 65534, 65534)
+if os.geteuid() == 0:
+    os.setresuid(65534, 65534, 65534)
 # A process that becomes another user is hidden by that alone; an agent that was started as that user is not.
 ctypes.CDLL(None).prctl(fence.PR_SET_DUMPABLE, 1, 0, 0, 0)
 print(seen_by_a_task())

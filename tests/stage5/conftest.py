@@ -7,7 +7,7 @@ import pytest
 
 from dts_tools.lab.errors import MissingServer
 from stage5_ops.monitoring.servers import find_program
-from tests.conftest import skip_or_fail
+from tests.support.needs import skip_or_fail
 
 ProgramOf = Callable[[str], Path]
 

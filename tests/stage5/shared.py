@@ -7,6 +7,7 @@ import pytest
 
 from dts_tools.lab.errors import MissingServer
 from tests.stage5.agents.joined.servers import Site
+from tests.support.needs import skip_or_fail
 
 __all__ = ["chrome", "own_site", "shared_browser", "shared_site", "site"]
 
@@ -48,7 +49,6 @@ def own_site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 @pytest.fixture(scope="session")
 def shared_browser() -> Iterator[Any]:
     # Only now, because Selenium loads slowly, and conftest.py imports this module.
-    from tests.conftest import skip_or_fail
     from tests.stage5.console.chromium import chromium
 
     try:

@@ -13,6 +13,8 @@ from cryptography.x509.verification import PolicyBuilder, Store
 from common.domain.errors import BadSetting
 from stage5_ops.hosting.server.certificates import CA_LIFETIME, CertificateAuthority, machine_names
 
+pytestmark = pytest.mark.needs("openssl")
+
 
 @pytest.fixture
 def ca(tmp_path: Path) -> CertificateAuthority:

@@ -3,6 +3,7 @@
 import ipaddress
 import os
 import re
+import shlex
 import subprocess
 import sys
 import tomllib
@@ -76,7 +77,7 @@ def test_files_mounted_by_compose_exist() -> None:
 def test_the_steps_in_compose_create_its_files_outside_of_the_checkout(tmp_path: Path) -> None:
     steps = re.findall(r"^#   (.*)", (DEPLOY / "compose.yaml").read_text(), re.MULTILINE)
     script = "\n".join(step for step in steps if "docker" not in step)
-    script = script.replace(".venv/bin/dts", str(Path(sys.executable).with_name("dts")))
+    script = script.replace(".venv/bin/dts", shlex.quote(str(Path(sys.executable).with_name("dts"))))
     subprocess.run(["sh", "-ec", script], cwd=ROOT, env={**os.environ, "HOME": str(tmp_path)}, check=True)
     given = {name: value.strip("'") for name, value in variables(tmp_path / "dts-compose" / ".env").items()}
     assert Path(given["COMPOSE_FILE"]).samefile(DEPLOY / "compose.yaml")
@@ -124,6 +125,7 @@ def test_there_is_a_unit_for_every_role() -> None:
     assert {path.name for path in UNITS} == {f"dts-{role}@.service" for role in ROLES}
 
 
+@pytest.mark.needs("systemd-analyze")
 @pytest.mark.parametrize("path", UNITS, ids=lambda path: path.name)
 def test_systemd_accepts_the_units_and_their_settings_exist(path: Path, tmp_path: Path) -> None:
     role = re.fullmatch(r"dts-(\w+)@\.service", path.name)

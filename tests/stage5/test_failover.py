@@ -10,6 +10,7 @@ from dts_tools.lab.until import until
 from tests.conftest import BinaryOf
 from tests.stage5.roles import WITHIN, Roles, roles
 from tests.support.sentinels import DURABLE, SentinelGroup, sentinel_group
+from tests.support.servers import USUAL
 
 pytestmark = [pytest.mark.long, pytest.mark.timed]
 
@@ -18,7 +19,7 @@ SECRET = "known to these processes alone"
 
 @pytest.fixture
 def pair(binary_of: BinaryOf, tmp_path: Path) -> Iterator[SentinelGroup]:
-    with sentinel_group(binary_of("real"), tmp_path, *DURABLE) as found:
+    with sentinel_group(binary_of(USUAL), tmp_path, *DURABLE) as found:
         yield found
 
 

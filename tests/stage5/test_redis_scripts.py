@@ -128,7 +128,6 @@ class ScriptedServers:
 
 @pytest.fixture
 def started(request: pytest.FixtureRequest, binary_of: BinaryOf, tmp_path: Path) -> Iterator[ScriptedServers]:
-    assert shutil.which("redis-cli")
     found = ScriptedServers(tmp_path, binary_of(getattr(request, "param", "real")))
     for name in found.ports:
         found.start(name)
@@ -136,6 +135,7 @@ def started(request: pytest.FixtureRequest, binary_of: BinaryOf, tmp_path: Path)
     found.close()
 
 
+@pytest.mark.needs("redis-cli")
 @pytest.mark.parametrize("started", PROFILES, indirect=True)
 def test_a_durable_dts_accepts_them_and_a_restarted_server_follows_the_new_master(started: ScriptedServers) -> None:
     until(started.takes, within=40, what="a master with its replica, found through the Sentinels")
@@ -156,6 +156,7 @@ def test_a_durable_dts_accepts_them_and_a_restarted_server_follows_the_new_maste
     until(started.takes, within=40, what="it to continue")
 
 
+@pytest.mark.needs("redis-cli")
 def test_a_replica_takes_over_from_a_master_that_died_right_after_the_copy(started: ScriptedServers) -> None:
     watcher = until(lambda: started.watcher_of("redis-2"), what="the replica to start")
     watcher.suspend()
@@ -167,6 +168,7 @@ def test_a_replica_takes_over_from_a_master_that_died_right_after_the_copy(start
     until(lambda: {port for port, _ in started.by_the_sentinels()} == {second}, within=60, what="the failover")
 
 
+@pytest.mark.needs("redis-cli")
 def test_a_master_that_lost_its_files_waits_for_the_failover(started: ScriptedServers, tmp_path: Path) -> None:
     until(started.takes, within=40, what="a master with its replica")
     first = started.ports["redis-1"]

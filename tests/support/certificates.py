@@ -1,10 +1,28 @@
 """Creates a certificate authority and certificates for tests."""
 
-import subprocess
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from ipaddress import ip_address
 from pathlib import Path
 
-NAMES = "subjectAltName=DNS:localhost,IP:127.0.0.1"
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, PrivateFormat, pkcs12
+
+NAMES = "DNS:localhost,IP:127.0.0.1"
+AUTHORITY = "dts tests"
+SIGNS_CERTIFICATES = x509.KeyUsage(
+    digital_signature=False,
+    content_commitment=False,
+    key_encipherment=False,
+    data_encipherment=False,
+    key_agreement=False,
+    key_cert_sign=True,
+    crl_sign=True,
+    encipher_only=False,
+    decipher_only=False,
+)
 
 
 @dataclass(frozen=True)
@@ -18,32 +36,47 @@ class CertificateFiles:
 
 def create_certificate(directory: Path, name: str = "server", names: str = NAMES) -> CertificateFiles:
     """Create a certificate for these names, signed by this directory's authority, which is created if needed."""
-    ca, ca_key = directory / "ca.crt", directory / "ca.key"
+    ca = directory / "ca.crt"
     if not ca.exists():
-        _openssl("req", "-x509", *_new_key(ca_key), "-out", ca, "-days", "2", "-subj", "/CN=dts tests")
+        _issue(ca, AUTHORITY, x509.BasicConstraints(ca=True, path_length=None), SIGNS_CERTIFICATES)
     found = CertificateFiles(ca, directory / f"{name}.crt", directory / f"{name}.key")
-    asked, extensions = directory / f"{name}.csr", directory / f"{name}.ext"
-    extensions.write_text(names)
-    _openssl("req", *_new_key(found.key), "-out", asked, "-subj", f"/CN={name}")
-    _openssl(
-        *("x509", "-req", "-in", asked, "-CA", ca, "-CAkey", ca_key, "-CAcreateserial"),
-        *("-out", found.certificate, "-days", "2", "-extfile", extensions),
-    )
+    pairs = (entry.split(":", 1) for entry in names.split(","))
+    hosts = [x509.IPAddress(ip_address(host)) if kind == "IP" else x509.DNSName(host) for kind, host in pairs]
+    _issue(found.certificate, name, x509.SubjectAlternativeName(hosts))
     return found
 
 
 def keystore(found: CertificateFiles, path: Path, password: str) -> Path:
     """Return the certificate and its key in Java's format."""
-    _openssl(
-        *("pkcs12", "-export", "-in", found.certificate, "-inkey", found.key, "-certfile", found.ca),
-        *("-out", path, "-passout", f"pass:{password}"),
-    )
+    certificate, ca = (x509.load_pem_x509_certificate(file.read_bytes()) for file in (found.certificate, found.ca))
+    encryption = serialization.BestAvailableEncryption(password.encode())
+    path.write_bytes(pkcs12.serialize_key_and_certificates(b"server", _key(found.key), certificate, [ca], encryption))
     return path
 
 
-def _new_key(path: Path) -> tuple[str | Path, ...]:
-    return ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-keyout", path)
+def _issue(path: Path, subject: str, *extensions: x509.ExtensionType) -> None:
+    """Write a new key beside `path`, and its certificate, which is signed with the `ca.key` of that directory."""
+    key, key_file = ec.generate_private_key(ec.SECP256R1()), path.with_suffix(".key")
+    key_file.touch(0o600)
+    key_file.write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, serialization.NoEncryption()))
+    signer, now = _key(path.with_name("ca.key")), datetime.now(UTC)
+    builder = (
+        x509.CertificateBuilder()
+        .subject_name(x509.Name.from_rfc4514_string(f"CN={subject}"))
+        .issuer_name(x509.Name.from_rfc4514_string(f"CN={AUTHORITY}"))
+        .public_key(key.public_key())
+        .serial_number(x509.random_serial_number())
+        .not_valid_before(now - timedelta(minutes=1))
+        .not_valid_after(now + timedelta(days=2))
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+        .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), critical=False)
+    )
+    for extension in extensions:
+        builder = builder.add_extension(extension, critical=subject == AUTHORITY)
+    path.write_bytes(builder.sign(signer, hashes.SHA256()).public_bytes(Encoding.PEM))
 
 
-def _openssl(*words: str | Path) -> None:
-    subprocess.run(["openssl", *words], check=True, capture_output=True)
+def _key(path: Path) -> ec.EllipticCurvePrivateKey:
+    key = serialization.load_pem_private_key(path.read_bytes(), None)
+    assert isinstance(key, ec.EllipticCurvePrivateKey)
+    return key

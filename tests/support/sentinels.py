@@ -14,9 +14,9 @@ from redis import Redis, exceptions
 from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.servers.redis import redis_answers
 from dts_tools.lab.until import until
-from tests.support.servers import RedisProcess, kill_when_we_die
+from tests.support.servers import REAL, RedisProcess, kill_when_we_die
 
-PROFILES = ("real", "embedded")
+PROFILES = (REAL, "embedded")
 """Debian's Redis and the embedded Valkey. They differ in WAIT, in their files and in how they load them."""
 on_both_servers = pytest.mark.parametrize("own_redis", PROFILES, indirect=True)
 SERVICE = "dts-test"

@@ -1,12 +1,12 @@
 """The Redis servers for tests: a fake one in this process, or a private server that a test can stop and freeze."""
 
 import os
-import shutil
 import signal
 import subprocess
 from pathlib import Path
 from typing import Any, Protocol
 
+import pytest
 from fakeredis import FakeRedis, FakeServer
 from redis import Redis
 
@@ -33,8 +33,11 @@ class RedisServer(Protocol):
         ...
 
 
-USUAL = "real" if shutil.which("redis-server") else "embedded"
-"""The profile of the Redis for most tests."""
+USUAL = os.environ.get("TEST_REDIS") or "embedded"
+"""The profile of the Redis for most tests: the Valkey that pip brings or, with TEST_REDIS=real, the redis-server."""
+NEEDS_REDIS = pytest.mark.needs("redis-server")
+REAL = pytest.param("real", marks=NEEDS_REDIS)
+"""The parameter for tests that compare the kinds of servers."""
 DATABASES = 64
 """The number of databases in the shared Redis. Each worker uses its own."""
 

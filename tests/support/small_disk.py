@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from tests.support.needs import require
+
 PAGE = 4096
 MOUNTED = (
     'mount -t tmpfs -o size="$2",mode=755 dts-test "$1" && echo mounted && read _; umount --lazy "$1" 2>/dev/null; true'
@@ -17,6 +19,7 @@ class SmallDisk:
     """A file system of `size` bytes, mounted at `path`. Requires root."""
 
     def __init__(self, path: Path, size: int) -> None:
+        require("root")
         self.path, self._filler = path, path / "filler"
         path.mkdir()
         self._holder = subprocess.Popen(
@@ -30,7 +33,7 @@ class SmallDisk:
         assert self._holder.stdout
         if self._holder.stdout.readline() != "mounted\n":
             _, why = self._holder.communicate()
-            raise AssertionError(f"a full disk can be had by root alone: {why}")
+            raise AssertionError(f"the small disk was not mounted: {why}")
 
     def fill(self, room: int = 0) -> None:
         """Fill it, except for this many bytes, in whole pages."""

@@ -9,6 +9,7 @@ import pytest
 
 from tests.conftest import OwnRedis
 from tests.stage5.roles import Roles, roles
+from tests.support.needs import require
 from tests.upgrade.releases import unpack
 
 SourceOf = Callable[[str], Path]
@@ -22,6 +23,7 @@ def source_of(tmp_path_factory: pytest.TempPathFactory) -> SourceOf:
     shared = own.parent if "PYTEST_XDIST_WORKER" in os.environ else own
 
     def find(release: str) -> Path:
+        require("git history")
         if not (shared / release).exists():
             unpacked = unpack(release, tmp_path_factory.mktemp("release"))
             # Another worker may have been quicker.

@@ -78,7 +78,6 @@ def test_a_package_with_the_old_name_of_a_module_has_its_classes(package: str, n
 
 
 @pytest.mark.long
-@pytest.mark.long
 def test_each_released_module_can_be_imported_from_its_old_package() -> None:
     """In a new process, in which no import has bound the old names yet."""
     lines = (Path(__file__).parent / "released.txt").read_text().splitlines()

@@ -34,7 +34,7 @@ class FamilyLoad(BackgroundLoad):
     def __init__(self, admin: Client, store: TaskStore, journal: Journal) -> None:
         super().__init__("families", (self._tree, EVERY))
         self._admin, self._reader = admin, TaskRecordsReader(store.redis, store.keys)
-        self._command = journal.task(meanwhile=f"{sys.executable} -c {shlex.quote(GROW)} || exit 1")
+        self._command = journal.task(meanwhile=f"{shlex.quote(sys.executable)} -c {shlex.quote(GROW)} || exit 1")
         self._task_ids: list[str] = []
 
     def stop(self) -> None:

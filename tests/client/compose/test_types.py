@@ -10,10 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from dts_tools.lab.errors import MissingServer
 from tests.client.compose.manual import ROOT, write_programs
 from tests.client.test_application import BLOCK, FLASK
-from tests.conftest import skip_or_fail
+from tests.support.needs import require
 
 pytestmark = pytest.mark.long
 
@@ -22,8 +21,8 @@ pytestmark = pytest.mark.long
     "checker", [["mypy", "--strict"], ["pyright", "--pythonpath", sys.executable]], ids=lambda words: words[0]
 )
 def test_exactly_the_wrong_lines_are_refused(checker: list[str], tmp_path: Path) -> None:
-    if checker[0] == "pyright" and not shutil.which("node"):
-        skip_or_fail(MissingServer("pyright needs Node.js; run apt install nodejs"))
+    if checker[0] == "pyright":
+        require("node")
     write_programs(tmp_path)
     for name in ("app.py", "test_app.py"):
         (tmp_path / name).write_text("".join(code for file, code in BLOCK.findall(FLASK) if file == name))

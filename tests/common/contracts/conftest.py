@@ -24,7 +24,7 @@ from tests.common.contracts.registry_backends import (
     RegistryBackend,
     ZooKeeperBackend,
 )
-from tests.support.servers import RedisServer
+from tests.support.servers import USUAL, RedisServer
 
 
 class QueueHarness(Protocol):
@@ -110,10 +110,10 @@ class KafkaQueueHarness:
         self._link.close()
 
 
-SHARED = ("memory", "fake", "real")
+SHARED = ("memory", "fake", USUAL)
 """Implementations in which several consumers share one queue. In Kafka, each agent has its own topic."""
 
-KEPT_ELSEWHERE = ("fake", "real", "kafka")
+KEPT_ELSEWHERE = ("fake", USUAL, pytest.param("kafka", marks=pytest.mark.long))
 """Implementations that store dead letters on a server, which can be unavailable."""
 
 
@@ -132,7 +132,7 @@ def harness(request: pytest.FixtureRequest) -> Iterator[QueueHarness]:
     served.empty()
 
 
-@pytest.fixture(params=["memory", "fake", "real", pytest.param("zookeeper", marks=pytest.mark.long)])
+@pytest.fixture(params=["memory", "fake", USUAL, pytest.param("zookeeper", marks=pytest.mark.long)])
 def backend(request: pytest.FixtureRequest) -> Iterator[RegistryBackend]:
     made = _place(request)
     with made.at_the_end:

@@ -32,7 +32,7 @@ from common.messaging.redis.bus import RedisBus
 from common.store.keys import Keys
 from common.transports.kafka.client import KafkaConnections
 from dts_tools.lab.until import until
-from tests.support.servers import RedisServer
+from tests.support.servers import USUAL, RedisServer
 
 T = TypeVar("T")
 SESSION = 30.0
@@ -57,7 +57,7 @@ class BusBackend:
         return bus
 
 
-@pytest.fixture(params=["fake", "real", pytest.param("kafka", marks=pytest.mark.long)])
+@pytest.fixture(params=["fake", USUAL, pytest.param("kafka", marks=pytest.mark.long)])
 def backend(request: pytest.FixtureRequest) -> Iterator[BusBackend]:
     if request.param == "kafka":
         backend = _kafka(request.getfixturevalue("kafka").environment["DTS_KAFKA"])

@@ -122,9 +122,9 @@ def groups() -> Iterator[ControlGroups]:
 
 
 in_each_enclosure = pytest.mark.parametrize(
-    "enclosures", ["groups", "trees"] if _can_make_groups() else ["trees"], indirect=True
+    "enclosures", [pytest.param("groups", marks=pytest.mark.needs("control groups")), "trees"], indirect=True
 )
-"""For tests of how processes start and end: both ways to contain them, if this machine supports both."""
+"""For tests of how processes start and end: both ways to contain them."""
 
 
 @pytest.fixture

@@ -13,6 +13,8 @@ from common.executors.containment.control_groups import ControlGroup, ControlGro
 from common.executors.containment.enclosure import TaskLimits
 from common.executors.containment.slot import read_pids
 
+pytestmark = pytest.mark.needs("control groups")
+
 
 class Shell(subprocess.Popen[str]):
     """A shell that runs each line that it gets."""

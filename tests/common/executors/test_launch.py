@@ -1,6 +1,5 @@
 """Programs that are started inside their control group, and the library that does it."""
 
-import contextlib
 import os
 import re
 from pathlib import Path
@@ -19,7 +18,7 @@ from common.executors.shell import ShellExecutor
 from common.executors.spawn import Command
 from dts_tools.lab.until import until
 from stage1_mvp.agent.running_tasks import CancelToken
-from tests.common.executors.conftest import Attempt, Start, _can_make_groups, in_each_enclosure, task_of
+from tests.common.executors.conftest import Attempt, Start, in_each_enclosure, task_of
 
 EVERYTHING = """
 pwd; umask; ulimit -a; env | sort; wc -c; cat /proc/self/cgroup
@@ -30,22 +29,12 @@ ls -l /proc/$$/fd > open; sed 's/.* [0-9:]* \\([0-9]\\)/\\1/' open
 """What a program gets from the agent."""
 
 
-def launchers() -> dict[str, Launcher]:
-    """Return all that work on this machine."""
-    found = {"glibc": Launcher(PosixSpawn())} if is_supported() else {}
-    with contextlib.suppress(NotCompiled):
-        found["launch.c"] = Launcher(compiled().run)
-    return found
-
-
-LAUNCHERS = launchers()
-
-
-@pytest.mark.parametrize("by", LAUNCHERS if _can_make_groups() else [])
+@pytest.mark.needs("control groups", "cc", "ps")
+@pytest.mark.parametrize("by", ["launch.c", "glibc"] if is_supported() else ["launch.c"])
 def test_a_program_gets_the_same_wherever_it_is_started(tmp_path: Path, groups: ControlGroups, by: str) -> None:
     executor = ShellExecutor(ExecutorContext(tmp_path, enclosures=groups))
     seen = []
-    for launcher in (None, LAUNCHERS[by]):
+    for launcher in (None, Launcher(PosixSpawn() if by == "glibc" else compiled().run)):
         groups.launcher = launcher
         attempt = Attempt(executor, task_of(["sh", "-c", EVERYTHING]))
         assert attempt.result().status is Status.SUCCESS, attempt.log
@@ -56,9 +45,10 @@ def test_a_program_gets_the_same_wherever_it_is_started(tmp_path: Path, groups: 
     assert re.search(r"^0::.*/s1$", attempt.log, re.MULTILINE)
 
 
-@pytest.mark.parametrize("code", [0, 3] if "launch.c" in LAUNCHERS and _can_make_groups() else [])
+@pytest.mark.needs("control groups", "cc")
+@pytest.mark.parametrize("code", [0, 3])
 def test_one_call_runs_a_short_program_to_its_proved_end(tmp_path: Path, groups: ControlGroups, code: int) -> None:
-    groups.launcher = LAUNCHERS["launch.c"]
+    groups.launcher = Launcher(compiled().run)
     token = CancelToken()
     command = Command(["/bin/sh", "-c", f"exit {code}"], str(tmp_path), {"A": "b"}, {}, timeout=60, grace=1, linger=1)
 
@@ -88,10 +78,9 @@ def test_after_a_kill_programs_start_again(start: Start) -> None:
     assert start(["true"]).result().status is Status.SUCCESS
 
 
-@pytest.mark.parametrize("by", [by for by in LAUNCHERS if by == "launch.c"])
-def test_it_is_compiled_once_for_each_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, by: str) -> None:
+@pytest.mark.needs("cc")
+def test_it_is_compiled_once_for_each_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    assert compiled_module.SOURCE.name == by
     assert compiled().run
     file = compiled_file()
     assert (file.parent.stat().st_mode & 0o777, list(file.parent.iterdir())) == (0o700, [file])

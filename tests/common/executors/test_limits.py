@@ -14,18 +14,12 @@ from tests.common.executors.conftest import Start
 ATTEMPT = """
 import subprocess, sys
 import psutil
-from common.executors.containment.control_groups import ControlGroups, NoControlGroups
+from common.executors.containment.control_groups import ControlGroups
 from common.executors.containment.enclosure import TaskLimits
 from dts_tools.lab.until import until
 
 groups = ControlGroups("test-limits-" + sys.argv[1], None, TaskLimits(processes=5))
-try:
-    groups.open()
-except NoControlGroups:
-    sys.exit("none")
-if not groups.limitings:
-    groups.close()
-    sys.exit("none")
+groups.open()
 enclosure = groups.enclose({"TASK_ID": "t", "TASK_ATTEMPT": "1"})
 
 def late():
@@ -43,8 +37,8 @@ groups.close()
 
 OWN = """
 import subprocess, sys
-from common.executors.containment.control_groups import ControlGroups, NoControlGroups
-from common.executors.containment.enclosure import LimitNotKept, TaskLimits
+from common.executors.containment.control_groups import ControlGroups
+from common.executors.containment.enclosure import TaskLimits
 from dts_tools.lab.until import until
 
 groups = ControlGroups("test-limits-" + sys.argv[1], None, TaskLimits(processes=5))
@@ -65,12 +59,8 @@ def run(limits, forks, seconds=0.1):
     print(enclosure.overrun() or "kept")
     assert enclosure.release()
 
-try:
-    groups.open()
-    groups.enclose({}, TaskLimits(2**26, 100)).release()
-except (NoControlGroups, LimitNotKept):
-    groups.close()
-    sys.exit("none")
+groups.open()
+groups.enclose({}, TaskLimits(2**26, 100)).release()
 run(TaskLimits(), 3)
 run(TaskLimits(), 9)
 run(TaskLimits(processes=3), 3)
@@ -87,10 +77,10 @@ groups.close()
 """
 
 
+@pytest.mark.needs("control groups")
 @pytest.mark.long
 def test_a_task_can_lower_the_limits_but_not_raise_them(tmp_path: Path) -> None:
-    assert _ended(OWN, tmp_path.name) in (
-        "none",
+    assert _ended(OWN, tmp_path.name) == (
         """kept
 its limit of 5 processes
 its limit of 3 processes
@@ -102,7 +92,7 @@ kept
 2
 kept
 1
-""",
+"""
     )
 
 
@@ -115,18 +105,17 @@ def test_a_task_whose_limits_can_not_be_enforced_is_not_started(start: Start, tm
     assert not (tmp_path / "ran").exists()
 
 
+@pytest.mark.needs("control groups")
 def test_too_many_processes_end_an_attempt_however_quickly_they_start(tmp_path: Path) -> None:
-    assert _ended(ATTEMPT, tmp_path.name) in ("none", "-9; 0; its limit of 5 processes; True\n")
+    assert _ended(ATTEMPT, tmp_path.name) == "-9; 0; its limit of 5 processes; True\n"
 
 
 def _ended(program: str, name: str) -> str:
-    """Return the limit that it prints, or "none". It runs in its own process, which moves itself into new groups."""
+    """Return what the program prints. It runs in its own process, which moves itself into new groups."""
     ended = subprocess.run(
         [sys.executable, "-c", program, name], cwd=Path(__file__).parents[3],
         capture_output=True, text=True, timeout=50, check=False,
     )  # fmt: skip
-    if ended.stderr.strip() == "none":
-        return "none"
     assert ended.returncode == 0, ended.stderr
     return ended.stdout
 

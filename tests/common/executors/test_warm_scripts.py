@@ -100,11 +100,15 @@ def test_a_script_behaves_as_with_a_new_python(context: ExecutorContext, warm: P
         assert seen(warm, script, spec) == seen(PythonScriptExecutor(context), script, spec), script
 
 
-def test_only_scripts_that_leave_python_open_get_a_copy(warm: PythonScriptExecutor, context: ExecutorContext) -> None:
+def test_only_scripts_that_leave_python_open_get_a_copy(
+    warm: PythonScriptExecutor, context: ExecutorContext, tmp_path: Path
+) -> None:
     assert is_warm(warm)
     assert is_warm(warm, f"#!/usr/bin/env python3\n{PARENT}")
     assert not is_warm(warm, env={"PYTHONPATH": "/mine"})
-    assert not is_warm(warm, f"#!{context.python}\n{PARENT}")
+    # The first line of a script can't name a path with a space.
+    (python := tmp_path / "python").symlink_to(context.python)
+    assert not is_warm(warm, f"#!{python}\n{PARENT}")
 
 
 def test_scripts_share_nothing(warm: PythonScriptExecutor) -> None:

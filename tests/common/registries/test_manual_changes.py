@@ -15,6 +15,7 @@ from common.registries.zookeeper.registry import ZooKeeperRegistry
 from dts_tools.lab.until import until
 from tests.common.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
 from tests.common.registries.registry_server import LONG_SESSION, SESSION, RegistryServer, raw_client
+from tests.support.servers import USUAL
 
 RUBBISH = (b"", b"\xff\xfe\x00", b'{"boot":', b'["boot"]', b"1" * 5000, b"[" * 50_000, b'{"boot": {"b1": []}}')
 
@@ -67,11 +68,11 @@ class RedisEditor:
         self.redis.hset(f"registry:{GROUP}:info", member, text)
 
 
-@pytest.fixture(params=["in_zookeeper", "in_redis"])
+@pytest.fixture(params=[pytest.param("in_zookeeper", marks=pytest.mark.long), "in_redis"])
 def editor(request: pytest.FixtureRequest) -> Iterator[Editor]:
     backend: RegistryServer = request.getfixturevalue(request.param)
     if request.param == "in_redis":
-        yield RedisEditor(backend, request.getfixturevalue("redis_of")("real").client())
+        yield RedisEditor(backend, request.getfixturevalue("redis_of")(USUAL).client())
         return
     with raw_client(backend.settings["DTS_ZOOKEEPER"].partition("/")[0]) as client:
         yield ZooKeeperEditor(backend, client)
@@ -161,7 +162,7 @@ def test_unknown_nodes_in_an_election_are_ignored(in_zookeeper: RegistryServer) 
 
 @pytest.mark.long
 def test_a_key_of_another_type_is_waited_for(in_redis: RegistryServer, redis_of: object) -> None:
-    redis = redis_of("real").client()  # type: ignore[operator]
+    redis = redis_of(USUAL).client()  # type: ignore[operator]
     redis.set(f"office:{OFFICE}", "rubbish")
     redis.set(f"registry:{GROUP}", "rubbish")
     registry, leading, seen = in_redis.handle(SESSION), TermRecorder(), WatchRecorder()

@@ -13,7 +13,7 @@ from common.registries.zookeeper.registry import ZooKeeperRegistry
 from dts_tools.lab.until import until
 from tests.common.registries.observers import GROUP, WatchRecorder, boots
 from tests.common.registries.registry_server import LONG_SESSION, RegistryServer, raw_client
-from tests.support.servers import RedisProcess
+from tests.support.servers import USUAL, RedisProcess
 
 pytestmark = pytest.mark.long
 
@@ -77,7 +77,7 @@ def test_a_thousand_in_zookeeper(in_zookeeper: RegistryServer, monkeypatch: pyte
 
 def test_a_thousand_in_redis(in_redis: RegistryServer, redis_of: Callable[[str], RedisProcess]) -> None:
     registry, seen = in_redis.handle(LONG_SESSION), WatchRecorder()
-    fill_redis(redis_of("real").client())
+    fill_redis(redis_of(USUAL).client())
     assert registry.members(GROUP) == THOUSAND
     registry.watch(GROUP, seen)
     until(lambda: seen.told and boots(registry) == seen.told[-1])

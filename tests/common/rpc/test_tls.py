@@ -71,7 +71,7 @@ def test_a_provider_with_another_name_is_refused(start: Start, ours: Certificate
     strangers = create_certificate(tmp_path)
     with pytest.raises(Unavailable, match=r"can't be trusted: .*certificate verify failed"):
         line(f"localhost:{port}", Tls("rpc", ca=strangers.ca).client())
-    elsewhere = create_certificate(ours.ca.parent, "elsewhere", "subjectAltName=DNS:elsewhere.internal")
+    elsewhere = create_certificate(ours.ca.parent, "elsewhere", "DNS:elsewhere.internal")
     other = start(serving(elsewhere))
     with pytest.raises(Unavailable, match=r"can't be trusted: .*ostname"):
         line(f"localhost:{other.address.rpartition(':')[2]}", Tls("rpc", ca=ours.ca).client())

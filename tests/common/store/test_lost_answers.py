@@ -16,7 +16,7 @@ from common.store.leases import Leases
 from common.store.scripts import source
 from common.store.tasks import TaskStore
 from tests.support.lossy_proxy import LossyProxy, lossy_proxy
-from tests.support.servers import RedisProcess
+from tests.support.servers import USUAL, RedisProcess
 from tests.support.store_invariants import assert_consistent
 from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver
 
@@ -68,7 +68,7 @@ VERBS: dict[str, tuple[Status | None, Ask, Any]] = {
 
 @pytest.fixture
 def server(shared_servers: Callable[[str], RedisProcess]) -> Iterator[RedisProcess]:
-    server = shared_servers("real")
+    server = shared_servers(USUAL)
     server.empty()
     yield server
     server.empty()

@@ -40,6 +40,7 @@ from common.store.attempts import Assignment
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
+from tests.support.servers import USUAL
 from tests.support.store_invariants import assert_consistent, difference, snapshot
 from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver
 
@@ -195,7 +196,7 @@ def test_the_table_has_every_verb_and_caller() -> None:
 @pytest.mark.parametrize(
     ("asked", "redis_at"),
     [
-        *((f"{verb} {asker}", "real") for verb in ASKERS for asker in sorted(ASKERS[verb])),
+        *((f"{verb} {asker}", USUAL) for verb in ASKERS for asker in sorted(ASKERS[verb])),
         # fakeredis runs the same scripts. It has to show only that each works there, in each state.
         *(pytest.param(f"{verb} right", "fake", marks=pytest.mark.long) for verb in ASKERS),
     ],

@@ -14,7 +14,7 @@ from dts_tools.lab.until import until
 from tests.conftest import OwnRedis
 from tests.support.lossy_proxy import lossy_proxy
 from tests.support.sentinels import on_both_servers
-from tests.support.servers import RedisServer
+from tests.support.servers import REAL, RedisServer
 
 
 def send_command(client: Redis) -> object:
@@ -193,7 +193,7 @@ def test_a_key_of_another_type_is_reported_as_corrupt(redis: Redis) -> None:
         redis.eval("return redis.call('HGETALL', KEYS[1])", 1, "text")
 
 
-@pytest.mark.parametrize("redis_at", ["embedded", "real"], indirect=True)
+@pytest.mark.parametrize("redis_at", ["embedded", REAL], indirect=True)
 def test_a_server_without_eviction_is_accepted(redis_at: RedisServer) -> None:
     check_server_safety(redis_at.client(), "fast")
 

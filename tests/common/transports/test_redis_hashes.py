@@ -5,9 +5,10 @@ from redis import Redis
 from redis.exceptions import ResponseError
 
 from common.transports.redis.hashes import read_hashes
+from tests.support.servers import USUAL
 
 
-@pytest.mark.parametrize("redis_at", ["fake", "real"], indirect=True)
+@pytest.mark.parametrize("redis_at", ["fake", USUAL], indirect=True)
 def test_each_key_has_its_own_answer(redis: Redis) -> None:
     redis.hset("odd", "name", b"\xfe")
     redis.set("text", "no hash")

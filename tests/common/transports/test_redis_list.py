@@ -17,7 +17,7 @@ from common.store.keys import Keys
 from common.store.scripts import Scripts, source
 from dts_tools.lab.until import until
 from tests.support.lossy_proxy import LossyProxy, lossy_proxy
-from tests.support.servers import RedisProcess
+from tests.support.servers import USUAL, RedisProcess
 
 IDS = IdGenerator(SystemClock())
 TAKE, BURY = (hashlib.sha1(source(name).encode()).hexdigest().encode() for name in ("take", "dead_letter"))
@@ -44,7 +44,7 @@ def names(redis: Redis) -> set[str]:
 
 @pytest.fixture
 def server(shared_servers: Any) -> Iterator[RedisProcess]:
-    server: RedisProcess = shared_servers("real")
+    server: RedisProcess = shared_servers(USUAL)
     server.empty()
     yield server
     server.empty()

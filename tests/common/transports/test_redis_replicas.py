@@ -24,8 +24,8 @@ from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.until import until
 from tests.conftest import BinaryOf, OwnRedis
 from tests.support.secured import RULES
-from tests.support.sentinels import PROFILES, on_both_servers
-from tests.support.servers import RedisProcess
+from tests.support.sentinels import on_both_servers
+from tests.support.servers import NEEDS_REDIS, RedisProcess
 from tests.support.task_driver import AGENT, BOOT, TaskDriver
 
 KEYS = Keys("{prod}:")
@@ -49,8 +49,9 @@ class Replicated:
 @pytest.fixture(
     scope="module",
     params=[
-        *((profile, "standalone") for profile in PROFILES),
-        *(pytest.param((profile, "cluster"), marks=pytest.mark.long) for profile in PROFILES),
+        ("embedded", "standalone"),
+        pytest.param(("embedded", "cluster"), marks=pytest.mark.long),
+        *(pytest.param(("real", mode), marks=NEEDS_REDIS) for mode in ("standalone", "cluster")),
     ],
     ids="-".join,
 )

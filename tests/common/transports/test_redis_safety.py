@@ -17,6 +17,7 @@ from dts_tools.lab.until import until
 from tests.conftest import OwnRedis
 from tests.support.secured import RULES
 from tests.support.sentinels import on_both_servers
+from tests.support.servers import REAL
 
 DURABLE = ("--appendonly", "yes", "--appendfsync", "always")
 
@@ -62,6 +63,7 @@ def test_a_setting_that_can_not_be_checked_is_a_warning(
         assert (found.verdict, "can't be checked" in found.seen) == (Verdict.WARN, True)
 
 
+@pytest.mark.parametrize("own_redis", [REAL], indirect=True)
 @pytest.mark.parametrize(
     ("rules", "verdict"),
     [
@@ -80,6 +82,7 @@ def test_the_user_default_must_be_able_to_replay_the_changes(own_redis: OwnRedis
         assert len(check_server_safety(client, "fast")) == (verdict is Verdict.BAD)
 
 
+@pytest.mark.parametrize("own_redis", [REAL], indirect=True)
 def test_a_user_default_that_can_not_be_checked_is_a_warning(own_redis: OwnRedis) -> None:
     server = own_redis(*DURABLE, "--user", "default", "on", "nopass", *RULES.split(), "-acl")
     found = checked(server.client(), "default user")

@@ -16,6 +16,7 @@ from common.transports.redis.client import check_server_safety, connect, redis_e
 from dts_tools.lab.until import until
 from tests.conftest import BinaryOf
 from tests.support.sentinels import DURABLE, SentinelGroup, sentinel_group
+from tests.support.servers import USUAL
 
 # A stall can make the Sentinels choose another master.
 pytestmark = [pytest.mark.long, pytest.mark.timed]
@@ -28,7 +29,7 @@ def the_pair(
     request: pytest.FixtureRequest, binary_of: BinaryOf, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[SentinelGroup]:
     with sentinel_group(
-        binary_of(getattr(request, "param", "real")), tmp_path_factory.mktemp("pair"), *DURABLE
+        binary_of(getattr(request, "param", USUAL)), tmp_path_factory.mktemp("pair"), *DURABLE
     ) as found:
         yield found
 

@@ -56,12 +56,14 @@ def test_the_scheme_ignores_case(own_redis: OwnRedis) -> None:
         assert client.ping()
 
 
+@pytest.mark.parametrize("own_redis", ["real"], indirect=True)
+@pytest.mark.needs("redis-server")
 @pytest.mark.long
 def test_sentinels_must_announce_the_names_in_the_certificates(
     own_redis: OwnRedis, binary_of: BinaryOf, tmp_path: Path
 ) -> None:
     """Only on Redis: the embedded Valkey has no TLS."""
-    ours = create_certificate(tmp_path, names="subjectAltName=DNS:localhost")
+    ours = create_certificate(tmp_path, names="DNS:localhost")
     tls = {"tls-cert-file": ours.certificate, "tls-key-file": ours.key, "tls-ca-cert-file": ours.ca}
     options = [f"{name} {value}" for name, value in {**tls, "tls-auth-clients": "no", "tls-replication": "yes"}.items()]
     master = next(free_ports())

@@ -25,9 +25,10 @@ from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.until import until
 from tests.common.registries.registry_server import raw_client, registry_by
-from tests.conftest import BinaryOf, skip_or_fail
+from tests.conftest import BinaryOf
 from tests.stage5.roles import WITHIN, roles
 from tests.support.certificates import CertificateFiles, create_certificate
+from tests.support.needs import skip_or_fail
 from tests.support.secured import SecuredKafka, files, redis_environment, secured_kafka, secured_redis
 from tests.support.tls_proxy import tls_proxy
 

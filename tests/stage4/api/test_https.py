@@ -168,6 +168,7 @@ def test_a_certificate_that_expires_soon_is_logged(files: CertificateFiles, capl
     assert [(one.levelno, "in use expires on" in one.message) for one in caplog.records] == [(logging.WARNING, True)]
 
 
+@pytest.mark.needs("openssl")
 def test_wrong_files_are_refused_at_the_start(api: ApiClient, files: CertificateFiles, tmp_path: Path) -> None:
     other, locked = create_certificate(tmp_path, "other"), tmp_path / "locked.key"
     subprocess.run(

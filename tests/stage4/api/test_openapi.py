@@ -12,7 +12,7 @@ import pytest
 from stage4_api.api.app import ROUTES
 from stage4_api.api.problems import KINDS
 from tests.stage4.api.conftest import ApiBackend, ApiClient, MakeApi
-from tests.support.servers import RedisServer
+from tests.support.servers import USUAL, RedisServer
 
 pytestmark = pytest.mark.long
 
@@ -24,7 +24,7 @@ EXCLUDED = "log/stream"
 def test_many_requests_are_answered_as_documented(
     redis_of: Callable[[str], RedisServer], make_api: MakeApi, tmp_path: Path
 ) -> None:
-    backend = ApiBackend(redis_of("real").client())
+    backend = ApiBackend(redis_of(USUAL).client())
     api = make_api(backend.service, api_token="s3cret")
     api.headers = {"Authorization": "Bearer s3cret"}
     backend.ends(backend.run(api.submit()))

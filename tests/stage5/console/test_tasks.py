@@ -14,7 +14,7 @@ from common.domain.result import Reason, failure, success
 from common.domain.task import Submission
 from common.service.documents import task_document
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
-from tests.support.servers import RedisServer
+from tests.support.servers import USUAL, RedisServer
 from tests.tools.cli.test_lost_answers import LOST, fail
 
 IDS = re.compile(r'<tr data-key="([^"]+)"')
@@ -54,7 +54,7 @@ def test_an_invalid_filter_is_reported_on_the_page(browser: Browser, query: str)
 def test_all_of_three_thousand_tasks_are_reached_page_by_page(
     make_api: MakeApi, redis_of: Callable[[str], RedisServer]
 ) -> None:
-    backend = ConsoleBackend(redis_of("real").client())
+    backend = ConsoleBackend(redis_of(USUAL).client())
     browser = make_api(backend.service).browser()
     wanted = [f"t{number:05}" for number in range(3000)]
     for first in range(0, 3000, 1000):

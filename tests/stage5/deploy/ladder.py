@@ -131,7 +131,7 @@ class Site:
         """What the page leaves to its reader, like the TOKEN that was printed last."""
         self.running: dict[str, Namespaces] = {}
         self._shells: dict[str, Shell] = {}
-        self._s3_certificate = create_certificate(top, "s3", "subjectAltName=DNS:s3.internal")
+        self._s3_certificate = create_certificate(top, "s3", "DNS:s3.internal")
         self._write_shared_files(dts)
         self._switch = cleanup.enter_context(closing(Namespaces()))
         self._switch.run(f"ip link add lan up address {_mac(SWITCH)} type bridge", f"ip addr add {SWITCH}/24 dev lan")

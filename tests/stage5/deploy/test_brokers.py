@@ -13,12 +13,13 @@ from dts_client import Client, Status
 from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.until import until
 from stage5_ops.hosting.server.shared_keys import SharedKeys
-from tests.conftest import OwnRedis, skip_or_fail
+from tests.conftest import OwnRedis
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.deploy.brokers import BrokerMachine, on_loopback, three_machines
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.stage5.processes import start
 from tests.support.doc_pages import ROOT
+from tests.support.needs import skip_or_fail
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 

@@ -24,12 +24,13 @@ def follow(there: Site, machine: str, typed: DocumentedCommand) -> None:
     there.type(machine, typed)
 
 
+@pytest.mark.needs("root", "ip", "git", "curl", "ps", "bwrap")
 def test_the_guide_leads_from_a_crontab_to_a_second_team(tmp_path: Path) -> None:
     with site(tmp_path) as there:
         chat = there.offer_receiver()
         there.variables["CHAT"] = "slack+http://chat.internal/hook"
         # pipx puts the program there.
-        there.run("server-1", f"mkdir -p ~/.local/bin && ln -s {DTS} ~/.local/bin")
+        there.run("server-1", f"mkdir -p ~/.local/bin && ln -s '{DTS}' ~/.local/bin")
         for machine, typed in commands_by_machine((ROOT / "docs/guide.md").read_text()):
             follow(there, machine, typed)
 

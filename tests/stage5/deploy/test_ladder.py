@@ -26,6 +26,7 @@ def run_in_background(there: Site, command: str, ready: str) -> None:
     until(lambda: ready in there.logs(), within=60, what=f"{command} to start")
 
 
+@pytest.mark.needs("root", "ip", "redis-server")
 def test_schedules_history_and_tokens_move_to_an_external_redis(own_redis: OwnRedis, there: Site) -> None:
     there.offer(6379, own_redis("--appendonly", "yes", "--appendfsync", "always").port)
     there.follow(1)
@@ -47,6 +48,7 @@ def test_schedules_history_and_tokens_move_to_an_external_redis(own_redis: OwnRe
     assert "SUCCESS" in there.run("server-1", f"redis-cli -h db.internal HGET task:{task} status")
 
 
+@pytest.mark.needs("root", "ip", "redis-server")
 def test_the_first_lines_of_the_readme_create_a_schedule_that_runs(there: Site) -> None:
     (block,) = re.findall(r"^```sh\n(.*?)^```", (ROOT / "README.md").read_text(), flags=re.MULTILINE | re.DOTALL)
     install, server, *rest = (line.partition(" #")[0].strip() for line in block.splitlines())
@@ -57,6 +59,7 @@ def test_the_first_lines_of_the_readme_create_a_schedule_that_runs(there: Site) 
     assert "hello" in there.run("server-1", 'dts logs -f "$(dts schedule run hello)"')
 
 
+@pytest.mark.needs("root", "ip", "redis-server")
 def test_the_command_of_the_small_compose_file_passes_its_health_check(there: Site) -> None:
     (service,) = documents(DEPLOY / "compose.server.yaml")[0]["services"].values()
     assert service["ports"] == ["127.0.0.1:8080:8080"]

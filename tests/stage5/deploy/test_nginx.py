@@ -19,7 +19,7 @@ from tests.conftest import OwnRedis
 from tests.stage5.agents.joined.machines import run_nginx, shipped_nginx
 from tests.stage5.hosting.server.running import ServerProcess
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.needs("nginx")]
 
 BROWSER = "127.0.0.77"
 OPTIONS = ("--listen", "0.0.0.0:0", "--name", "dts.internal")

@@ -21,7 +21,7 @@ from tests.conftest import BinaryOf
 from tests.stage5.deploy.machines import DURABLE, PASSWORDS, RedisDeployment, section, site
 from tests.support.sentinels import PROFILES
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.needs("redis-cli")]
 
 
 @pytest.fixture(params=PROFILES)

@@ -18,7 +18,7 @@ from common.domain.task import Submission
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
 from dts_tools.output.exit_codes import ExitCode
-from tests.support.servers import RedisProcess
+from tests.support.servers import USUAL, RedisProcess
 from tests.tools.cli.fake_agent import FakeAgent
 
 DTS = Path(sys.executable).with_name("dts")
@@ -65,7 +65,7 @@ def _all_of(terminal: int) -> str:
 
 @pytest.fixture
 def installed(shared_servers: Callable[[str], RedisProcess], tmp_path: Path) -> Iterator[Installed]:
-    server = shared_servers("real")
+    server = shared_servers(USUAL)
     server.empty()
     environ = {name: value for name, value in os.environ.items() if not name.startswith("DTS_")}
     yield Installed(server, {**environ, "DTS_HOME": str(tmp_path), "DTS_REDIS_URL": server.url, "COLUMNS": "120"})

@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 from pathlib import Path
 
 import pytest
@@ -11,8 +10,6 @@ from click.testing import CliRunner, Result
 from common.executors.launch.compiled import compiled_file, load_compiled
 from dts_tools.cli.root import root
 from dts_tools.output.exit_codes import ExitCode
-
-CAN_COMPILE = os.uname().machine == "x86_64" and shutil.which("cc")
 
 
 @pytest.fixture(autouse=True)
@@ -32,10 +29,9 @@ def test_without_a_compiler_nothing_is_installed(tmp_path: Path, monkeypatch: py
     assert list(tmp_path.iterdir()) == []
 
 
-if CAN_COMPILE:
-
-    def test_an_installed_launcher_is_loaded_without_a_compiler(monkeypatch: pytest.MonkeyPatch) -> None:
-        assert json.loads(install("--json").stdout) == {"path": str(compiled_file())}
-        monkeypatch.setenv("PATH", os.devnull)
-        assert load_compiled().run
-        assert f"is installed in {compiled_file()}" in install().stdout
+@pytest.mark.needs("cc")
+def test_an_installed_launcher_is_loaded_without_a_compiler(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert json.loads(install("--json").stdout) == {"path": str(compiled_file())}
+    monkeypatch.setenv("PATH", os.devnull)
+    assert load_compiled().run
+    assert f"is installed in {compiled_file()}" in install().stdout

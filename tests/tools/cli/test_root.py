@@ -222,7 +222,7 @@ STREAMS = [
 @pytest.mark.long
 def test_closed_or_full_streams_cause_no_crash(words: str, code: ExitCode, message: str) -> None:
     environ = {**os.environ, "DTS_REDIS_URL": "redis://127.0.0.1:1"}
-    done = subprocess.run(["sh", "-c", f"{DTS} {words}"], env=environ, capture_output=True, text=True, check=False)
+    done = subprocess.run(["sh", "-c", f'"$0" {words}', DTS], env=environ, capture_output=True, text=True, check=False)
     assert done.returncode == code
     assert message in done.stderr
     assert "Traceback" not in done.stderr

@@ -7,7 +7,7 @@ import pytest
 
 from dts_tools.course.servers import Servers, private_servers
 from dts_tools.lab.errors import MissingServer
-from tests.conftest import skip_or_fail
+from tests.support.needs import skip_or_fail
 from tests.tools.course import forked
 from tests.tools.course.parallel import Job, run_in_parallel
 

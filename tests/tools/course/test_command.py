@@ -145,6 +145,7 @@ def test_a_class_is_reported_as_a_table(dts: Dts) -> None:
     assert (bo["passed"], "learn.toml" in bo["mistake"]) == ([], True)
 
 
+@pytest.mark.needs("bwrap", "user namespaces")
 @pytest.mark.long
 @pytest.mark.timed
 def test_a_student_who_has_changed_an_agent_for_the_next_stage_keeps_the_steps_before(dts: Dts) -> None:

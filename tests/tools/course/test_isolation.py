@@ -1,5 +1,6 @@
 """Other programs on the machine, such as a second check with the same seed, change no verdict."""
 
+import shlex
 import socket
 import subprocess
 import sys
@@ -23,7 +24,7 @@ from dts_tools.lab.processes import find
 @pytest.fixture
 def trial(redis_only: Servers, tmp_path: Path) -> Iterator[CheckRun]:
     """A check that has not begun."""
-    commands = {"api": f"{sys.executable} {solutions_of(4, 1)['api']}"}
+    commands = {"api": shlex.join([sys.executable, str(solutions_of(4, 1)["api"])])}
     with closing(CheckRun(redis_only, commands, tmp_path)) as made:
         yield made
 

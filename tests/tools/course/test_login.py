@@ -29,13 +29,14 @@ def ping(url: str, user: int | None = None) -> str:
     ).stdout
 
 
+@pytest.mark.needs("redis-cli")
 def test_a_program_of_the_student_needs_only_host_and_port(cable: RedisFaultProxy) -> None:
     assert cable.url == f"redis://{LOOPBACK}:{cable.port}/0"
     assert ping(cable.url) == "PONG\n"
 
 
+@pytest.mark.needs("root", "redis-cli")
 def test_a_program_of_another_user_is_refused(cable: RedisFaultProxy) -> None:
-    assert os.geteuid() == 0, "only root can run a program as another user"
     assert ping(cable.url, NOBODY).startswith("NOAUTH")
 
 

@@ -67,6 +67,7 @@ def test_a_missing_sandbox_is_a_warning_unless_it_is_required(monkeypatch: pytes
     assert (code, printed, "apt install bubblewrap" in notes) == (2, "", True)
 
 
+@pytest.mark.needs("bwrap", "user namespaces")
 @pytest.mark.long
 def test_a_program_reaches_only_a_copy_of_its_folder(monkeypatch: pytest.MonkeyPatch) -> None:
     ann, bo = _student("ann", "python agent.py"), Path("bo").absolute()
@@ -84,6 +85,7 @@ def test_a_program_reaches_only_a_copy_of_its_folder(monkeypatch: pytest.MonkeyP
         assert "1.1: agent-1 ended with an error" in _report("ann", "--no-sandbox")[1]
 
 
+@pytest.mark.needs("bwrap", "user namespaces")
 @pytest.mark.long
 def test_a_check_that_breaks_off_gives_no_points_and_the_others_go_on() -> None:
     _student("ann", "kill -9 $PPID")

@@ -1,5 +1,6 @@
 """Right agents pass; each typical wrong one is told its own mistake."""
 
+import shlex
 import subprocess
 import sys
 from contextlib import closing
@@ -118,7 +119,7 @@ def test_a_printed_push_sends_the_same_bytes(raw: bytes) -> None:
 @pytest.mark.long
 def test_the_first_program_waits_for_its_first_task(redis_only: Servers, tmp_path: Path) -> None:
     begin("python", tmp_path)
-    with closing(CheckRun(redis_only, {"agent": f"{sys.executable} agent.py"}, tmp_path)) as trial:
+    with closing(CheckRun(redis_only, {"agent": f"{shlex.quote(sys.executable)} agent.py"}, tmp_path)) as trial:
         trial.start()
         trial.wait(IDLE)
         trial.await_(trial.runs(trial.push(trial.task("late", "true")), 1))

@@ -1,5 +1,6 @@
 """What a learner reads if a program does not even start."""
 
+import shlex
 import sys
 from contextlib import closing
 from pathlib import Path
@@ -40,7 +41,7 @@ def test_a_program_that_never_connects_is_not_waited_for(
     redis_only: Servers, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, program: str, claim: str
 ) -> None:
     monkeypatch.setattr(programs, "IDLE", 0.5)
-    commands = {"agent": f"{sys.executable} -c '{program}'"}
+    commands = {"agent": f"{shlex.quote(sys.executable)} -c '{program}'"}
     with closing(CheckRun(redis_only, commands, tmp_path)) as trial, pytest.raises(CheckFailed) as wrong:
         trial.start()
     assert wrong.value.claim == claim

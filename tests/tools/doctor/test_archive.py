@@ -18,7 +18,7 @@ from stage5_ops.system.problems import doctor
 from tests.stage5.hosting.backup.archived import ArchivedSystem
 from tests.stage5.hosting.backup.test_archive import LONG
 from tests.support.archives import local_variables, opened
-from tests.support.servers import RedisProcess
+from tests.support.servers import USUAL, RedisProcess
 from tests.tools.doctor.conftest import NoWaitClock
 
 
@@ -26,7 +26,7 @@ from tests.tools.doctor.conftest import NoWaitClock
 def system(
     shared_servers: Callable[[str], RedisProcess], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[ArchivedSystem]:
-    server, variables = shared_servers("real"), local_variables(tmp_path)
+    server, variables = shared_servers(USUAL), local_variables(tmp_path)
     server.empty()
     for name, value in {**variables, "DTS_HOME": str(tmp_path / "home")}.items():
         monkeypatch.setenv(name, value)

@@ -24,7 +24,7 @@ from dts_tools.doctor.verdicts import bad
 from dts_tools.output import console
 from dts_tools.output.exit_codes import ExitCode
 from tests.conftest import OwnRedis
-from tests.support.servers import RedisProcess
+from tests.support.servers import USUAL, RedisProcess
 from tests.support.task_driver import TaskDriver
 from tests.tools.doctor.conftest import DoctorHarness, NoWaitClock
 
@@ -44,7 +44,7 @@ def _nothing_from_outside(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> No
 @pytest.fixture
 def redis(shared_servers: Callable[[str], RedisProcess]) -> Redis:
     """A real Redis, because the fake one has no INFO."""
-    server = shared_servers("real")
+    server = shared_servers(USUAL)
     server.empty()
     client = server.client()
     TaskDriver(TaskStore(client), Leases(client, Keys())).submit(task_id="pending")

@@ -118,6 +118,7 @@ def test_missing_information_gives_the_verdict_unknown(error: Exception, monkeyp
     assert all(str(error) in checked.seen for checked in found.values())
 
 
+@pytest.mark.needs("redis-server")
 def test_supported_servers_return_all_needed_information(redis_of: Any) -> None:
     for profile in ("embedded", "real"):
         served: RedisServer = redis_of(profile)

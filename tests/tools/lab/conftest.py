@@ -10,8 +10,8 @@ import pytest
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.home import MARK, Home
 from dts_tools.lab.processes import KILL, end, marked, spawn
-from dts_tools.lab.profile import Profile
 from tests.conftest import BinaryOf
+from tests.support.servers import REAL
 from tests.tools.lab.members import SLEEPERS, Run, settled
 
 
@@ -44,7 +44,7 @@ def run(tmp_path: Path) -> Iterator[Run]:
         child.wait()
 
 
-@pytest.fixture(params=list(Profile))
+@pytest.fixture(params=["embedded", REAL])
 def profile(request: pytest.FixtureRequest, binary_of: BinaryOf) -> str:
     binary_of(request.param)
     return str(request.param)

@@ -308,6 +308,7 @@ LIVES = {
 """What a task does in its first attempt when all processes get SIGTERM."""
 
 
+@pytest.mark.needs("root")
 @pytest.mark.long
 @pytest.mark.timed
 def test_sigterm_to_all_processes_ends_them_and_no_task_is_lost(
@@ -340,6 +341,7 @@ def test_sigterm_to_all_processes_ends_them_and_no_task_is_lost(
     assert nothing_left_of(home)
 
 
+@pytest.mark.needs("root")
 @pytest.mark.long
 def test_sigterm_to_all_processes_and_the_foreground_leaves_only_data(
     foreground: "subprocess.Popen[str]", dts: Dts, home: Path

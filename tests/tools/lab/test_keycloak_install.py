@@ -13,6 +13,7 @@ from dts_tools.lab.servers.keycloak import DISTRIBUTION, install_keycloak, keycl
 from tests.tools.lab.java.repository import RemoteRepository
 
 
+@pytest.mark.needs("java")
 def test_a_download_with_another_checksum_is_not_unpacked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     # Maven's local repository is there.
     monkeypatch.setenv("HOME", str(tmp_path))
@@ -23,6 +24,7 @@ def test_a_download_with_another_checksum_is_not_unpacked(tmp_path: Path, monkey
     assert (done.exit_code, DISTRIBUTION.sha256 in done.stderr, "Building" in done.stderr) == (1, True, False)
 
 
+@pytest.mark.needs("java")
 def test_a_build_that_fails_installs_nothing_and_keeps_the_download(tmp_path: Path) -> None:
     def download_an_empty_one(file: Jar, folder: Path) -> None:
         folder.mkdir(exist_ok=True)

@@ -40,6 +40,7 @@ def test_each_cluster_has_its_own_password(embedded: str, monkeypatch: pytest.Mo
             assert other.environment["REDISCLI_AUTH"] != one.environment["REDISCLI_AUTH"]
 
 
+@pytest.mark.needs("redis-cli")
 @pytest.mark.parametrize("server", ["-p $REDISCLI_PORT", "-u $DTS_REDIS_URL"])
 def test_redis_cli_works_with_the_variables_of_dts_env(home: Path, embedded: str, server: str) -> None:
     with Cluster.owned(home, SERVERS_ONLY, embedded):
@@ -47,6 +48,7 @@ def test_redis_cli_works_with_the_variables_of_dts_env(home: Path, embedded: str
         assert subprocess.run(["sh"], input=script, capture_output=True, text=True, check=True).stdout == "PONG\n"
 
 
+@pytest.mark.needs("root")
 @pytest.mark.long
 def test_the_password_is_on_no_command_line_and_in_no_log_or_task(home: Path, embedded: str) -> None:
     with Cluster.owned(home, stage("5"), embedded) as cluster:

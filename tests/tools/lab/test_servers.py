@@ -12,6 +12,7 @@ from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers import redis as servers
 from dts_tools.lab.servers.redis import redis_answers, redis_binary, redis_command
 from dts_tools.lab.until import until
+from tests.support.servers import NEEDS_REDIS
 from tests.tools.lab.members import Run
 
 BinaryOf = Callable[[str], Path]
@@ -58,7 +59,7 @@ def test_without_a_server_the_error_says_what_to_install(monkeypatch: pytest.Mon
         redis_binary(Profile.REAL)
 
 
-@pytest.mark.parametrize("profile", list(Profile))
+@pytest.mark.parametrize("profile", [Profile.EMBEDDED, pytest.param(Profile.REAL, marks=NEEDS_REDIS)])
 def test_only_the_server_with_the_expected_pid_counts(
     profile: str, binary_of: BinaryOf, run: Run, tmp_path: Path
 ) -> None:

@@ -21,9 +21,9 @@ from dts_tools.tiny.prompt import Prompt
 from dts_tools.tiny.screen import Screen
 from dts_tools.tiny.shows import TOUR, Player, Show, missing, shows_of
 from dts_tools.tiny.versions import VERSIONS
-from tests.conftest import skip_or_fail
 from tests.support.doc_pages import ROOT
 from tests.support.macos import DTS, run_on_macos
+from tests.support.needs import skip_or_fail
 
 pytestmark = pytest.mark.long
 

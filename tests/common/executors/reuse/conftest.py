@@ -8,7 +8,7 @@ import pytest
 from tests.common.executors.reuse.calls import Caller
 from tests.stage1.conftest import agents  # noqa: F401
 from tests.stage1.processes import AgentProcess
-from tests.support.servers import SharedDatabase
+from tests.support.servers import USUAL, SharedDatabase
 
 
 @pytest.fixture(scope="module")
@@ -20,7 +20,7 @@ def cgroups() -> str:
 def caller(
     shared_servers: Callable[[str], SharedDatabase], tmp_path_factory: pytest.TempPathFactory, cgroups: str
 ) -> Iterator[Caller]:
-    server = shared_servers("real")
+    server = shared_servers(USUAL)
     server.empty()
     home = tmp_path_factory.mktemp("home")
     with closing(AgentProcess(server.url, home, 1, slots=1, cgroups=cgroups)) as agent:

@@ -15,7 +15,13 @@ pytestmark = pytest.mark.long
 
 
 @pytest.mark.parametrize(
-    "fault", [pytest.param("frozen", marks=pytest.mark.timed), "killed", "fence killed", "both killed"]
+    "fault",
+    [
+        pytest.param("frozen", marks=pytest.mark.timed),
+        "killed",
+        "fence killed",
+        pytest.param("both killed", marks=pytest.mark.needs("control groups")),
+    ],
 )
 def test_all_workers_have_ended_before_the_next_attempt(
     own_redis: OwnRedis,

@@ -20,7 +20,7 @@ from tests.stage5.agents.users.agents import SYSTEM_PYTHON
 from tests.stage5.hosting.server.running import OWN_USER, STEADY
 from tests.support.archives import local_variables
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.needs("root", "control groups")]
 VALUE = "value-0123456789abcdef"
 
 

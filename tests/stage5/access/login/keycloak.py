@@ -17,11 +17,12 @@ from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.until import until
-from tests.conftest import skip_or_fail, started
+from tests.conftest import started
 from tests.stage5.console.chromium import chromium
 from tests.stage5.console.page import Page
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.stage5.processes import PROGRAM
+from tests.support.needs import skip_or_fail
 
 EXAMPLE = Path(__file__).parents[4] / "examples" / "keycloak_realm.py"
 PATIENCE = 240.0

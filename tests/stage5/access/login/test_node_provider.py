@@ -8,11 +8,11 @@ import urllib3
 
 from dts_tools.lab.errors import MissingServer
 from stage5_ops.access.login import doctor
-from tests.conftest import skip_or_fail
 from tests.stage5.access.login.node_provider.running import install, log_in, running
 from tests.stage5.access.login.provider import DEVICE_GRANT, Provider, providing
 from tests.stage5.access.login.team import Team, backend, make_api, team
 from tests.stage5.console.conftest import ORIGIN
+from tests.support.needs import skip_or_fail
 
 __all__ = ["backend", "make_api", "team"]
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]

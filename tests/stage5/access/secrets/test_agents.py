@@ -13,6 +13,7 @@ OWN_MEMORY = ("unshare", "--mount", "sh", "-c", 'mount --bind "$0" /dev/shm && e
 """Runs a command with a folder as its /dev/shm. In the real one, the agents of other tests remove abandoned files."""
 
 
+@pytest.mark.needs("root")
 @pytest.mark.long
 def test_live_output_is_masked_and_the_next_boot_removes_the_files_of_a_crash(own_site: Site) -> None:
     site = own_site

@@ -69,6 +69,7 @@ def test_a_task_gets_variables_and_files_and_its_output_is_masked(agent: Agent, 
     assert printed(start(agent, content, type=kind, **AS_VARIABLE, **AS_FILE)) == f"{len(VALUE)} ***\n***"
 
 
+@pytest.mark.needs("root")
 def test_a_function_returns_a_masked_value_and_the_next_call_has_no_secret(agent: Agent) -> None:
     first = start(agent, "uses_secrets:give", type="CALL", **AS_VARIABLE).result()
     second = start(agent, "uses_secrets:give", type="CALL").result()
@@ -109,6 +110,7 @@ def test_the_output_limit_cuts_no_value_in_two(agent: Agent) -> None:
     assert set(head + rest.partition("cut by dts ...")[2]) == {"*", "\n"}
 
 
+@pytest.mark.needs("root")
 @pytest.mark.parametrize("user", ["", "daemon"])
 def test_a_file_is_private_in_memory_and_gone_after_a_cancellation(agent: Agent, user: str) -> None:
     attempt = start(agent, 'echo "$KEY."\nsleep 60', user=user, **AS_FILE, **AS_VARIABLE)

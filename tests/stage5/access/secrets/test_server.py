@@ -105,6 +105,7 @@ def test_a_restore_without_keys_names_the_secrets_and_they_can_be_set_again(site
         assert not next(one for one in client.secrets() if one["name"] == "lost")["keyMissingOn"]
 
 
+@pytest.mark.needs("root", "ip")
 def test_no_value_crosses_a_network_without_tls(tmp_path: Path) -> None:
     with Network(8080) as network, Site(tmp_path) as site:
         site.server.wrapper = network.on("server")
@@ -154,6 +155,7 @@ except Rejected:
 """
 
 
+@pytest.mark.needs("root", "ip")
 def test_rpc_without_tls_is_only_private_within_a_machine() -> None:
     with Network(7000) as network:
         network.add("far")

@@ -93,6 +93,7 @@ def test_an_old_task_manager_neither_creates_a_runner_nor_widens_one(
     assert token_of({"name": "a", "role": Role.RUNNER, "digest": "0", "until": ""}) is None
 
 
+@pytest.mark.needs("git history")
 @pytest.mark.long
 def test_release_0_3_takes_a_runner_for_no_token(
     api: ConsoleApp, admin: str, backend: ConsoleBackend, tmp_path: Path

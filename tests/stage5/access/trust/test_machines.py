@@ -39,6 +39,7 @@ def wait_until_refused(server: ServerProcess, token: str, task_id: str) -> None:
         assert {entry["to"] for entry in admin.history(task_id)} == {"PENDING"}
 
 
+@pytest.mark.needs("root", "bwrap")
 def test_a_root_agent_keeps_the_secret_of_a_job_from_an_operators_task_with_the_same_user(own_site: Site) -> None:
     site, env = own_site, {"DTS_USERS": "daemon", "DTS_TASK_USER": "", "DTS_SLOTS": "2"}
     with site.client() as admin, Client(site.url, token := admin.create_token("ann", "operator")["token"]) as ann:
@@ -76,6 +77,7 @@ def test_a_root_agent_keeps_the_secret_of_a_job_from_an_operators_task_with_the_
         stop(agent, run)
 
 
+@pytest.mark.needs("bwrap", "user namespaces")
 def test_a_users_server_keeps_its_token_and_keys_from_the_task_of_an_operator(users_server: ServerProcess) -> None:
     server = users_server.start()
     files = [server.data / "admin-token", server.data / "keys/secret-keys"]

@@ -16,7 +16,7 @@ from tests.stage5.agents.sandbox.conftest import SandboxAgent
 from tests.stage5.agents.users.agents import SYSTEM_PYTHON, Agent
 from tests.stage5.agents.users.conftest import public  # noqa: F401
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.needs("root")]
 REPORT = """
 import os, pathlib
 HERE, FILES = pathlib.Path(__file__).resolve().parent, os.environ["TASK_FILES"]

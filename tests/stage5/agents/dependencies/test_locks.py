@@ -19,7 +19,7 @@ from tests.stage5.agents.dependencies.test_projects import output, pyproject, ru
 from tests.stage5.agents.dependencies.wheels import add_wheel, script
 from tests.stage5.agents.users.agents import SYSTEM_PYTHON
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.needs("root")]
 IMPORTS = "from dts_client import Client, testing; import importlib.metadata as m; m.version('dts-client')"
 USE_CLIENT = f'python -c "{IMPORTS}" && greeting'
 

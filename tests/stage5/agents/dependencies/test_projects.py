@@ -21,6 +21,8 @@ from tests.stage5.agents.dependencies.wheels import add_wheel, settings_for
 from tests.stage5.agents.sandbox.conftest import SandboxAgent
 from tests.stage5.agents.users.agents import SYSTEM_PYTHON
 
+pytestmark = pytest.mark.needs("root")
+
 SHOP = """
 import greeting
 from dts_client import submittable
@@ -79,6 +81,7 @@ def test_all_types_and_revisions_share_an_environment_that_no_task_can_change(ag
     assert agent.environments() == []
 
 
+@pytest.mark.needs("bwrap")
 @pytest.mark.long
 def test_a_project_runs_in_a_sandbox(tmp_path: Path, packages: Path, shop: Path) -> None:
     with SandboxAgent(tmp_path, environ=settings_for(packages)) as agent:

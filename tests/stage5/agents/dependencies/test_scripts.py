@@ -16,6 +16,8 @@ from tests.stage5.agents.dependencies.conftest import UvAgent
 from tests.stage5.agents.dependencies.wheels import SourcePackage, script
 from tests.stage5.agents.users.agents import Agent
 
+pytestmark = pytest.mark.needs("root")
+
 VERSION = "import greeting; print(greeting.VERSION)"
 PREFIX = "import sys; print(sys.prefix)"
 

@@ -19,6 +19,8 @@ from tests.stage5.agents.dependencies.wheels import SourcePackage, add_installed
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.agents.users.agents import open_folder
 
+pytestmark = pytest.mark.needs("root", "git")
+
 EXAMPLE = Path(__file__).parents[4] / "examples" / "check_urls.py"
 
 

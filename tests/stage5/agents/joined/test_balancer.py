@@ -39,6 +39,7 @@ def balancer(site: Site, port: int, hangs: str, *, arrives: bool = False) -> Ite
             yield f"http://127.0.0.1:{port}"
 
 
+@pytest.mark.needs("nginx")
 def test_a_rollout_waits_for_an_agent_whose_requests_hang(tmp_path: Path, port: int) -> None:
     with Site(tmp_path, {"DTS_JOINED_LEASE": "30"}) as site, site.start().store() as store:
         with balancer(site, port, hangs="start") as url:
@@ -53,6 +54,7 @@ def test_a_rollout_waits_for_an_agent_whose_requests_hang(tmp_path: Path, port: 
             until(lambda: store.counts()[Status.SUCCESS] == 2, within=90, what="both tasks")
 
 
+@pytest.mark.needs("nginx")
 @pytest.mark.parametrize("arrives", [False, True])
 def test_an_agent_whose_renewals_hang_is_reported_as_losing_its_lease(tmp_path: Path, port: int, arrives: bool) -> None:
     settings = {"DTS_JOINED_LEASE": "4", "DTS_PROBLEM_AFTER": "1"}

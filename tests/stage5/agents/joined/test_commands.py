@@ -75,11 +75,12 @@ def test_a_joined_agent_loads_no_library_of_the_servers() -> None:
     assert not heavy.intersection(loaded)
 
 
+@pytest.mark.needs("control groups")
 @long
 def test_an_agent_behind_two_proxies_runs_all_kinds_of_tasks_and_shows_no_secret(
     site: Site, proxy: ReverseProxy, tmp_path: Path
 ) -> None:
-    files, secret = create_certificate(tmp_path, names="subjectAltName=DNS:dts.test"), site.token()
+    files, secret = create_certificate(tmp_path, names="DNS:dts.test"), site.token()
     with tls_proxy(proxy.port, type(files)(None, files.certificate, files.key)) as port, ConnectProxy(port) as out:  # type: ignore[arg-type]
         env = {
             "HTTPS_PROXY": f"127.0.0.1:{out.port}",

@@ -56,6 +56,7 @@ for _ in range(2):
 """
 
 
+@pytest.mark.needs("root", "ip", "iptables")
 @pytest.mark.parametrize("urls", ["http://localhost", "http://127.0.0.2,http://127.0.0.3,http://127.0.0.4"])
 @pytest.mark.parametrize("who", ["client", "agent"])
 def test_a_request_finds_the_healthy_server_without_waiting_for_its_time_limit(who: str, urls: str) -> None:

@@ -18,7 +18,7 @@ from stage5_ops.agents.joined.run import REVOKED
 from tests.stage5.agents.joined.machines import SERVER, Network, nginx
 from tests.stage5.agents.joined.servers import JoinedAgent, Site
 
-pytestmark = [pytest.mark.long, pytest.mark.timed]
+pytestmark = [pytest.mark.long, pytest.mark.timed, pytest.mark.needs("root", "ip", "iptables", "nginx")]
 
 CRONTAB = """\
 # dts-id: as-root

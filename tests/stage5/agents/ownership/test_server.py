@@ -18,6 +18,7 @@ def lead_of(site: Site, project: str) -> Client:
     return Client(site.url, token.json()["token"])
 
 
+@pytest.mark.needs("root", "bwrap")
 def test_a_guest_gets_neither_the_owners_variables_nor_its_files_or_cache(tmp_path: Path) -> None:
     with Site(tmp_path) as site, lead_of(site.start(), "billing") as billing, lead_of(site, "shop") as shop:
         agent = site.agent("build1", {"DTS_ENV_PASSTHROUGH": "CLOUD_KEY", "CLOUD_KEY": "owners"})

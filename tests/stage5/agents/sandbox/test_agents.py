@@ -13,7 +13,7 @@ from tests.stage5.agents.joined.servers import Site
 from tests.stage5.agents.unreachable.agent.test_wait_tasks import DirectAgent
 from tests.stage5.hosting.server.running import ServerProcess, runs
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.needs("root", "bwrap", "user namespaces")]
 
 SANDBOX = {"DTS_UNTRUSTED": "sandbox", "DTS_USERS": "", "DTS_TASK_USER": ""}
 ORDINARY = ("unshare", "--map-user=4711", "--map-group=4711")

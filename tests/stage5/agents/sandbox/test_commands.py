@@ -19,6 +19,8 @@ from common.process.settings import Settings
 from tests.common.executors.conftest import Attempt, alive, in_each_enclosure, task_of
 from tests.stage5.agents.sandbox.conftest import SandboxAgent
 
+pytestmark = pytest.mark.needs("root", "bwrap")
+
 
 def processes_of(attempt: Attempt) -> list[psutil.Process]:
     marked = (psutil.Process(pid) for pid in all_pids() if has_variables(pid, {"TASK_ID": attempt.task.task_id}))

@@ -11,6 +11,8 @@ from tests.stage5.agents.dependencies.wheels import add_wheel, script, settings_
 from tests.stage5.agents.sandbox.conftest import SandboxAgent
 from tests.stage5.agents.users.agents import SYSTEM_PYTHON
 
+pytestmark = pytest.mark.needs("root", "bwrap")
+
 
 def test_a_python_in_a_home_works_without_the_rest_of_the_home(tmp_path: Path, public: Path) -> None:
     subprocess.run([SYSTEM_PYTHON, "-m", "venv", "--without-pip", public], check=True)

@@ -80,6 +80,7 @@ def test_in_the_test_mode_a_task_with_its_own_token_needs_no_option(
         assert Client().task(parent.submit(user="ann").get()).spec.user == "ann"
 
 
+@pytest.mark.needs("root", "bwrap")
 @pytest.mark.long
 @pytest.mark.usefixtures("folder")
 def test_tasks_submit_tasks_on_both_machines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,4 +1,4 @@
-"""The executors of an agent that is root, without the rest of the agent. They use accounts that Debian has."""
+"""The executors of an agent, without the rest of it. As root, they use accounts that Debian has."""
 
 import os
 import shutil
@@ -37,10 +37,10 @@ class Agent:
     """Runs tasks as an agent with these settings does. `home` is private."""
 
     def __init__(self, home: Path, enclosures: Enclosures | None = None, **given: Any) -> None:
-        assert os.geteuid() == 0, "these tests need root, to run tasks as other users"
         environ = {"PATH": f"{home}:/usr/bin:/bin", "HOME": str(home), "SECRET": "s3cret", **given.pop("environ", {})}
         python = given.pop("own_python", sys.executable)
-        settings = Settings(home=home, **{"users": ("daemon", "www-data"), "task_user": "nobody", **given})
+        users = {"users": ("daemon", "www-data"), "task_user": "nobody"} if os.geteuid() == 0 else {}
+        settings = Settings(home=home, **users | given)
         self.enclosures = enclosures or ProcessTrees()
         self.users = task_users(settings, always=True)
         self.directory = (self.users.work_dir or home / "work") / "agent-1" / "boot-1"

@@ -5,14 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from common.executors.containment.cgroups import hierarchies
 from common.executors.containment.control_groups import ControlGroups
 from common.executors.launch.compiled import compiled
 from common.executors.launch.launcher import Launcher
 from tests.common.executors.conftest import groups  # noqa: F401
 from tests.stage5.agents.users.agents import SYSTEM_PYTHON, Agent, open_folder
-
-_GROUPS = any(one.writable and one.kills() for one in hierarchies())
 
 
 @pytest.fixture
@@ -22,9 +19,11 @@ def public() -> Iterator[Path]:
 
 
 @pytest.fixture(
-    params=["launcher", *(pytest.param(one, marks=pytest.mark.long) for one in ("moved", "trees"))]
-    if _GROUPS
-    else ["trees"]
+    params=[
+        pytest.param("launcher", marks=pytest.mark.needs("control groups", "cc")),
+        pytest.param("moved", marks=pytest.mark.needs("control groups")),
+        "trees",
+    ]
 )
 def agent(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Agent]:
     made: ControlGroups | None = None if request.param == "trees" else request.getfixturevalue("groups")

@@ -20,6 +20,8 @@ from stage5_ops.agents.users.account import Account
 from tests.common.executors.conftest import Attempt, alive, task_of
 from tests.stage5.agents.users.agents import Agent
 
+pytestmark = pytest.mark.needs("root")
+
 DAEMON = pwd.getpwnam("daemon")
 
 
@@ -116,6 +118,7 @@ def test_links_and_fifos_that_a_task_leaves_are_deleted_but_not_followed(agent: 
     assert ((kept / "file").read_text(), kept.stat().st_mode & 0o777, kept.stat().st_uid) == ("kept", 0o500, 0)
 
 
+@pytest.mark.needs("control groups", "cc")
 def test_the_launcher_needs_no_fallback_and_limits_apply(
     groups: ControlGroups, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

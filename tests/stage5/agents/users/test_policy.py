@@ -89,6 +89,7 @@ def test_uid_0_under_another_name_is_root_too(monkeypatch: pytest.MonkeyPatch) -
         policy(monkeypatch, "root")
 
 
+@pytest.mark.needs("root")
 def test_the_agent_refuses_a_user_that_it_does_not_list(tmp_path: Path) -> None:
     with Agent(tmp_path) as agent:
         for user in ("root", "nobody", "mail"):
@@ -97,6 +98,7 @@ def test_the_agent_refuses_a_user_that_it_does_not_list(tmp_path: Path) -> None:
             assert f"does not list {user!r} in DTS_USERS" in result.error
 
 
+@pytest.mark.needs("root")
 def test_an_executor_that_cant_switch_runs_only_tasks_of_root(tmp_path: Path) -> None:
     executors = {"OLD": f"{__name__}:InAgent", "NEW": f"{__name__}:ThroughContext"}
     with Agent(tmp_path, users=("root",), executors=executors) as agent:
@@ -107,6 +109,7 @@ def test_an_executor_that_cant_switch_runs_only_tasks_of_root(tmp_path: Path) ->
         assert agent.output("id -un", type="NEW") == "nobody"
 
 
+@pytest.mark.needs("root")
 @pytest.mark.long
 def test_directories_are_in_the_home_only_if_users_can_enter_it(tmp_path: Path, public: Path) -> None:
     with Agent(public) as near, Agent(tmp_path) as far:
@@ -116,6 +119,7 @@ def test_directories_are_in_the_home_only_if_users_can_enter_it(tmp_path: Path, 
     assert not far.directory.parents[1].exists()
 
 
+@pytest.mark.needs("root")
 def test_a_place_that_another_user_made_is_not_used(
     tmp_path: Path, public: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -125,12 +129,14 @@ def test_a_place_that_another_user_made_is_not_used(
         WorkPlace(Settings(home=tmp_path))
 
 
+@pytest.mark.needs("root")
 def test_an_agents_folder_that_another_user_made_is_not_used(public: Path) -> None:
     (public / "agent-1").symlink_to("/var/tmp")
     with pytest.raises(BadSetting, match="agent-1 is not a directory of root"):
         Agent(public, work_dir=public)
 
 
+@pytest.mark.needs("root")
 def test_a_work_directory_that_users_cant_enter_is_refused(tmp_path: Path) -> None:
     with pytest.raises(BadSetting, match=r"other users can't enter .* Set DTS_WORK_DIR"):
         WorkPlace(Settings(work_dir=tmp_path / "work"))

@@ -13,6 +13,8 @@ from common.executors.warm import interpreter
 from dts_tools.lab.until import until
 from tests.stage5.agents.users.agents import SYSTEM_PYTHON, Agent
 
+pytestmark = pytest.mark.needs("root")
+
 FUNCTIONS = """
 import os
 IMPORTED_BY = os.getuid(), os.getpid()

@@ -11,7 +11,7 @@ from dts_tools.lab.until import until
 from stage5_ops.agents.users.policy import WITHOUT_RIGHTS
 from tests.stage5.agents.joined.servers import Site
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.needs("root")]
 
 
 @pytest.fixture(scope="module")

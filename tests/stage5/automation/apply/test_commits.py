@@ -26,6 +26,7 @@ def commit_all(folder: Path) -> str:
     return subprocess.check_output([*git, "rev-parse", "HEAD"], text=True).strip()
 
 
+@pytest.mark.needs("git")
 def test_a_revision_and_its_runs_show_the_commit(site: Site, client: Client, tmp_path: Path) -> None:
     (tmp_path / "job.yaml").write_text("jobId: from-git\ntask: {content: date}\nschedule: {cron: '@yearly'}")
     commit = commit_all(tmp_path)
@@ -41,6 +42,7 @@ def test_a_revision_and_its_runs_show_the_commit(site: Site, client: Client, tmp
     assert "commit" not in client.job_revisions("from-git")[0]
 
 
+@pytest.mark.needs("git")
 @pytest.mark.parametrize(
     ("job_id", "change", "mark"),
     [
@@ -62,6 +64,7 @@ def test_only_changes_of_applied_files_are_marked(
     assert client.job_revisions(job_id)[0]["commit"] == commit + mark
 
 
+@pytest.mark.needs("git")
 def test_without_git_there_is_no_commit(client: Client, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "job.yaml").write_text("jobId: git-missing\ntask: {content: date}")
     commit_all(tmp_path)
@@ -70,6 +73,7 @@ def test_without_git_there_is_no_commit(client: Client, tmp_path: Path, monkeypa
     assert "commit" not in client.job_revisions("git-missing")[0]
 
 
+@pytest.mark.needs("git")
 def test_a_server_that_does_not_know_commits_gets_the_files_without_them(
     client: Client, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

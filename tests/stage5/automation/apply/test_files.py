@@ -52,6 +52,7 @@ def test_a_broken_link_is_an_error_because_its_jobs_would_be_pruned(tmp_path: Pa
         files_document([tmp_path], "ops")
 
 
+@pytest.mark.needs("git")
 @pytest.mark.parametrize(
     "url",
     [
@@ -76,6 +77,7 @@ def test_all_addresses_of_a_repository_are_one_source(tmp_path: Path, url: str) 
     )
 
 
+@pytest.mark.needs("git")
 def test_clones_and_work_trees_share_a_source_and_other_repositories_do_not(tmp_path: Path) -> None:
     for name in ("one/ops", "two/ops"):
         git("init", tmp_path / name)

@@ -59,7 +59,9 @@ def test_a_restored_run_still_waits(own_redis: OwnRedis, tmp_path: Path) -> None
 @pytest.mark.long
 def test_the_example_waits_through_a_restart_until_a_colleague_approves(tmp_path: Path) -> None:
     (block,) = re.findall(r"^```sh\n(.*?)^```", (ROOT / "docs/approvals.md").read_text(), re.MULTILINE | re.DOTALL)
-    apply, token, run = (shlex.split(line)[1:] for line in block.replace("examples/", f"{ROOT}/examples/").splitlines())
+    apply, token, run = (
+        shlex.split(line)[1:] for line in block.replace("examples/", f"'{ROOT}'/examples/").splitlines()
+    )
     with (
         receiving() as receiver,
         Site(tmp_path, {"DTS_NOTIFY_URL": receiver.url, "DTS_NOTIFY_NETWORKS": "127.0.0.1"}) as site,

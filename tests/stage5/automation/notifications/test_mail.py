@@ -43,7 +43,7 @@ def test_a_mail_without_a_server_says_what_is_missing(harness: NotificationHarne
 def test_a_relay_on_this_machine_needs_no_valid_certificate(
     scheme: str, harness: NotificationHarness, mailbox: SmtpServer, tmp_path: Path
 ) -> None:
-    mailbox.tls = server_context(create_certificate(tmp_path, names="subjectAltName=DNS:relay.example"))
+    mailbox.tls = server_context(create_certificate(tmp_path, names="DNS:relay.example"))
     mailbox.tls_at_once = scheme == "smtps"
     harness.set(smtp_url=f"{scheme}://localhost:{mailbox.port}")
     assert harness.tests(OPS)["state"] == "sent"

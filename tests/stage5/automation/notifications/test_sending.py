@@ -186,9 +186,7 @@ def test_a_scheme_in_any_case_is_sent_with_tls(
 
 
 def test_a_certificate_for_another_host_is_refused(harness: NotificationHarness, certificate: CertificateFiles) -> None:
-    with receiving(
-        server_context(create_certificate(certificate.ca.parent, "other", "subjectAltName=DNS:other.example"))
-    ) as receiver:
+    with receiving(server_context(create_certificate(certificate.ca.parent, "other", "DNS:other.example"))) as receiver:
         assert harness.tests(receiver.url)["error"].startswith("its certificate is not valid: IP address mismatch")
     assert receiver.got == []
 

@@ -41,6 +41,7 @@ def proxy(home: Path, api: str) -> Iterator[tuple[str, Path]]:
         yield f"https://127.0.0.1:{port}", authority.path
 
 
+@pytest.mark.needs("nginx")
 def test_a_push_through_the_proxy_runs_the_example_once_and_leaks_no_secret(tmp_path: Path) -> None:
     work = tmp_path / "work"
     shutil.copytree(ROOT / "examples", work / "examples")

@@ -7,9 +7,9 @@ import pytest
 
 from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.until import until
-from tests.conftest import skip_or_fail
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.support.doc_pages import ROOT
+from tests.support.needs import skip_or_fail
 
 PYTHON = Path.home() / ".cache/dts/newest-python/bin/python"
 

@@ -5,10 +5,10 @@ import socket
 from contextlib import chdir
 from pathlib import Path
 
-from dts_tools.lab.errors import MissingServer
+import pytest
+
 from stage5_ops.base.agent_api.artifact_paths import fit_together, is_path
 from stage5_ops.history.archive.opening import Archive
-from tests.conftest import skip_or_fail
 from tests.stage5.history.artifacts.conftest import MakeSystem, System, files
 
 NOBODY = 65534
@@ -77,9 +77,8 @@ def test_a_link_in_the_place_of_the_directory_is_not_followed(system: System, tm
     assert (tmp_path / "key").exists()
 
 
+@pytest.mark.needs("root")
 def test_an_agent_that_is_root_keeps_only_what_the_user_of_the_task_could_read(system: System, tmp_path: Path) -> None:
-    if os.geteuid() != 0:
-        skip_or_fail(MissingServer("only root can give files to other users"))
 
     def leave(folder: Path) -> None:
         for name, uid, mode in (("own", NOBODY, 0), ("public", 0, 0o644), ("moved", 0, 0o600), ("linked", 0, 0o644)):

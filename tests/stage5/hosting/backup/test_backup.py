@@ -28,7 +28,7 @@ from tests.stage5.hosting.backup.conftest import AT_ONCE
 from tests.stage5.hosting.backup.helpers import contents, driver_on, dts, dts_json
 from tests.support.doc_pages import ROOT
 from tests.support.sentinels import sentinel_group
-from tests.support.servers import RedisProcess
+from tests.support.servers import REAL, RedisProcess
 
 OF_THE_RESTORE = {"restore:hold", "leader:epoch", "leader:epoch:current", "audit"}
 HOSTED = [word for name in ("SYNC", "PSYNC", "REPLCONF", "BGSAVE") for word in ("--rename-command", name, "")]
@@ -112,7 +112,7 @@ def test_a_wrong_namespace_gives_no_empty_backup(source: RedisProcess, file: Pat
     assert list(file.parent.iterdir()) == []
 
 
-@pytest.mark.parametrize("own_redis", ["real", "embedded"], indirect=True)
+@pytest.mark.parametrize("own_redis", [REAL, "embedded"], indirect=True)
 def test_the_documented_user_can_back_up_restore_and_resume(
     source: RedisProcess, target: RedisProcess, file: Path
 ) -> None:
@@ -128,6 +128,7 @@ def test_the_documented_user_can_back_up_restore_and_resume(
     assert dts_json("resume", "--redis-url", new, namespace="prod:")["resumed"]
 
 
+@pytest.mark.needs("redis-server")
 @pytest.mark.long
 def test_sentinels_lead_to_the_master_and_its_replica_gets_the_restore(file: Path, tmp_path: Path) -> None:
     with sentinel_group(redis_binary(Profile.REAL), tmp_path, *AT_ONCE) as group:
@@ -144,7 +145,7 @@ def test_a_server_that_writes_its_snapshot_to_disk_first_can_be_backed_up(own_re
     assert (saved["snapshot"], saved["tasks"]) == (True, 1)
 
 
-@pytest.mark.parametrize("own_redis", ["real", "embedded"], indirect=True)
+@pytest.mark.parametrize("own_redis", [REAL, "embedded"], indirect=True)
 @pytest.mark.long
 def test_a_redis_without_sync_is_copied_in_one_step(own_redis: OwnRedis, target: RedisProcess, file: Path) -> None:
     url = own_redis(*HOSTED).url.replace("/0", "/3")
@@ -191,6 +192,7 @@ def test_a_redis_without_snapshots_is_read_only_while_nothing_changes(
     assert_same_data(redis, target.client())
 
 
+@pytest.mark.needs("redis-server")
 @pytest.mark.parametrize("own_redis", ["embedded"], indirect=True)
 def test_a_snapshot_that_no_local_server_reads_is_explained(
     source: RedisProcess, file: Path, monkeypatch: pytest.MonkeyPatch

@@ -37,6 +37,7 @@ def succeeds(system: Roles, *words: object) -> str:
     return done.stdout + done.stderr
 
 
+@pytest.mark.needs("git history")
 def test_a_busy_system_of_0_2_0_on_redis_goes_on_with_zookeeper_and_kafka(
     own_redis: OwnRedis, server_address: AddressOf, file: Path, tmp_path: Path
 ) -> None:
@@ -77,6 +78,7 @@ def test_a_busy_system_of_0_2_0_on_redis_goes_on_with_zookeeper_and_kafka(
         assert [line for line in new.dts("doctor").stdout.splitlines() if "epoch" in line and line[:2] != "ok"] == []
 
 
+@pytest.mark.needs("git history")
 def test_a_scheduler_of_the_previous_release_leads_only_after_the_resume(
     source: RedisProcess, target: RedisProcess, file: Path, tmp_path: Path
 ) -> None:

@@ -68,6 +68,7 @@ def test_a_store_with_an_archive_refuses_a_server_without_it(directory: DataDire
         with_archive(directory, Settings.load({}), store, create=False)
 
 
+@pytest.mark.needs("git history")
 @pytest.mark.long
 def test_a_directory_of_0_4_0_is_archived_at_the_first_start_and_that_release_then_refuses_it(tmp_path: Path) -> None:
     release = unpack("0.4.0", tmp_path)

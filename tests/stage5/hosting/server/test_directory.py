@@ -61,6 +61,7 @@ def test_an_empty_directory_is_made_private_and_one_with_other_files_is_left_alo
         DataDirectory(tmp_path / "used/notes.txt").create()
 
 
+@pytest.mark.needs("root")
 def test_a_directory_of_another_user_is_refused(directory: DataDirectory) -> None:
     directory.path.mkdir()
     os.chown(directory.path, NOBODY, NOBODY)

@@ -82,6 +82,7 @@ def test_a_revoked_local_agent_stays_away_until_its_file_is_deleted(server: Serv
     assert output_of(server.start(), "echo back") == "back\n"
 
 
+@pytest.mark.needs("root")
 @pytest.mark.long
 def test_a_separate_agent_has_no_secret_of_the_server_and_its_task_outlives_it(
     server: ServerProcess, own_redis: OwnRedis, tmp_path: Path

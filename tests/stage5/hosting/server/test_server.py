@@ -156,6 +156,7 @@ def test_it_serves_a_given_certificate_and_refuses_one_with_another_key(server: 
         assert pool.request("GET", f"{server.url}/readyz").status == 200
 
 
+@pytest.mark.needs("control groups")
 @pytest.mark.long
 def test_in_a_delegated_control_group_the_agent_shares_no_group_with_the_other_parts(server: ServerProcess) -> None:
     unit = next(one.directory for one in hierarchies() if not one.controllers) / f"unit-{os.getpid()}"

@@ -75,6 +75,7 @@ def system_unit() -> Iterator[Callable[..., Unit]]:
         yield lambda program="/bin/true": Unit(scope, "server", (program,), top / "data", top / "etc/server.env")
 
 
+@pytest.mark.needs("systemd-analyze")
 @pytest.mark.parametrize("role", ["server", "agent"])
 @pytest.mark.parametrize("user", [0, 1000])
 def test_systemd_accepts_each_unit(role: str, user: int, home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -109,6 +110,7 @@ def test_the_servers_settings_file_names_each_unit_that_reads_it(home: Path) -> 
     assert sorted(re.findall(r"systemctl --user restart (\S+)", settings.read_text())) == sorted(readers)
 
 
+@pytest.mark.needs("systemd-analyze")
 @pytest.mark.parametrize("user", [0, 1000])
 def test_systemd_accepts_the_units_of_joined_agents(user: int, home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: user)
@@ -141,12 +143,14 @@ def test_a_failed_join_installs_nothing(server_unit: Path) -> None:
 
 
 def test_options_are_passed_on_with_absolute_paths(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    path = str(Path(sys.executable).with_name("dts"))
+    program = path if re.fullmatch(r"[\w@+=:,./-]+", path) else f'"{path}"'
     monkeypatch.chdir(home)
     Path("a.pem").touch()
     options = ["--listen", "[::1]:8443", "--certificate", "a.pem", "--key", "a.pem", "--no-agent"]
     text = dts("install", "server", "--print", "--data", '100% "$mine"', *options).stdout
     assert (
-        f'ExecStart={Path(sys.executable).with_name("dts")} server --data "{home}/100%% \\"$$mine\\"" '
+        f'ExecStart={program} server --data "{home}/100%% \\"$$mine\\"" '
         f"--listen [::1]:8443 --certificate {home}/a.pem --key {home}/a.pem --no-agent\n"
     ) in text
 
@@ -250,6 +254,7 @@ def test_uninstalling_keeps_data_and_settings(home: Path, server_unit: Path) -> 
     assert dts("uninstall", "server").exit_code == 3
 
 
+@pytest.mark.needs("root")
 def test_a_new_data_directory_belongs_to_the_account_and_another_is_not_taken(system_unit: Callable[..., Unit]) -> None:
     unit = system_unit()
     installation.install(unit)
@@ -259,6 +264,7 @@ def test_a_new_data_directory_belongs_to_the_account_and_another_is_not_taken(sy
         installation.install(unit)
 
 
+@pytest.mark.needs("root")
 def test_files_that_only_root_can_use_are_refused(system_unit: Callable[..., Unit], tmp_path: Path) -> None:
     private = tmp_path / "private"
     private.write_text("#!/bin/sh\n")

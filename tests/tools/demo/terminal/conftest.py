@@ -13,6 +13,7 @@ import psutil
 import pytest
 
 from common.executors.containment.processes import proc_file
+from dts_tools.lab.cluster.teardown import discard
 from dts_tools.lab.home import MARK, Home
 from dts_tools.lab.processes import KILL, end, find, marked
 from dts_tools.lab.until import until
@@ -111,6 +112,9 @@ def place(parent: Path) -> Iterator[Dts]:
     try:
         yield dts
     finally:
+        # Only root can find an agent by its environment.
+        for home in tmp.glob("dts-*/"):
+            discard(home)
         end(filter(None, (find(process.pid) for process in dts.processes())), KILL)
 
 

@@ -53,6 +53,7 @@ def test_without_a_terminal_it_does_not_wait_for_keys(dts: Dts) -> None:
     assert "--auto" in ended.stderr
 
 
+@pytest.mark.needs("redis-cli")
 @pytest.mark.long
 @pytest.mark.timed
 def test_on_a_terminal_changes_and_working_commands_are_shown_any_key_continues_and_q_quits(dts: Dts) -> None:

@@ -13,8 +13,8 @@ from selenium.webdriver.common.keys import Keys
 from dts_tools.demo.projector.recording import _standalone_page
 from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.until import until
-from tests.conftest import skip_or_fail
 from tests.stage5.console.chromium import chromium
+from tests.support.needs import skip_or_fail
 from tests.tools.demo.terminal.conftest import Dts
 
 pytestmark = [pytest.mark.long, pytest.mark.timed]

@@ -32,6 +32,7 @@ def first_run(client: Client, job_id: str) -> str:
     return client.job_run(f"{job_id}#1").run_id
 
 
+@pytest.mark.needs("bwrap", "user namespaces")
 def test_all_kinds_of_tasks_get_the_name_of_the_outermost_run(site: Site, client: Client) -> None:
     client.put_job("named-task", task={"content": ECHO})
     client.put_job("named-inner", workflow={"tasks": {"a": {"content": ECHO}}})

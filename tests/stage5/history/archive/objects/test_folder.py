@@ -30,6 +30,7 @@ def test_an_object_and_its_folders_are_on_disk_before_put_returns(
     assert expected <= set(synced)
 
 
+@pytest.mark.needs("root")
 @pytest.mark.parametrize("size", [10, 100_000])
 def test_a_full_disk_is_reported_and_leaves_no_part(tmp_path: Path, size: int) -> None:
     with small_disk(tmp_path / "disk") as disk:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from dts_tools.lab.errors import MissingServer
-from tests.conftest import skip_or_fail
+from tests.support.needs import skip_or_fail
 
 LIBRARY = Path.home() / ".cache/dts/sqlite-3.34/lib"
 TESTS = ("tests/stage5/history/archive/sql", "tests/stage5/history/log_search/test_text_search.py")

@@ -85,6 +85,7 @@ def known_to(old: Any, new: Any) -> Any:
     return new
 
 
+@pytest.mark.needs("git history")
 @pytest.mark.parametrize("archive_settings", ["postgres"], indirect=True)
 def test_data_of_release_0_2_0_leaves_redis_and_reads_the_same(
     own_redis: OwnRedis, archive_settings: Mapping[str, str], tmp_path: Path

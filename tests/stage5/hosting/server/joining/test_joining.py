@@ -69,6 +69,7 @@ def test_a_single_server_says_what_it_lacks_and_leaves_no_valid_token(tmp_path: 
         assert "\trevoked\t" in server.succeeds("agent", "tokens", "--data", server.data)
 
 
+@pytest.mark.needs("root")
 def test_a_server_joins_on_an_external_redis_also_after_a_lost_answer(
     own_redis: OwnRedis, tmp_path: Path, stack: ExitStack, monkeypatch: pytest.MonkeyPatch
 ) -> None:

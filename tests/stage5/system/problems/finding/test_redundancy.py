@@ -27,13 +27,14 @@ from tests.stage5.automation.notifications.receiver import receiving
 from tests.stage5.hosting.server.running import QUICK, ServerProcess
 from tests.stage5.system.problems.finding.conftest import Watched
 from tests.support.sentinels import PROFILES, SERVICE, SentinelGroup, sentinel_group
+from tests.support.servers import USUAL
 
 LOST = "redundancy-lost"
 
 
 @pytest.fixture
 def group(request: pytest.FixtureRequest, binary_of: BinaryOf, tmp_path: Path) -> Iterator[SentinelGroup]:
-    binary = binary_of(getattr(request, "param", "real"))
+    binary = binary_of(getattr(request, "param", USUAL))
     with sentinel_group(binary, tmp_path, "--repl-diskless-sync-delay", "0") as found:
         yield found
 
