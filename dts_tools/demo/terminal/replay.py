@@ -21,8 +21,10 @@ from dts_tools.lab.stages import StageSpec
 from dts_tools.lab.until import WaitTimeout
 
 SERVERS = {"kafka": "Kafka", "zookeeper": "ZooKeeper"}
+LEASES = {"DTS_LEASE": "5", "DTS_SESSION": "5"}
+"""Longer than in a demo, because all roles share one core, and nobody watches them expire."""
 BUSY = 4
-"""With a higher load for each core, roles may miss the short leases of a demo."""
+"""With a higher load for each core, roles may miss even these leases."""
 WARNINGS = 10
 """How many of the roles' last warnings and errors are shown after a failure."""
 
@@ -62,7 +64,7 @@ class StageReplay(QuietListener):
         self._print(Text(self._phrases("demo.title", number=self._spec.number, title=self._texts("title")), "bold"))
         begun = time.monotonic()
         try:
-            with in_process(self._spec, self._scenario.settings) as world:
+            with in_process(self._spec, {**self._scenario.settings, **LEASES}) as world:
                 try:
                     self._play(world)
                 except (DtsError, WaitTimeout) as error:
