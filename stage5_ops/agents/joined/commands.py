@@ -104,10 +104,14 @@ def _become_agent(data: str | None, options: dict[str, Any]) -> NoReturn:
         raise click.UsageError("An agent needs Linux.")
     if data is not None and not data.strip():
         raise click.UsageError("--data is empty; name a directory.")
+    from tempfile import TemporaryFile
+
     from stage5_ops.agents.joined.directory import AgentDirectory
 
     directory = AgentDirectory(Path(data).expanduser() if data else None)
-    handle = os.memfd_create("options", 0)
+    # The Python of conda lacks memfd_create. A temporary file has no name, either.
+    with os.fdopen(os.memfd_create("options"), "wb") if hasattr(os, "memfd_create") else TemporaryFile() as file:
+        os.set_inheritable(handle := os.dup(file.fileno()), True)
     os.pwrite(handle, json.dumps(options).encode(), 0)
     environ = {name: value for name, value in os.environ.items() if name not in (TOKEN, f"{TOKEN}_FILE")}
     os.execve(sys.executable, [sys.executable, "-P", "-m", __package__, str(directory.path), str(handle)], environ)  # noqa: S606
