@@ -8,8 +8,9 @@ from tests.support.queue_client import QueueClient
 
 SOCKET = """
 import multiprocessing, os
-with multiprocessing.Manager() as manager:
-    print(len(os.environ["TMPDIR"]) < 60, manager.list([1, 2]))
+if __name__ == "__main__":
+    with multiprocessing.Manager() as manager:
+        print(len(os.environ["TMPDIR"]) < 60, manager.list([1, 2]))
 """
 
 

@@ -11,6 +11,7 @@ import dts_start.first  # noqa: F401
 # isort: split
 
 import atexit
+import ctypes
 import gc
 import marshal
 import os
@@ -29,6 +30,7 @@ from typing import Any
 from dts_tools.lab.cluster.fork_server import set_process_title
 
 LONGEST_ORDER = 131_072
+SYS_PIDFD_OPEN = 434
 
 
 def serve(orders: socket.socket) -> dict[str, Any]:
@@ -48,8 +50,15 @@ def serve(orders: socket.socket) -> dict[str, Any]:
             if not (pid := os.fork()):
                 _close([*children, *(answers for _, answers in children.values())])
                 return _entered(marshal.loads(text), files)
-            children[os.pidfd_open(pid)] = pid, files[0]
+            children[_pidfd(pid)] = pid, files[0]
             _close(files[1:])
+
+
+def _pidfd(pid: int) -> int:
+    """Return a descriptor that is readable when the process has ended. The Python of conda lacks `os.pidfd_open`."""
+    if (descriptor := ctypes.CDLL(None, use_errno=True).syscall(SYS_PIDFD_OPEN, pid, 0)) < 0:
+        raise OSError(ctypes.get_errno(), "pidfd_open has failed; the tests need Linux 5.3 or newer")
+    return descriptor
 
 
 def _entered(order: dict[str, Any], files: Sequence[int]) -> dict[str, Any]:

@@ -13,6 +13,7 @@ import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import threading
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -110,7 +111,8 @@ class Program:
         readers = ThreadPoolExecutor(2)
         printed = readers.map(_read, reading, timeout=timeout)
         readers.shutdown(wait=False)
-        os.pwrite(stdin := os.memfd_create("stdin"), given.encode(), 0)
+        with tempfile.TemporaryFile() as unnamed:
+            os.pwrite(stdin := os.dup(unnamed.fileno()), given.encode(), 0)
         try:
             process = self.start(args, env, cwd or Path.cwd(), *writing, stdin)
         finally:

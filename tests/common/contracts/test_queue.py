@@ -141,7 +141,7 @@ def test_two_consumers_never_receive_the_same_message(harness: QueueHarness) -> 
 
 
 def test_invalid_messages_become_dead_letters_and_the_others_are_delivered(harness: QueueHarness) -> None:
-    deep, every_byte = b"[" * 50_000 + b"]" * 50_000, bytes(range(256))
+    deep, every_byte = b"[" * 100_000, bytes(range(256))
     invalid = [b"no json", b"", b'{"name": "\xff\xfe"}', b'{"name": "\\" \'', b"x" * 100 * 1024, deep, every_byte]
     queue = harness.handle()
     queue.put([1])

@@ -148,7 +148,7 @@ def test_standard_input_is_empty(start: Start) -> None:
 
 
 def test_it_works_without_pidfds(start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr(os, "pidfd_open")
+    monkeypatch.delattr(os, "pidfd_open", raising=False)
     assert start("exit 3").result().exit_code == 3
     attempt = start(f"sleep 60 & echo $! > {tmp_path}/pid; echo first")
     assert attempt.result().status is Status.SUCCESS
