@@ -136,7 +136,7 @@ GUARDS = (
         "an agent that can't renew its lease ends its tasks by itself",
         "stage1_mvp/agent/safety/lease.py",
         (("if late and not self._survives():", "if False:"),),
-        ("tests/stage1/test_fence.py",),
+        ("tests/stage2/test_registration_and_lease.py", "tests/stage1/test_fence.py"),
     ),
     Guard(
         "reuse: a call ends only when its worker is the last process",
@@ -155,6 +155,7 @@ GUARDS = (
         "common/executors/reuse/starter.py",
         (("*spec.secrets.items(),", ""),),
         (
+            "tests/common/executors/reuse/test_sharing.py",
             "tests/common/executors/reuse/test_server.py::test_a_secret_is_masked_in_each_call_and_no_other_call_gets_its_worker",
         ),
     ),
@@ -162,7 +163,10 @@ GUARDS = (
         "reuse: calls with other limits have other workers",
         "common/executors/reuse/starter.py",
         (("        spec.memory,\n", ""),),
-        ("tests/common/executors/reuse/test_server.py::test_limits_hold_for_each_call_and_for_no_other",),
+        (
+            "tests/common/executors/reuse/test_sharing.py",
+            "tests/common/executors/reuse/test_server.py::test_limits_hold_for_each_call_and_for_no_other",
+        ),
     ),
     Guard(
         "reuse: buffers are written before a call ends",

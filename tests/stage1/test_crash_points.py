@@ -10,11 +10,14 @@ from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
 
 LONG, TIMED = pytest.mark.long, pytest.mark.timed
+OF_GUARDS = ("push-received", "push-stored", "output-read", "end-spooled", "end-reported")
+"""The points at which a kill shows that a check of guards.py is missing."""
 FAILURES = (
-    *(pytest.param("kill", point, marks=() if point in ("output-read", "end-spooled") else LONG) for point in POINTS),
+    *(pytest.param("kill", point, marks=() if point in OF_GUARDS else LONG) for point in POINTS),
     # Simulated clusters do this at all other points, see tests/simulation.
     *(pytest.param("freeze", point, marks=(LONG, TIMED)) for point in ("output-read", "end-reported")),
-    *(pytest.param("lose", point, marks=LONG) for point in ("push-stored", "start-granted", "end-reported")),
+    ("lose", "start-granted"),
+    *(pytest.param("lose", point, marks=LONG) for point in ("push-stored", "end-reported")),
 )
 
 

@@ -221,6 +221,7 @@ def test_an_invalid_answer_is_detected(said: Any) -> None:
         thread.join(30)
 
 
+@pytest.mark.long
 @pytest.mark.timed
 def test_an_incomplete_answer_causes_a_timeout() -> None:
     from common.rpc.protocol import server_handshake

@@ -75,8 +75,10 @@ def untouched(caller: Caller) -> Any:
 
 
 @pytest.mark.parametrize("cgroups", ["auto"], indirect=True)
-@pytest.mark.long
-@pytest.mark.parametrize("code", ENDS.values(), ids=list(ENDS))
+@pytest.mark.parametrize(
+    "code",
+    [pytest.param(code, id=name, marks=() if name == "umask" else pytest.mark.long) for name, code in ENDS.items()],
+)
 def test_a_call_ends_as_without_reuse_and_the_next_one_notices_nothing(
     caller: Caller, untouched: Any, code: str
 ) -> None:
@@ -129,7 +131,6 @@ def test_a_call_that_catches_sigterm_can_clean_up_and_stays_cancelled(caller: Ca
     ],
     ids=["child", "orphan", "daemon"],
 )
-@pytest.mark.long
 def test_a_process_that_a_call_leaves_behind_ends_before_the_call(caller: Caller, code: str) -> None:
     worker = caller.worker()
     result, _ = caller.call(code)

@@ -148,7 +148,6 @@ def copy_of(browser: Browser, api: ConsoleApp) -> Browser:
 
 
 @pytest.mark.parametrize("stored", [True, False])
-@pytest.mark.long
 def test_logging_out_makes_copies_of_the_cookie_useless(
     make_api: MakeApi, admin: str, tokens: Tokens, stored: bool
 ) -> None:

@@ -40,7 +40,6 @@ def shop(redis: Redis, tmp_path: Path, local_archive: Archive) -> Iterator[Shop]
     found.api.close()
 
 
-@pytest.mark.long
 def test_a_step_gets_only_the_files_of_its_job(shop: Shop) -> None:
     steps = {"own": PLAIN, "ship": {"job": "ship"}, "bare": {"job": "bare"}}
     shop.do(OPERATOR, "PUT", "jobs/outer", workflow={"tasks": steps}, files=shop.other)

@@ -112,7 +112,7 @@ GUARDS = (
         ("strays are stopped", f"{GATEWAY}/scheduling/inventory.py", "sorted(strays & before.strays)", "[]"),
     ),
     *tested_by(
-        "stage5/agents/sandbox/test_commands.py::test_an_agent_returns_a_task_that_it_should_not_have_got",
+        "stage5/agents/sandbox/test_trust_check.py",
         (
             "the agent itself checks for untrusted tasks",
             f"{SANDBOX}/wiring.py",

@@ -28,7 +28,9 @@ OUTER: dict[str, dict[str, Any]] = {
     "item": {"go": {"job": "inner", "forEach": ["x"], "params": {"tag": {"from": "item"}}}},
 }
 long = pytest.mark.long
-nestings = pytest.mark.parametrize("shape", [pytest.param(shape, marks=long) for shape in OUTER])
+nestings = pytest.mark.parametrize(
+    "shape", [pytest.param(shape, marks=() if shape == "child" else long) for shape in OUTER]
+)
 
 
 @pytest.fixture(autouse=True)
@@ -188,7 +190,6 @@ def test_a_new_approval_holds_a_task_that_is_assigned_and_frees_its_places(offic
     assert office.runs(task_id)
 
 
-@long
 @pytest.mark.parametrize("job", ["inner", "middle"])
 def test_an_operator_who_edits_a_nested_job_cannot_approve_what_takes_its_value(office: Nesting, job: str) -> None:
     office.flow("inner", {"a": RETURNS})

@@ -27,10 +27,14 @@ from tests.stage5.system.confinement.conftest import YEARLY, Teams
 from tests.stage5.system.runners.test_every_route import LIVE, Endpoint, endpoints
 from tests.stage5.system.runners.world import MARK, Seen, Visitor
 
-pytestmark = [
-    pytest.mark.long,
-    pytest.mark.parametrize(("theirs", "archived"), [(MARK, False), (MARK, True), ("default", False)]),
-]
+pytestmark = pytest.mark.parametrize(
+    ("theirs", "archived"),
+    [
+        (MARK, False),
+        pytest.param(MARK, True, marks=pytest.mark.long),
+        pytest.param("default", False, marks=pytest.mark.long),
+    ],
+)
 TASK, THING = {"content": "true"}, f"{MARK}-thing"
 QUERIES = ("", "?failing=1", "?steps=true", "?status=FAILED", "?grep=output", "?agent=lent", "?job=*", "?limit=1")
 
@@ -132,6 +136,7 @@ def answers(visitor: Visitor, endpoint: Endpoint, path: str) -> Iterator[tuple[s
         yield path, visitor.page(path, **LIVE)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("role", ["admin", "runner"])
 def test_no_route_page_or_stream_shows_anything_foreign(teams: Teams, role: str) -> None:
     teams.token("bob", role, "billing", jobs=("*",) if role == "runner" else ())
@@ -170,6 +175,7 @@ def test_a_foreign_thing_looks_like_a_missing_one(teams: Teams) -> None:
             assert shown(endpoint, thing) == shown(endpoint, missing), f"{endpoint.method} {path}"
 
 
+@pytest.mark.long
 def test_a_team_reads_its_own_things_and_finds_no_dead_link(teams: Teams) -> None:
     ann, seen, links = teams.visitor("ann"), dict[str, int](), ["/"]
     for link in links:

@@ -7,8 +7,6 @@ from common.process.tokens import Token
 from tests.stage5.projects import add_projects
 from tests.stage5.system.confinement.conftest import Teams
 
-pytestmark = pytest.mark.long
-
 
 def test_a_refused_name_comes_back_in_its_form(teams: Teams) -> None:
     forms = {

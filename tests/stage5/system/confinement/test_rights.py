@@ -24,7 +24,6 @@ def test_our_operations_must_name_their_project_and_those_of_others_are_for_the_
         reads(Role.VIEWER)(things)
 
 
-@pytest.mark.long
 def test_an_admin_of_one_project_is_no_admin_where_it_is_an_operator(teams: Teams) -> None:
     person: Any = member(teams.service, billing="admin", zebra="operator", lender="viewer")
     for project, trusted in (("billing", True), ("zebra", False)):
@@ -36,7 +35,6 @@ def test_an_admin_of_one_project_is_no_admin_where_it_is_an_operator(teams: Team
         person.submit_all([Submission.of(content="true", project="lender")], "api/ann")
 
 
-@pytest.mark.long
 def test_the_patterns_of_a_runner_hold_only_in_their_own_project(teams: Teams) -> None:
     rights = Rights((Grant(Role.RUNNER, "billing", ("*",)), Grant(Role.RUNNER, "zebra", ("zebra-steps",))))
     for chosen, listed in (("", ["billing-release", "billing-steps", "billing-thing"]), ("zebra", ["zebra-steps"])):
@@ -46,7 +44,6 @@ def test_the_patterns_of_a_runner_hold_only_in_their_own_project(teams: Teams) -
         assert runner.get("zebra-steps-run.a").spec.content == ""
 
 
-@pytest.mark.long
 def test_only_people_with_several_projects_choose_one_and_it_stays_in_the_address(teams: Teams) -> None:
     root, came_from = teams.visitor("root"), {"Referer": "http://localhost/runs?project=billing"}
     assert "All projects" not in teams.visitor("ann").page("/jobs").text
@@ -59,7 +56,6 @@ def test_only_people_with_several_projects_choose_one_and_it_stays_in_the_addres
     assert "there is no project biling" in root.call("/api/v1/jobs?project=biling").json["detail"]
 
 
-@pytest.mark.long
 def test_a_team_sets_its_receiver_on_its_page_and_the_servers_admin_its_quotas(teams: Teams) -> None:
     ann, root, path = teams.visitor("ann"), teams.visitor("root"), "/projects/billing"
     assert ann.page(path, "POST", {"notify": "secret:billing-thing"}).status == 303
@@ -75,7 +71,6 @@ def test_a_team_sets_its_receiver_on_its_page_and_the_servers_admin_its_quotas(t
         assert ("example.com" in shown, "private-key" in shown) == (True, False)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("decide", "state"), [("approve_task", "approved"), ("reject_task", "rejected")])
 def test_a_member_decides_on_a_run_of_its_project_by_the_runs_id(teams: Teams, decide: str, state: str) -> None:
     root: Any = teams.service

@@ -1,11 +1,7 @@
 """A new task goes to the right project, and its warning counts only that project's machines."""
 
-import pytest
-
 from tests.stage5.projects import add_projects
 from tests.stage5.system.confinement.conftest import Teams
-
-pytestmark = pytest.mark.long
 
 
 def test_a_duplicate_keeps_its_project(teams: Teams) -> None:

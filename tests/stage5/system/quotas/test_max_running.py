@@ -84,7 +84,6 @@ def test_a_large_run_does_not_hide_the_other_tasks_of_its_project(team: Team) ->
     assert small.task_id in team.offered(2)
 
 
-@pytest.mark.long
 def test_each_of_many_projects_has_its_turn(team: Team) -> None:
     names = [f"p{number}" for number in range(150)]
     add_projects(team.store, *names)

@@ -164,7 +164,6 @@ def test_the_console_of_a_runner_has_only_jobs_and_runs_and_no_alarms(world: Wor
     assert page.partition('<nav id="menu"')[2].partition("</nav>")[0].count("<a ") == 2
 
 
-@pytest.mark.long
 def test_an_open_page_follows_a_run_without_the_shared_marks(
     world: World, runner: Visitor, monkeypatch: pytest.MonkeyPatch
 ) -> None:

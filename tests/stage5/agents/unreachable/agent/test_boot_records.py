@@ -77,7 +77,6 @@ def test_a_copied_directory_proves_nothing_even_on_a_clone_of_the_machine(tmp_pa
     assert proofs(tmp_path / "copy", RESTARTED) == {}
 
 
-@pytest.mark.long
 def test_empty_control_groups_prove_the_end_of_a_dead_boot_only(tmp_path: Path, group: Path) -> None:
     old = alive(tmp_path, "old", [group])
     assert proofs(tmp_path) == {}

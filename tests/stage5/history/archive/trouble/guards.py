@@ -23,7 +23,7 @@ GUARDS = (
         "stage5_ops/history/archive/sql/writing.py",
         " if key not in known or known[key].revision < one.task.revision}",
         "}",
-        f"{MANAGERS}::test_a_manager_that_wakes_up_does_not_overwrite_what_another_one_has_archived",
+        "tests/stage5/history/archive/sql/test_storing.py",
     ),
     _guard(
         "only the revision that was written is marked",
