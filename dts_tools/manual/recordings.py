@@ -1,4 +1,4 @@
-"""Internal. Records the demos for the site. A demo that fails twice is left out with a warning."""
+"""Internal. Records the demos for the site. A demo that fails is left out with a warning."""
 
 import contextlib
 import shlex
@@ -6,16 +6,13 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import click
 
 STAGES = (1, 2, 3, 4, 5)
 TIME_LIMIT = 600.0
-"""Seconds for each try of a demo. It only ends a demo that hangs: on an idle machine, the longest takes 45 s."""
-AT_ONCE = 3
-"""Demos mostly wait, but each starts many processes, whose short leases need a free core."""
+"""Seconds for each demo. It only ends a demo that hangs: on an idle machine, the longest takes 45 s."""
 DTS = (str(Path(sys.executable).with_name("dts")),)
 SOURCES = ("common/**/*", "dts_tools/demo/**/*", "stage*_*/**/*")
 SOURCE_SUFFIXES = {".py", ".lua", ".toml", ".js", ".css", ".html"}
@@ -29,9 +26,9 @@ def record_demos(root: Path, folder: Path, limit: float = TIME_LIMIT, dts: Seque
     def command(stage: int) -> list[str]:
         return [*dts, "demo", str(stage), "--lang", "en", "--record", str(recordings[stage])]
 
-    def record(stage: int, note: str = "") -> None:
+    def record(stage: int) -> None:
         file, started = recordings[stage], time.monotonic()
-        click.echo(f"Recording demo {stage}{note}")
+        click.echo(f"Recording demo {stage}")
         _run(command(stage), file.with_suffix(".log"), limit)
         # The time may have ended while the demo wrote the file, or afterwards while it stopped its processes.
         if not (file.exists() and file.read_bytes().endswith(b"</html>\n")):
@@ -42,14 +39,12 @@ def record_demos(root: Path, folder: Path, limit: float = TIME_LIMIT, dts: Seque
         return [stage for stage, file in recordings.items() if not file.exists()]
 
     _delete_stale(recordings.values(), root)
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        # The last demo takes longest.
-        list(pool.map(record, reversed(missing())))
+    # One at a time, because each starts many processes, whose short leases need a free core.
     for stage in missing():
-        record(stage, " again, alone")
+        record(stage)
     for stage in missing():
         click.echo(
-            f"Warning: the site lacks demo {stage}, which failed twice; see {recordings[stage].with_suffix('.log')}.\n"
+            f"Warning: the site lacks demo {stage}, which failed; see {recordings[stage].with_suffix('.log')}.\n"
             f"To add it, run: {shlex.join(command(stage))} && make docs",
             err=True,
         )

@@ -127,21 +127,16 @@ def test_only_a_recording_that_is_older_than_the_code_is_made_again(
     assert re.fullmatch(r"Recording demo 2\nDemo 2 recorded after \d+ s\n", capsys.readouterr().out)
 
 
-def test_a_demo_that_fails_beside_others_is_recorded_again_alone(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_a_demo_that_fails_gets_no_second_try(tmp_path: Path) -> None:
     second_try = 'if [ -e "$5.tried" ]; then echo "</html>" >"$5"; else touch "$5.tried"; exit 1; fi'
-    assert list(record_demos(ROOT, tmp_path, dts=("sh", "-c", second_try))) == [1, 2, 3, 4, 5]
-    printed = capsys.readouterr()
-    assert not printed.err
-    assert [line.split()[0] for line in printed.out.splitlines()[10:]] == ["Recording", "Demo"] * 5
+    assert record_demos(ROOT, tmp_path, dts=("sh", "-c", second_try)) == {}
 
 
-def test_each_try_of_a_demo_has_the_whole_time_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_demo_has_the_whole_time_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     limits: list[float] = []
     monkeypatch.setattr("subprocess.run", lambda _command, **options: limits.append(options["timeout"]))
     record_demos(ROOT, tmp_path)
-    assert limits == [600] * 10
+    assert limits == [600] * 5
 
 
 def _site(folder: Path, html: str) -> Path:
