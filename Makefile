@@ -4,9 +4,8 @@
 UV ?= uv
 PYTHON ?=
 ARGS ?=
-# Tests wait more than they compute: six run at once, also on two cores. With more, or with a session for each, agents
-# miss their short leases. Chosen ones run in one process, which starts sooner.
-WORKERS ?= $(if $(findstring -k,$(ARGS))$(findstring tests/,$(ARGS)),0,6)
+# `auto` goes by the cores (tests/support/timed.py). Chosen tests run in one process, which starts sooner.
+WORKERS ?= $(if $(findstring -k,$(ARGS))$(findstring tests/,$(ARGS)),0,auto)
 # The stage of `make demo` and `make replay`. Without it, they show stage 1 and play all stages.
 N ?=
 
@@ -17,7 +16,7 @@ DEV := .venv/.ready-to-develop
 DOCS := .venv/.ready-to-document
 
 # Without compiled files each process would compile all tests again.
-PYTEST = PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS) --dist loadgroup
+PYTEST = PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS)
 
 .DEFAULT_GOAL := help
 .PHONY: help demo replay test test-long test-all check static docs reference fmt setup clean format lint types layers unused linux
@@ -28,18 +27,20 @@ help: ## show this
 demo: linux $(RUN) ## install what is needed, then show stage 1 at work (N=5 shows the whole system, ARGS=--step waits for a key)
 	@$(BIN)/dts demo $(or $(N),1) $(ARGS)
 
-replay: linux $(REPLAY) ## check the claims of all five stages on fakeredis, without a server, in under two minutes (N=3 chooses one)
+replay: linux $(REPLAY) ## check the claims of all five stages on fakeredis, without a server, in about two minutes (N=3 chooses one)
 	@$(BIN)/dts replay $(N) $(ARGS)
 
-# At its end, pytest deletes the folders of older runs. For one of the long tests that is slow, so other runs do it.
-test: linux $(DEV) ## install what is needed, then run the tests for every change, in 5 minutes (ARGS='-k word' chooses)
-	$(PYTEST) -m 'not long' -o tmp_path_retention_count=6 $(ARGS)
+test: linux $(DEV) ## install what is needed, then run the tests of the core and the guards (ARGS='-k word' chooses)
+	@$(PYTEST) --dist loadfile -m 'not long' -o tmp_path_retention_policy=failed $(ARGS); status=$$?; \
+		echo "The other tests: make test-long. To choose among all tests: make test-all ARGS=tests/tools/cli"; \
+		echo "Some need root, git, Redis, Java, PostgreSQL or a browser. If one is missing, they are skipped and say how to get it."; \
+		exit $$status
 
-test-long: linux $(DEV) ## run the tests that `make test` leaves out
-	$(PYTEST) -m long $(ARGS)
+test-long: linux $(DEV) ## run the tests that `make test` leaves out; those that lack root, a program or a server are skipped
+	$(PYTEST) --dist loadgroup -m long $(ARGS)
 
-test-all: linux $(DEV) ## run all tests, also the long ones, in about 30 minutes (ARGS='-k word' chooses)
-	$(PYTEST) $(ARGS)
+test-all: linux $(DEV) ## run both kinds of tests, in most of an hour on two cores (ARGS='-k word' chooses)
+	$(PYTEST) --dist loadgroup $(ARGS)
 
 check: linux static test ## all that must hold before a commit
 
@@ -97,10 +98,10 @@ $(REPLAY): $(RUN)
 
 $(DEV): $(RUN)
 	@UV='$(UV)' PYTHON='$(PYTHON)' sh .ci/setup dev
-	@# Compile the tests once, or each of the six processes would. Their errors are shown when they run.
-	@[ "$$(uname)" != Linux ] || PYTHONDONTWRITEBYTECODE= $(BIN)/pytest --collect-only >/dev/null 2>&1 || true
+	@# Compile the tests once, or each worker would. Their errors are shown when they run.
+	@[ "$$(uname)" != Linux ] || PYTHONDONTWRITEBYTECODE= $(BIN)/pytest --collect-only -m 'not long' >/dev/null 2>&1 || true
 	@# Optional: without a C compiler, agents start programs in another way.
-	@[ "$$(uname)" != Linux ] || $(BIN)/dts launcher install >/dev/null || true
+	@[ "$$(uname)" != Linux ] || $(BIN)/dts launcher install >/dev/null 2>&1 || true
 	@touch $@
 
 $(DOCS): $(RUN)

@@ -7,7 +7,6 @@ import functools
 import gc
 import logging
 import os
-import re
 import signal
 import sys
 import tempfile
@@ -47,9 +46,6 @@ ReusableStages = Callable[[str, str, float], ReusableStage]
 SHARED = pytest.StashKey[SharedServers | RemoteSharedServers]()
 LOGIN = pytest.StashKey[Path]()
 TEMPLATES = pytest.StashKey[str]()
-ALL_LONG = re.compile(rb"^pytestmark = \[?pytest\.mark\.(long|needs)\b", re.MULTILINE)
-WITH_SERVERS = {"zookeeper", "kafka", "ensemble", "own_servers", "program_of", "shared_browser"}
-"""Fixtures with servers that pip does not bring. Their tests are long."""
 
 
 class _Loggers(dict[str, Any]):
@@ -267,20 +263,9 @@ def keys() -> Keys:
     return Keys()
 
 
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """`make test` does not load files that have only long tests."""
-    quick = config.option.markexpr == "not long" and collection_path.match("test_*.py")
-    return True if quick and ALL_LONG.search(collection_path.read_bytes()) else None
-
-
-def pytest_itemcollected(item: pytest.Item) -> None:
-    if WITH_SERVERS.intersection(item.fixturenames):
-        item.add_marker(pytest.mark.long)
-
-
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Run tests that share an ensemble, topics or a module fixture on one worker: the longest first, `timed` last."""
+    """Run tests that share an ensemble, topics or a module fixture on one worker: by phase, then the longest first."""
     if not hasattr(config, "workerinput"):
         return
     units: defaultdict[str, list[pytest.Item]] = defaultdict(list)

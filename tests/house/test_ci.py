@@ -1,4 +1,4 @@
-"""`.ci/test` repeats only failed tests with the mark `timed`, and only few of those run at once."""
+"""The gate: no failure is repeated, a missing need is named, and timed tests get a machine that is not overloaded."""
 
 import os
 import re
@@ -9,10 +9,15 @@ from pathlib import Path
 import pytest
 
 from tests.support.doc_pages import ROOT
-from tests.support.timed import AT_ONCE
 
-TESTS = """
-import os, pathlib, pytest
+pytestmark = pytest.mark.long
+
+HEAD = """
+import pathlib, psutil, pytest, shutil, time
+
+# The machine has no programs, and is always busy.
+shutil.which = lambda _: None
+psutil.cpu_percent = lambda seconds, percpu: time.sleep(seconds) or [100.0]
 
 def fail_first(times):
     with open("runs", "a") as runs:
@@ -21,63 +26,67 @@ def fail_first(times):
 
 def test_good(): pass
 """
-SLOW = """
-import pathlib, pytest, time
-
+TIMED = """
 @pytest.mark.timed
-@pytest.mark.parametrize("number", range(5))
+@pytest.mark.parametrize("number", range(3))
 def test_slow(number):
-    own = pathlib.Path(f"running-{number}")
-    own.touch()
-    time.sleep(0.5)
-    print(len(list(pathlib.Path().glob("running-*"))), file=open("seen", "a"), flush=True)
-    own.unlink()
+    pathlib.Path("running").touch(exist_ok=False)
+    time.sleep(1.5)
+    pathlib.Path("running").unlink()
 """
+WITH_NEEDS = """
+@pytest.mark.needs("nginx")
+def test_proxy(): pass
+
+@pytest.mark.needs("nginx", "bwrap")
+def test_both(): pass
+"""
+CI = (ROOT / ".ci/test", "test")
 
 
-def ci(folder: Path, tests: str, options: str = "") -> "subprocess.CompletedProcess[str]":
-    (folder / "test_it.py").write_text(tests)
+def run(folder: Path, tests: str, *command: str | Path, options: str = "") -> "subprocess.CompletedProcess[str]":
+    """Run a command in a project that has these tests and our plug-ins."""
+    (folder / "test_it.py").write_text(HEAD + tests)
+    plugins = " ".join(f"-ptests.support.{name}" for name in ("needs", "selection", "timed", "durations"))
     (folder / "pytest.ini").write_text(
-        "[pytest]\naddopts = -q -ptests.support.timed -ptests.support.durations -pxdist.plugin\nmarkers = timed"
+        f"[pytest]\naddopts = -q {plugins} -pxdist.plugin\nmarkers = timed\n needs\n long"
     )
-    program = Path(sys.executable).with_name("pytest")
-    (folder / "Makefile").write_text(f"test:\n\t{program} {options} $(ARGS)\n")
-    environ = {"PATH": os.environ["PATH"], "PYTEST": str(program), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-    environ["PYTHONPATH"] = str(ROOT)
-    command = [ROOT / ".ci/test", "test"]
+    (folder / ".venv").symlink_to(sys.prefix)
+    (folder / "Makefile").write_text(f"test:\n\t.venv/bin/pytest {options} $(ARGS)\n")
+    environ = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     return subprocess.run(command, cwd=folder, env=environ, capture_output=True, text=True, check=False)
 
 
-@pytest.mark.long
-def test_a_timed_test_that_passes_alone_is_named_in_the_last_lines(tmp_path: Path) -> None:
-    test = "@pytest.mark.timed\n@pytest.mark.xdist_group('a')\n@pytest.mark.parametrize('_', ['b@c d'])\n"
-    done = ci(tmp_path, f"{TESTS}{test}def test_rare(_): fail_first(1)", "-n1 --dist loadgroup")
-    assert done.returncode == 0, done.stdout
-    assert done.stdout.endswith("find out why: test_it.py::test_rare[b@c d]\n2 passed, 0 failed\n")
-
-
-@pytest.mark.long
 @pytest.mark.parametrize(
-    ("test", "runs", "message"),
+    ("test", "message"),
     [
-        ("@pytest.mark.timed\ndef test_bad(): fail_first(2)", "xx", "failed twice: test_it.py::test_bad"),
-        ("def test_rare(): fail_first(1)", "x", "other test_it.py::test_rare"),
-        ("def test_left_out(): fail_first(0); pytest.skip()", "x", "tests were left out"),
-        ("@pytest.mark.timed\ndef test_a(): fail_first(1)\ndef test_b(): raise KeyboardInterrupt", "x", "ended early"),
+        ("@pytest.mark.timed\ndef test_rare(): fail_first(1)", "make test failed"),
+        ("def test_left_out(): fail_first(0); pytest.skip()", "tests were left out"),
+        ("def test_stopped(): fail_first(0); raise KeyboardInterrupt", "make test failed"),
+        (f"def test_other(): fail_first(0){WITH_NEEDS}", "make test failed"),
     ],
-    ids=["twice", "not timed", "skipped", "interrupted"],
+    ids=["fails once", "skipped", "interrupted", "lacks a need"],
 )
-def test_everything_else_fails(tmp_path: Path, test: str, runs: str, message: str) -> None:
-    done = ci(tmp_path, TESTS + test)
-    assert (done.returncode, (tmp_path / "runs").read_text()) == (1, runs)
+def test_ci_fails_and_repeats_nothing(tmp_path: Path, test: str, message: str) -> None:
+    done = run(tmp_path, test, *CI)
+    assert (done.returncode, (tmp_path / "runs").read_text()) == (1, "x")
     assert message in done.stderr
 
 
-@pytest.mark.long
-def test_only_few_timed_tests_run_at_once(tmp_path: Path) -> None:
-    done = ci(tmp_path, SLOW, "-n5")
-    assert done.stdout.endswith("CI: no test was repeated\n5 passed, 0 failed\n")
-    assert re.search(
-        r"^ +[1-9]\d* +5  all\n\nseconds  the 30 slowest tests\n(.*test_slow.*\n){5}", done.stdout, re.MULTILINE
-    )
-    assert max(map(int, (tmp_path / "seen").read_text().split())) <= AT_ONCE
+def test_outside_of_ci_each_missing_need_gets_one_line(tmp_path: Path) -> None:
+    done = run(tmp_path, WITH_NEEDS, "make", options="-n2")
+    assert done.returncode == 0, done.stdout
+    assert re.findall("SKIPPED.*", done.stdout) == [
+        "SKIPPED 2: no nginx on PATH: apt-get install nginx-light",
+        "SKIPPED 1: no bwrap on PATH: apt-get install bubblewrap",
+    ]
+
+
+def test_tests_with_needs_are_long(tmp_path: Path) -> None:
+    assert "1 passed, 2 deselected" in run(tmp_path, WITH_NEEDS, "make", options="-m 'not long'").stdout
+
+
+def test_on_a_busy_machine_timed_tests_run_alone(tmp_path: Path) -> None:
+    done = run(tmp_path, TIMED, *CI, options="-n3 --dist loadgroup")
+    assert done.stdout.endswith("\n4 passed, 0 failed\n"), done.stdout
+    assert re.search(r" 4  all\n\nseconds  the 30 slowest tests\n(.*test_.*\n){4}", done.stdout)

@@ -1,18 +1,18 @@
 """The lists of safety checks name code that exists. Switching the checks off takes minutes, and is done by hand."""
 
-from tests.chaos.teams.guards import GUARDS as TEAMS
-from tests.house.guards import GUARDS as HOUSE
-from tests.stage1.guards import GUARDS as STAGE_1
 from tests.stage1.guards import ROOT
-from tests.stage5.agents.joined.guards import GUARDS as JOINED
-from tests.stage5.history.archive.trouble.guards import GUARDS as ARCHIVE
+from tests.support.all_guards import GUARD_TESTS, GUARDS
+from tests.support.selection import IN_MAKE_TEST, TESTS
 
 
 def test_each_check_is_in_its_file_once_and_has_its_tests() -> None:
-    guards = [*STAGE_1, *JOINED, *TEAMS, *ARCHIVE, *HOUSE]
-    code = [(one.name, old) for one in guards for old, _ in one.lines if (ROOT / one.file).read_text().count(old) != 1]
-    tests = [test for one in guards for test in one.tests if test.startswith("tests/") and not _exists(test)]
+    code = [(one.name, old) for one in GUARDS for old, _ in one.lines if (ROOT / one.file).read_text().count(old) != 1]
+    tests = [test for test in GUARD_TESTS if not _exists(test)]
     assert (code, tests) == ([], [])
+
+
+def test_no_test_has_left_make_test_by_moving() -> None:
+    assert [name for name in IN_MAKE_TEST if not (TESTS / name).exists()] == []
 
 
 def _exists(test: str) -> bool:

@@ -89,11 +89,6 @@ def skip_or_fail(missing: Exception | str) -> NoReturn:
     pytest.skip(str(missing))  # noqa: TID251
 
 
-def pytest_itemcollected(item: pytest.Item) -> None:
-    if item.get_closest_marker("needs"):
-        item.add_marker(pytest.mark.long)
-
-
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
     require(*sorted({need for mark in item.iter_markers("needs") for need in mark.args}))

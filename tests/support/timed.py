@@ -1,23 +1,43 @@
-"""A pytest plug-in for tests with the mark `timed`: those about a time limit on a real clock, which a stall can fail.
+"""A pytest plug-in that decides how many tests run at once.
 
-They run after all other tests, and only AT_ONCE of them at a time. With `--failures=FILE`, each failure is written
-there as `timed ID` or `other ID`; `.ci/test` reads that.
+Tests with the mark `timed` are about a time limit on a real clock, which an overloaded machine can miss. They run last,
+and one starts only if no other test runs, or if a core is idle. The few in `make test` must pass on a busy machine.
 """
 
 import fcntl
+import functools
+import math
+import os
 import tempfile
-import threading
 from collections.abc import Generator, Iterator
-from contextlib import contextmanager, nullcontext, suppress
-from itertools import cycle
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
+import psutil
 import pytest
 
-AT_ONCE = 4
-SLOTS = pytest.StashKey[Path]()
-"""A folder with one lock file for each test that may run."""
+from tests.support.selection import is_quick
+
+MAX_CORES = 8
+"""More workers gain little, because each one collects all tests."""
+LOCKS = pytest.StashKey[Path]()
+
+
+@functools.cache
+def cores() -> int:
+    """Return how many cores the tests use. A container may have a quota below the number of cores that it sees."""
+    quota = MAX_CORES
+    with suppress(OSError, ValueError):
+        time, period = Path("/sys/fs/cgroup/cpu.max").read_text().split()
+        quota = math.ceil(int(time) / int(period))
+    return min(len(os.sched_getaffinity(0)), quota, MAX_CORES)
+
+
+@pytest.hookimpl(optionalhook=True, tryfirst=True)
+def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
+    """Quick tests compute, except for the replays, which get the extra worker. Long ones wait half of their time."""
+    return 1 + cores() * (1 if is_quick(config) else 2)
 
 
 def is_timed(item: pytest.Item) -> bool:
@@ -25,72 +45,54 @@ def is_timed(item: pytest.Item) -> bool:
 
 
 def phase(item: pytest.Item) -> int:
-    """Return when a test runs: -1 before the ordinary tests, 0 among them, 1 after them.
-
-    `timed(first=True)` is for a few tests that mostly wait. At the end, the cores would be idle while they do.
-    """
-    mark = item.get_closest_marker("timed")
-    return 0 if mark is None else -1 if mark.kwargs.get("first") else 1
-
-
-def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--failures", type=Path, metavar="FILE", help="append each failed test to this file")
+    """Return when a test runs: -1 before the ordinary tests, 0 among them, 1 after them."""
+    if not is_timed(item):
+        return 0
+    return -1 if is_quick(item.config) else 1
 
 
 def pytest_configure(config: pytest.Config) -> None:
     if worker := getattr(config, "workerinput", None):
-        config.stash[SLOTS] = Path(worker["slots"])
+        config.stash[LOCKS] = Path(worker["locks"])
         return
     folder = tempfile.TemporaryDirectory(prefix="dts-timed-")
     config.add_cleanup(folder.cleanup)
-    config.stash[SLOTS] = Path(folder.name)
-    if file := config.getoption("failures"):
-        config.pluginmanager.register(FailureList(file))
+    config.stash[LOCKS] = Path(folder.name)
 
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_configure_node(node: Any) -> None:
     """xdist calls this before it starts a worker."""
-    node.workerinput["slots"] = str(node.config.stash[SLOTS])
+    node.workerinput["locks"] = str(node.config.stash[LOCKS])
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
-    """Wait for a slot before the test's timeout begins."""
-    with _slot(item.config.stash[SLOTS]) if is_timed(item) else nullcontext():
+    """Wait for the test's turn before its timeout begins."""
+    if is_quick(item.config):
+        return (yield)
+    with _turn(item.config.stash[LOCKS], timed=is_timed(item)):
         return (yield)
 
 
 @contextmanager
-def _slot(folder: Path) -> Iterator[None]:
-    for number in cycle(range(AT_ONCE)):
-        with (folder / str(number)).open("w") as file:
-            if _locked(file.fileno()):
-                yield
-                return
-        threading.Event().wait(0.02)
+def _turn(folder: Path, *, timed: bool) -> Iterator[None]:
+    """All running tests share the lock of `running`. The timed test that is next holds the lock of `next`."""
+    # Unlike those of `flock`, these locks are not inherited by a fork that outlives the test.
+    with (folder / "running").open("a+") as running:
+        with (folder / "next").open("a") as next_test:
+            if timed:
+                fcntl.lockf(next_test, fcntl.LOCK_EX)
+                _wait_for_room(running.fileno())
+            fcntl.lockf(running, fcntl.LOCK_SH)
+        yield
 
 
-def _locked(file: int) -> bool:
-    # Unlike `flock`, this lock is not inherited by a fork that outlives the test.
-    with suppress(BlockingIOError, PermissionError):
-        fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        return True
-    return False
-
-
-class FailureList:
-    """Writes the file of `--failures`."""
-
-    def __init__(self, file: Path) -> None:
-        self._file = file
-
-    def pytest_runtest_logreport(self, report: pytest.TestReport | pytest.CollectReport) -> None:
-        if report.failed:
-            kind = "timed" if "timed" in getattr(report, "keywords", ()) else "other"
-            # xdist adds `@GROUP` to the id.
-            test, at, group = report.nodeid.rpartition("@")
-            with self._file.open("a") as file:
-                file.write(f"{kind} {test if at and ']' not in group else report.nodeid}\n")
-
-    pytest_collectreport = pytest_runtest_logreport
+def _wait_for_room(running: int) -> None:
+    """Wait until no test runs, or until one core has been idle for a second."""
+    idle: list[float] = []
+    while len(idle) < 10 or sum(idle[-10:]) < 10:
+        with suppress(BlockingIOError, PermissionError):
+            fcntl.lockf(running, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return
+        idle.append(sum(1 - busy / 100 for busy in psutil.cpu_percent(0.1, percpu=True)))

@@ -21,7 +21,7 @@ def replay(ctx: click.Context, stages: tuple[str, ...], lang: str | None, as_jso
 
     \b
     Examples:
-      dts replay                     all stages, in under two minutes; `make replay` does the same in a clone
+      dts replay                     all stages, in about two minutes; `make replay` does the same in a clone
       dts replay 3
       dts demo 3 --profile fake      the same steps, with explanations and tables
 

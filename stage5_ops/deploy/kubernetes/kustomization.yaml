@@ -23,7 +23,7 @@ configMapGenerator:
 images:
   - name: dts
     newName: registry.example.internal/dts
-    newTag: "0.13.2"
+    newTag: "0.13.3"
 resources:
   - schedulers.yaml
   - managers.yaml

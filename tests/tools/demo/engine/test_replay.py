@@ -32,7 +32,7 @@ BROKEN_GUARDS = [
 """For each stage: the claim that must fail, a file, its code, and what replaces that."""
 
 
-@pytest.mark.timed(first=True)
+@pytest.mark.timed
 @pytest.mark.parametrize("number", sorted(load_stages(), reverse=True))
 def test_every_promise_of_a_stage_holds_on_fakeredis(number: str) -> None:
     done = _dts("replay", number, "--json")

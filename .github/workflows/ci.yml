@@ -1,0 +1,39 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: debian:12
+      # The tests create namespaces, mounts and control groups, and need a process 1 that collects orphans.
+      options: --privileged --init --cgroupns host --shm-size 1g
+    steps:
+      - name: Install what the next two steps need
+        run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates git
+      - uses: actions/checkout@v4
+        with:
+          # The tests of upgrades take earlier releases from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - name: Allow user namespaces, which Ubuntu's kernel restricts
+        run: echo 0 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns
+      - name: Run all checks
+        run: |
+          git config --system --add safe.directory "$GITHUB_WORKSPACE"
+          .ci/run

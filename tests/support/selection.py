@@ -1,0 +1,71 @@
+"""A pytest plug-in that chooses the tests of `make test`, which runs `-m 'not long'`, and loads no other files."""
+
+import functools
+import re
+from pathlib import Path
+
+import pytest
+
+from tests.support.all_guards import GUARD_TESTS
+
+TESTS = Path(__file__).parents[1]
+IN_MAKE_TEST = {
+    ".": False,
+    # The store, the contracts, and the logic of each role.
+    "common": True,
+    "common/executors/functions": False,
+    "common/executors/test_same_result.py": False,
+    "stage1": True,
+    "stage2": True,
+    "stage3": True,
+    "stage4": True,
+    "stage5/agents/gateway": True,
+    "stage5/hosting/server/test_member_decisions.py": True,
+    # Who may do and see what.
+    "stage5/access": True,
+    "stage5/agents/ownership": True,
+    "stage5/automation/approvals": True,
+    "stage5/console/test_escaping.py": True,
+    "stage5/system/confinement": True,
+    # The whole system: the five replays, and a task through a real `dts server`.
+    "tools/demo/engine/test_replay.py": True,
+    "stage5/hosting/server/test_server.py": True,
+    # Lists that a change of the source can outdate.
+    "house/test_guards.py": True,
+    "house/test_links.py": True,
+    "reference": True,
+    "simulation/test_guards.py": True,
+    "upgrade/test_moved.py": True,
+} | {test.partition("::")[0].removeprefix("tests/"): True for test in GUARD_TESTS}
+"""Paths below tests/. The longest one that matches a file counts. Tests with the mark `long` are always left out."""
+WITH_SERVERS = {"zookeeper", "kafka", "ensemble", "own_servers", "program_of", "shared_browser"}
+"""Fixtures with servers that pip does not bring."""
+ALL_LONG = re.compile(rb"^pytestmark = \[?\s*pytest\.mark\.(long|needs)\b", re.MULTILINE)
+
+
+@functools.cache
+def in_make_test(path: Path) -> bool:
+    """Return whether the table has this file in `make test`."""
+    inside = path.relative_to(TESTS) if path.is_relative_to(TESTS) else Path()
+    return next(IN_MAKE_TEST[name] for name in map(str, (inside, *inside.parents)) if name in IN_MAKE_TEST)
+
+
+def is_quick(config: pytest.Config) -> bool:
+    """Return whether this run leaves out the long tests."""
+    return config.option.markexpr.startswith("not long")
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """The table does not apply to tests that somebody chooses by a path or with -k."""
+    if not (is_quick(config) and collection_path.match("test_*.py")):
+        return None
+    chosen = config.option.file_or_dir or config.option.keyword
+    if (chosen or in_make_test(collection_path)) and not ALL_LONG.search(collection_path.read_bytes()):
+        return None
+    return True
+
+
+def pytest_itemcollected(item: pytest.Function) -> None:
+    has_needs = item.get_closest_marker("needs") or WITH_SERVERS.intersection(item.fixturenames)
+    if has_needs or not (is_quick(item.config) or in_make_test(item.path)):
+        item.add_marker(pytest.mark.long)
