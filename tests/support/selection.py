@@ -46,7 +46,9 @@ ALL_LONG = re.compile(rb"^pytestmark = \[?\s*pytest\.mark\.(long|needs)\b", re.M
 @functools.cache
 def in_make_test(path: Path) -> bool:
     """Return whether the table has this file in `make test`."""
-    inside = path.relative_to(TESTS) if path.is_relative_to(TESTS) else Path()
+    if not path.is_relative_to(TESTS):
+        return True
+    inside = path.relative_to(TESTS)
     return next(IN_MAKE_TEST[name] for name in map(str, (inside, *inside.parents)) if name in IN_MAKE_TEST)
 
 
