@@ -103,6 +103,7 @@ def leaks(text: str, asked: object) -> set[str]:
     return set(word.findall(text)) - set(word.findall(str(asked)))
 
 
+@pytest.mark.timeout(600)
 def test_no_operation_shows_or_changes_anything_foreign(teams: Teams) -> None:
     before, wrong, telling = teams.of_theirs(), [], set()
     for operation in sorted(all_operations().values(), key=lambda one: one.call.changes):

@@ -95,6 +95,7 @@ def test_every_route_and_page_has_a_rule(world: World) -> None:
     assert for_runners == {name for name, who in listed.items() if "runner" in who}
 
 
+@pytest.mark.timeout(600)
 @pytest.mark.parametrize(
     "caller", ["runner", *(pytest.param(one, marks=pytest.mark.long) for one in MAY if one != "runner")]
 )
