@@ -294,6 +294,19 @@ GUARDS = (
         "stage5/hosting/backup/test_check.py::test_both_refuse_a_file_that_dts_did_not_write",
         ("backup: keys stay in their folder", "stage5_ops/hosting/backup/file.py", '{"", ".", ".."}', '{"", "."}'),
     ),
+    *tested_by(
+        "stage5/console/test_security.py::test_a_signature_is_valid_only_for_its_kind",
+        ("console: a signature has one kind", "stage5_ops/console/sessions.py", 'f"{kind}:{text}"', "text"),
+    ),
+    *tested_by(
+        "stage5/access/tokens/test_links.py::test_an_expired_token_gets_no_link",
+        (
+            "token: an expired one gets no link",
+            f"{ACCESS}/tokens/operations.py",
+            "token is None or token.expired(self._store.now())",
+            "token is None",
+        ),
+    ),
 )
 
 if __name__ == "__main__":

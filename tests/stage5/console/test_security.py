@@ -249,3 +249,9 @@ def test_without_tokens_a_request_with_a_foreign_host_name_is_refused(browser: B
 def key_in(text: str) -> str:
     found = re.search(r'name="form_key" value="([^"]+)"', text)
     return found[1] if found else ""
+
+
+def test_a_signature_is_valid_only_for_its_kind() -> None:
+    signer = Signer("")
+    sealed = signer.sealed("pending", {"name": "ann"})
+    assert (signer.opened("pending", sealed), signer.opened("session", sealed)) == ({"name": "ann"}, {})

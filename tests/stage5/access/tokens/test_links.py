@@ -132,3 +132,10 @@ def test_the_command_prints_the_whole_link(api: ConsoleApp, admin: str) -> None:
     assert dts("list --links", **env).stdout.split("\t")[:3] == ["admin", "session", "api-1/admin"]
     codes = [dts(f"link {rest}", **env).exit_code for rest in ("nobody", "admin --file x", "admin --url dts")]
     assert codes == [ExitCode.NOT_FOUND, ExitCode.USAGE, ExitCode.USAGE]
+
+
+def test_an_expired_token_gets_no_link(api: ConsoleApp, admin: str, backend: ConsoleBackend) -> None:
+    issue(backend.service, "old", "runner", None, "cli", jobs=["report"])
+    stored = str(backend.redis.hget("tokens", "old"))
+    backend.redis.hset("tokens", "old", stored.replace("{", '{"until": "2020-01-01", '))
+    assert ask(api, admin, "POST", f"{PATH}/old/link").status_code == 404
