@@ -7,6 +7,7 @@ import functools
 import gc
 import logging
 import os
+import re
 import signal
 import sys
 import tempfile
@@ -20,6 +21,7 @@ import pytest
 from redis import Redis
 
 import dts_tools.cli.commands.grep  # noqa: F401  it has one of the LIMITS, and `dts` loads it only when needed
+from common.process.environment import without_settings
 from common.store.keys import Keys
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.fork_server import ForkServer
@@ -34,6 +36,7 @@ from tests.support.forks import load_more
 from tests.support.needs import skip_or_fail
 from tests.support.patience import LIMITS, PATIENCE
 from tests.support.reusable_stage import ReusableStage
+from tests.support.selection import is_quick
 from tests.support.servers import USUAL, FakeRedisServer, RedisProcess, RedisServer, SharedDatabase
 from tests.support.shared_servers import RemoteSharedServers, SharedServers
 from tests.support.timed import is_timed, phase
@@ -46,6 +49,7 @@ ReusableStages = Callable[[str, str, float], ReusableStage]
 SHARED = pytest.StashKey[SharedServers | RemoteSharedServers]()
 LOGIN = pytest.StashKey[Path]()
 TEMPLATES = pytest.StashKey[str]()
+OPTIONS_OF_TESTS = {"DTS_CTRL_C", "DTS_JARS", "DTS_PICTURES", "DTS_REQUIRE_SERVERS", "DTS_SEED"}
 
 
 class _Loggers(dict[str, Any]):
@@ -59,6 +63,7 @@ def pytest_configure(config: pytest.Config) -> None:
     """The controlling process owns the shared servers. Workers ask it for them."""
     # Its plugins are for libraries that no test uses, and loading them takes a second.
     os.environ["HYPOTHESIS_NO_PLUGINS"] = "1"
+    _hide_the_users_variables(config)
     _hide_the_users_login(config)
     ForkServer.load = load_more  # type: ignore[assignment,method-assign]
     cache_url_rules()
@@ -73,6 +78,17 @@ def pytest_configure(config: pytest.Config) -> None:
     templates = tempfile.TemporaryDirectory(prefix="dts-templates-")
     config.add_cleanup(templates.cleanup)
     config.stash[TEMPLATES] = templates.name
+
+
+def _hide_the_users_variables(config: pytest.Config) -> None:
+    """Keep the tests from the user's own dts and proxy. Only long tests download packages, and they use HTTPS."""
+    proxies = {"http_proxy", "all_proxy", *(("https_proxy", "no_proxy") if is_quick(config) else ())}
+    kept = without_settings(os.environ).keys() | OPTIONS_OF_TESTS
+    for name in [name for name in os.environ if name not in kept or name.lower() in proxies]:
+        del os.environ[name]
+    # Tests put temporary paths into shell commands, and into the names of sockets, which have at most 107 bytes.
+    if not re.fullmatch(r"[\w/.-]{1,30}", tempfile.gettempdir()):
+        os.environ["TMPDIR"] = tempfile.tempdir = "/tmp"
 
 
 def _hide_the_users_login(config: pytest.Config) -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from dts_tools.lab.ports import LOOPBACK, free_ports
 from tests.support.doc_pages import ROOT
 
 pytestmark = pytest.mark.long
@@ -84,6 +85,21 @@ def test_outside_of_ci_each_missing_need_gets_one_line(tmp_path: Path) -> None:
 
 def test_tests_with_needs_are_long(tmp_path: Path) -> None:
     assert "1 passed, 2 deselected" in run(tmp_path, WITH_NEEDS, "make", options="-m 'not long'").stdout
+
+
+def test_a_misspelled_need_does_not_just_remove_its_test(tmp_path: Path) -> None:
+    done = run(tmp_path, WITH_NEEDS.replace("bwrap", "bwarp"), "make", options="-n2 -m 'not long'")
+    assert (done.returncode, "unknown need 'bwarp'" in done.stdout + done.stderr) == (2, True)
+
+
+def test_the_tests_ignore_the_users_server_proxy_and_temporary_folder(tmp_path: Path) -> None:
+    (temporary := tmp_path / ("long " * 20)).mkdir()
+    closed = f"http://{LOOPBACK}:{next(free_ports())}"
+    environ = {"PATH": os.environ["PATH"], "TMPDIR": str(temporary), "http_proxy": closed, "DTS_API_URL": closed}
+    tests = ("tests/stage5/access/login/test_device_flow.py", "tests/stage5/access/trust/test_receivers.py")
+    command = [sys.executable, "-m", "pytest", "-n1", "-m", "not long", f"--basetemp={tmp_path}/base", *tests]
+    done = subprocess.run(command, cwd=ROOT, env=environ, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout
 
 
 def test_on_a_busy_machine_timed_tests_run_alone(tmp_path: Path) -> None:

@@ -59,7 +59,7 @@ OTHERS: dict[str, tuple[Callable[[], bool], str]] = {
     ),
     "git history": (
         lambda: _succeeds("git", "cat-file", "-e", FIRST_RELEASE),
-        "run them in a clone; in a shallow one, run `git fetch --unshallow` first",
+        "install git, and run them in a clone; in a shallow one, run `git fetch --unshallow` first",
     ),
 }
 """The other needs: whether this machine meets each, and what to do if it does not."""
@@ -76,22 +76,30 @@ def _advice(need: str) -> str:
     """Return how to meet a need, or '' if it is met."""
     if need in PROGRAMS:
         return "" if shutil.which(need) else f"no {need} on PATH: apt-get install {PROGRAMS[need]}"
-    if need not in OTHERS:
-        raise ValueError(f"{need!r} is not a known need: add it to tests/support/needs.py")
     is_met, advice = OTHERS[need]
     return "" if is_met() else f"no {need}: {advice}"
 
 
 def skip_or_fail(missing: Exception | str) -> NoReturn:
     """Skip or fail the test. `missing` has one line for each missing need. Only this function may skip a test."""
-    if os.environ.get("CI") or os.environ.get("DTS_REQUIRE_SERVERS"):
+    if os.environ.get("CI", "").lower() not in ("", "0", "false") or os.environ.get("DTS_REQUIRE_SERVERS"):
         pytest.fail(str(missing), pytrace=False)
     pytest.skip(str(missing))  # noqa: TID251
 
 
+def _declared(item: pytest.Item) -> set[str]:
+    return {need for mark in item.iter_markers("needs") for need in mark.args}
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if unknown := _declared(item) - {*OTHERS, *PROGRAMS}:
+        known = ", ".join([*OTHERS, *PROGRAMS])
+        raise pytest.UsageError(f"{item.nodeid}: unknown need {min(unknown)!r}; tests/support/needs.py has {known}")
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    require(*sorted({need for mark in item.iter_markers("needs") for need in mark.args}))
+    require(*sorted(_declared(item)))
 
 
 @pytest.hookimpl(wrapper=True)

@@ -71,3 +71,10 @@ def pytest_itemcollected(item: pytest.Function) -> None:
     has_needs = item.get_closest_marker("needs") or WITH_SERVERS.intersection(item.fixturenames)
     if has_needs or not (is_quick(item.config) or in_make_test(item.path)):
         item.add_marker(pytest.mark.long)
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, exitstatus: int, config: pytest.Config) -> None:
+    if is_quick(config) and exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
+        terminalreporter.line(
+            "No quick test matches. For long tests, run `make test-all` with the same ARGS.", red=True
+        )

@@ -38,7 +38,8 @@ def test_positional_arguments_are_as_released() -> None:
     """
     released = read(ARGUMENTS)
     assert "dts_client.task:Task" in released
-    assert {name: positional(resolve_name(name)) for name in released} == released
+    for name, arguments in released.items():
+        assert positional(resolve_name(name)) == arguments, f"{name}: keep the order, and make new ones keyword-only"
 
 
 def test_a_task_takes_its_warnings_in_both_released_positions() -> None:

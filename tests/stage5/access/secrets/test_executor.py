@@ -22,11 +22,14 @@ from stage5_ops.agents.secrets.executor import SecretsExecutor
 from stage5_ops.agents.secrets.wiring import owner_of
 from tests.common.executors.conftest import Attempt, Content, task_of
 from tests.stage5.agents.users.agents import SYSTEM_PYTHON, Agent, open_folder
+from tests.stage5.hosting.server.running import OWN_USER
 from tests.support.live_files import files_with
 
 VALUE = "Zq7-correct/horse'battery"
 AS_VARIABLE: dict[str, Any] = {"secrets": {"PASSWORD": "db"}}
 AS_FILE: dict[str, Any] = {"secret_files": {"KEY": "db"}}
+NOBODY = pytest.param({"python": SYSTEM_PYTHON}, id="nobody", marks=pytest.mark.needs("root"))
+as_nobody = pytest.mark.parametrize("agent", [NOBODY], indirect=True)
 FUNCTIONS = """
 import os
 def give(): return {"dsn": "db://" + os.environ.get("PASSWORD", "none"), "size": len(os.environ.get("PASSWORD", ""))}
@@ -34,11 +37,11 @@ def fail(before): raise ValueError("x" * before + os.environ["PASSWORD"] + "y" *
 """
 
 
-@pytest.fixture(scope="module")
-def agent(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Agent]:
+@pytest.fixture(params=[pytest.param({"users": (OWN_USER,), "task_user": OWN_USER}, id="own user"), NOBODY])
+def agent(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Agent]:
     with open_folder() as modules:
         (modules / "uses_secrets.py").write_text(FUNCTIONS)
-        with Agent(tmp_path_factory.mktemp("home"), python=SYSTEM_PYTHON, environ={"PYTHONPATH": str(modules)}) as made:
+        with Agent(tmp_path_factory.mktemp("home"), environ={"PYTHONPATH": str(modules)}, **request.param) as made:
             yield made
 
 
@@ -69,7 +72,7 @@ def test_a_task_gets_variables_and_files_and_its_output_is_masked(agent: Agent, 
     assert printed(start(agent, content, type=kind, **AS_VARIABLE, **AS_FILE)) == f"{len(VALUE)} ***\n***"
 
 
-@pytest.mark.needs("root")
+@as_nobody
 def test_a_function_returns_a_masked_value_and_the_next_call_has_no_secret(agent: Agent) -> None:
     first = start(agent, "uses_secrets:give", type="CALL", **AS_VARIABLE).result()
     second = start(agent, "uses_secrets:give", type="CALL").result()
@@ -110,7 +113,7 @@ def test_the_output_limit_cuts_no_value_in_two(agent: Agent) -> None:
     assert set(head + rest.partition("cut by dts ...")[2]) == {"*", "\n"}
 
 
-@pytest.mark.needs("root")
+@as_nobody
 @pytest.mark.parametrize("user", ["", "daemon"])
 def test_a_file_is_private_in_memory_and_gone_after_a_cancellation(agent: Agent, user: str) -> None:
     attempt = start(agent, 'echo "$KEY."\nsleep 60', user=user, **AS_FILE, **AS_VARIABLE)
@@ -131,6 +134,7 @@ def test_a_file_is_private_in_memory_and_gone_after_a_cancellation(agent: Agent,
 
 def test_without_shared_memory_files_are_in_the_work_directory(agent: Agent, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(files, "IN_MEMORY", Path("/nonexistent"))
+    agent.directory.mkdir(parents=True, exist_ok=True)
 
     path, value = printed(start(agent, 'echo "$KEY"; cat "$KEY"', **AS_FILE)).split()
 
