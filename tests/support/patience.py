@@ -9,6 +9,7 @@ LIMITS = (
     "stage5_ops.access.login.oidc.http.TIMEOUT",
     "stage5_ops.access.login.session_check.TIMEOUT",
     "stage5_ops.history.archive.reading.guard.WITHIN",
+    "stage5_ops.history.archive.sql.database.TIMEOUT",
     "stage5_ops.history.log_search.search.SECONDS",
     "dts_tools.cli.commands.grep.SECONDS",
     "stage5_ops.agents.gateway.api.limits.TURN_WITHIN",

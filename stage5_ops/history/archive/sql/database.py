@@ -36,6 +36,8 @@ from stage5_ops.history.archive.sql.records import (
 )
 from stage5_ops.history.archive.sql.schema import task_tags
 
+TIMEOUT = 10.0
+
 
 class ArchiveDatabase:
     """SQLite or PostgreSQL. Thread-safe, and several processes may share one database.
@@ -44,8 +46,8 @@ class ArchiveDatabase:
     repeated. Calls raise Unavailable, and BadSetting if this version can't use the database.
     """
 
-    def __init__(self, url: str, timeout: float = 10.0) -> None:
-        self.connections = Connections(url, timeout)
+    def __init__(self, url: str, timeout: float | None = None) -> None:
+        self.connections = Connections(url, timeout or TIMEOUT)
         """For statements that must not migrate."""
         self._prepared = False
 
