@@ -49,7 +49,7 @@ ReusableStages = Callable[[str, str, float], ReusableStage]
 SHARED = pytest.StashKey[SharedServers | RemoteSharedServers]()
 LOGIN = pytest.StashKey[Path]()
 TEMPLATES = pytest.StashKey[str]()
-OPTIONS_OF_TESTS = {"DTS_CTRL_C", "DTS_JARS", "DTS_PICTURES", "DTS_REQUIRE_SERVERS", "DTS_SEED"}
+OPTIONS_OF_TESTS = {"DTS_CTRL_C", "DTS_JARS", "DTS_MAVEN_URL", "DTS_PICTURES", "DTS_REQUIRE_SERVERS", "DTS_SEED"}
 
 
 class _Loggers(dict[str, Any]):

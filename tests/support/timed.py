@@ -1,13 +1,15 @@
 """A pytest plug-in that decides how many tests run at once.
 
 Tests with the mark `timed` are about a time limit on a real clock, which an overloaded machine can miss. They run last,
-and one starts only if no other test runs, or if a core is idle. The few in `make test` must pass on a busy machine.
+and one starts only if no other test runs, or if the cores have time to spare. The few in `make test` must pass on a
+busy machine.
 """
 
 import fcntl
 import functools
 import math
 import os
+import statistics
 import tempfile
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager, suppress
@@ -89,9 +91,9 @@ def _turn(folder: Path, *, timed: bool) -> Iterator[None]:
 
 
 def _wait_for_room(running: int) -> None:
-    """Wait until no test runs, or until one core has been idle for a second."""
+    """Wait until no test runs, or until half a core has been idle for half a second."""
     idle: list[float] = []
-    while len(idle) < 10 or sum(idle[-10:]) < 10:
+    while len(idle) < 5 or statistics.mean(idle[-5:]) < 0.5:
         with suppress(BlockingIOError, PermissionError):
             fcntl.lockf(running, fcntl.LOCK_EX | fcntl.LOCK_NB)
             return
