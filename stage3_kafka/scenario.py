@@ -44,8 +44,7 @@ BEATS = (
         *(Do(Push(name, "sleep 0.3; echo done")) for name in SHARED),
         Claim("ended", all_ended("SUCCESS", *SHARED), shows="tasks-travel-by-the-bus"),
         Claim("shared", assigned_to(3, *SHARED), shows="tasks-travel-by-the-bus"),
-        # A quick agent starts the task before the leader has written DISPATCHED. The history then lacks that status.
-        Claim("trail", status_sequence(SHARED[0], "PENDING", "SCHEDULED", "RUNNING", "SUCCESS", outrun="DISPATCHED")),
+        Claim("trail", status_sequence(SHARED[0], "PENDING", "SCHEDULED", "DISPATCHED", "RUNNING", "SUCCESS")),
         Claim(
             "manager",
             written_by(SHARED[0], "report", "manager"),

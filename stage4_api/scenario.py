@@ -46,8 +46,7 @@ BEATS = (
         Claim("created", answered("hello", 201), shows="tasks-come-by-the-door"),
         Claim("pending", response_has("hello", status="PENDING")),
         Claim("ended", fields("hello", status="SUCCESS"), shows="tasks-come-by-the-door"),
-        # A quick agent starts the task before the leader has written DISPATCHED. The history then lacks that status.
-        Claim("trail", status_sequence("hello", "PENDING", "SCHEDULED", "RUNNING", "SUCCESS", outrun="DISPATCHED")),
+        Claim("trail", status_sequence("hello", "PENDING", "SCHEDULED", "DISPATCHED", "RUNNING", "SUCCESS")),
         Claim("by", written_by("hello", "submit", "api-")),
         Do(SendRequest("seen", "GET", ONE, "hello")),
         Claim(

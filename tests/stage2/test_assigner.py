@@ -145,7 +145,7 @@ def test_while_more_tasks_are_ready_only_those_that_do_not_start_soon_are_marked
     harness.assigner.step()
 
     assert [harness.task(task_id).status for task_id in (started, waiting)] == [Status.RUNNING, Status.DISPATCHED]
-    assert "dispatched" not in [entry["verb"] for entry in harness.store.history(started)]
+    assert [entry["to"] for entry in harness.store.history(started)][1:] == ["SCHEDULED", "DISPATCHED", "RUNNING"]
 
 
 def test_a_leader_that_marks_late_also_waits_with_a_single_task(

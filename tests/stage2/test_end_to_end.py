@@ -31,7 +31,7 @@ def test_one_leader_distributes_tasks_among_the_agents(client: Client) -> None:
     # The first tasks may come before the leader knows all agents, and a stall can end its term.
     for history in until(shared, WITHIN):
         verbs = [entry["verb"] for entry in history]
-        assert [verb for verb in verbs if verb != "dispatched"] == ["submit", "assign", "start", "report"]
+        assert verbs == ["submit", "assign", "dispatched", "start", "report"]
 
 
 @pytest.mark.long

@@ -73,8 +73,8 @@ def test_thousands_of_waiting_updates_are_applied_once(client: Client, bus: Kafk
     for at in range(0, len(made.tasks), 1000):
         assert {task.attempt for task in client.tasks(made.tasks[at : at + 1000])} == {1}
     for task_id in made.tasks[::500]:
-        assert [entry["verb"] for entry in store.history(task_id) if entry["verb"] != "dispatched"] == [
-            *("submit", "assign", "start", "report")
+        assert [entry["verb"] for entry in store.history(task_id)] == [
+            *("submit", "assign", "dispatched", "start", "report")
         ]
 
 

@@ -27,7 +27,7 @@ local function note(task, history, id, attempt, agent, boot, ago)
     forget_result(task)
   end
   move(id, task, status, 'RUNNING', 'startedAt', began(ago))
-  redis.call('RPUSH', history, start_entry(status, attempt, agent, boot))
+  record_start(history, status, attempt, agent, boot)
   if found[6] then
     wake(id, task, found[6])
   end

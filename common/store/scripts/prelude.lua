@@ -299,6 +299,17 @@ local function start_entry(before, attempt, agent, boot)
   return entry('start', before, 'RUNNING', attempt, where_of(agent, boot))
 end
 
+-- Adds the start of an assigned attempt to its history. The start proves that the order was sent, even if the leader
+-- has not stored that yet.
+local function record_start(history, before, attempt, agent, boot)
+  local started = start_entry('DISPATCHED', attempt, agent, boot)
+  if before == 'SCHEDULED' then
+    redis.call('RPUSH', history, entry('dispatched', before, 'DISPATCHED', attempt, ''), started)
+  else
+    redis.call('RPUSH', history, started)
+  end
+end
+
 -- Returns the time `ago` ms ago as ISO 8601 text.
 local function began(ago)
   return ago == '0' and stamp or iso(now - (tonumber(ago) or 0))

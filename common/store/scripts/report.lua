@@ -100,7 +100,7 @@ local function report(task, history, log, held, at)
   local since = {}
   if found.status ~= 'RUNNING' then
     -- No start was reported for this attempt, so its result also records the start.
-    redis.call('RPUSH', history, start_entry(found.status, attempt, agent, boot))
+    record_start(history, found.status, attempt, agent, boot)
     since = { 'startedAt', began(ARGV[at + 15]) }
   end
   if attempt ~= '1' then

@@ -52,7 +52,7 @@ local function start(task, history, id, attempt)
     forget_result(task)
   end
   move(id, task, status, 'RUNNING', 'startedAt', stamp)
-  redis.call('RPUSH', history, start_entry(status, attempt, agent, boot))
+  record_start(history, status, attempt, agent, boot)
   if found[8] then
     wake(id, task, found[8])
   end

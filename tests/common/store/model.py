@@ -136,7 +136,7 @@ class Model:
             task = self.tasks[task_id]
             task.attempt, task.agent, task.boot = task.attempt + 1, agent, boot
             task.moved("assign", agent, Status.SCHEDULED, agent=agent, boot=boot)
-            self._start(task)
+            self._start(task, claimed=True)
         return granted
 
     def assign(self, task_id: str, agent: str, boot: str, limit: int, epoch: int) -> tuple[Answer, int]:
@@ -450,7 +450,9 @@ class Model:
         self.epoch = max(self.epoch, epoch)
         return stale
 
-    def _start(self, task: ModelTask, by: str = "") -> None:
+    def _start(self, task: ModelTask, by: str = "", *, claimed: bool = False) -> None:
+        if task.status is Status.SCHEDULED and not claimed:
+            task.moved("dispatched", by or task.agent, Status.DISPATCHED)
         if task.attempt > 1:
             task.forget_result()
         task.started = True

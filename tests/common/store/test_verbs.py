@@ -263,15 +263,19 @@ def prepare(cell: Cell, store: TaskStore, driver: TaskDriver) -> None:
 
 def assert_one_step(cell: Cell, new: list[dict[str, Any]], reached: Status) -> None:
     steps = [(entry["verb"], entry["from"], entry["to"]) for entry in new]
+    status = cell.status
+    if cell.verb in ("start", "begun", "ungated") and status is Status.SCHEDULED:
+        assert steps.pop(0) == ("dispatched", "SCHEDULED", "DISPATCHED")
+        status = Status.DISPATCHED
     if cell.verb == "claim":
         assert steps == [("assign", "PENDING", "SCHEDULED"), ("start", "SCHEDULED", "RUNNING")]
     elif cell.verb == "ungated" and cell.status is not Status.RUNNING:
-        assert steps == [("start", cell.status, "RUNNING"), ("report", "RUNNING", "SUCCESS")]
+        assert steps == [("start", status, "RUNNING"), ("report", "RUNNING", "SUCCESS")]
     elif cell.expected == "REQUESTED":
         assert steps == [("cancel", "RUNNING", "RUNNING")]
     else:
         ((verb, before, after),) = steps
-        assert (verb, before or None, after) == (VERBS[cell.verb], cell.status, reached)
+        assert (verb, before or None, after) == (VERBS[cell.verb], status, reached)
         assert is_legal_transition(Verb(verb), cell.status, reached)
 
 
