@@ -363,11 +363,12 @@ def _pairs(attempts: Iterable[tuple[str, int]]) -> list[dict[str, Any]]:
 
 
 def _entry(update: Update) -> dict[str, Any]:
+    """`status` is only for other consumers of the topic. Older agents don't send it, so `_update` does not read it."""
     if isinstance(update, FinishedAttempt):
-        return encode_finished(update)
+        return {"status": update.result.status, **encode_finished(update)}
     if isinstance(update, StartedAttempt):
-        return {"of": encode_attempt(update.task), "began": round(update.seconds, 3)}
-    return {"of": encode_attempt(update.task), "returned": True}
+        return {"status": "RUNNING", "of": encode_attempt(update.task), "began": round(update.seconds, 3)}
+    return {"status": "PENDING", "of": encode_attempt(update.task), "returned": True}
 
 
 def _update(entry: Any) -> Update:

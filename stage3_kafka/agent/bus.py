@@ -7,6 +7,7 @@ TaskRunner of stage 1 runs the tasks. The sizes of messages are in batching.py.
 import logging
 import threading
 from collections.abc import Sequence
+from itertools import chain
 
 from common.contracts import Inlet, Queue, Report
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
@@ -104,6 +105,8 @@ class BusReport:
         self._agent, self._boot = agent, boot
         self._lock = threading.Lock()
         self._number = 0
+        self._running: set[tuple[str, int]] = set()
+        """The attempts whose start was sent, and whose result was not."""
 
     @property
     def sent(self) -> int:
@@ -111,10 +114,11 @@ class BusReport:
         return self._number
 
     def started(self, attempts: Sequence[tuple[Task | Attempt, float]]) -> None:
-        self._send([StartedAttempt(task, seconds) for task, seconds in attempts])
+        self._send([[StartedAttempt(task, seconds)] for task, seconds in attempts])
+        self._running.update([(task.task_id, task.attempt) for task, _ in attempts])
 
     def returned(self, attempts: Sequence[Task | Attempt]) -> None:
-        self._send([ReturnedAttempt(task) for task in attempts])
+        self._send([[ReturnedAttempt(task)] for task in attempts])
 
     def logs(self, chunks: Sequence[LogChunk]) -> None:
         self._logs.put(LogUpdate(piece) for chunk in chunks for piece in chunk.pieces(PIECE))
@@ -122,13 +126,20 @@ class BusReport:
     def finished(self, ends: Sequence[FinishedAttempt]) -> None:
         long_output, results = split_output(ends)
         self.logs(long_output)
-        self._send(results)
+        self._send([self._with_start(end) for end in results])
+        self._running.difference_update([(end.task.task_id, end.task.attempt) for end in results])
 
-    def _send(self, updates: Sequence[Update]) -> None:
+    def _with_start(self, end: FinishedAttempt) -> list[Update]:
+        """A short attempt has ended before its start was sent. RUNNING then goes with its result (F-AGT-05)."""
+        has_sent = (end.task.task_id, end.task.attempt) in self._running
+        return [end] if has_sent or not end.seconds else [StartedAttempt(end.task, end.seconds), end]
+
+    def _send(self, groups: Sequence[Sequence[Update]]) -> None:
+        """Send updates in few messages. Those of one group stay together, so no manager stores only a part of them."""
         messages = []
-        for portion in split_batches(updates, update_size):
+        for portion in split_batches(groups, lambda group: sum(map(update_size, group))):
             with self._lock:
                 self._number += 1
-                messages.append(StatusUpdate(self._agent, self._boot, self._number, portion))
+                messages.append(StatusUpdate(self._agent, self._boot, self._number, list(chain(*portion))))
         if messages:
             self._status.put(messages)

@@ -208,6 +208,18 @@ def test_messages_are_numbered_and_limited_in_size(agent: AgentHarness) -> None:
     assert sum(isinstance(one, StartedAttempt) for message in agent.status.messages for one in message.updates) == 1
 
 
+def test_a_plain_consumer_sees_running_once_and_then_the_result(agent: AgentHarness) -> None:
+    agent.report.started([(TASK, 0.5)])
+    agent.report.finished([end("long")])
+    agent.report.finished([replace(end("x" * 3000), task=TASK._replace(task_id=f"short-{n}")) for n in range(200)])
+
+    seen = [[update["status"] for update in json.loads(sent.encode())["updates"]] for sent in agent.status.messages]
+
+    assert seen[:2] == [["RUNNING"], ["SUCCESS"]]
+    assert len(seen) > 3
+    assert all(statuses == ["RUNNING", "SUCCESS"] * (len(statuses) // 2) for statuses in seen[2:])
+
+
 def test_long_remaining_output_is_sent_before_the_end_in_parts(agent: AgentHarness) -> None:
     # These characters need the most space in JSON.
     text = "\x00é🙂" * (PIECE // 2)
@@ -219,7 +231,7 @@ def test_long_remaining_output_is_sent_before_the_end_in_parts(agent: AgentHarne
         assert piece.offset == offset
         offset += len(piece.text.encode())
     assert max(len(message.encode()) for message in agent.logs.messages) < 2 * 1_048_576
-    (update,) = agent.status.messages[0].updates
+    _, update = agent.status.messages[0].updates
     assert isinstance(update, FinishedAttempt)
     assert (update.log.text, update.log.offset) == ("", offset)
 
