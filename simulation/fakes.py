@@ -19,7 +19,7 @@ from prometheus_client import CollectorRegistry
 from common.domain.versions import PARAM_FILES, RETURNS
 from common.executors.containment.auto import AutoEnclosures
 from common.executors.containment.orphans import kill_marked
-from common.executors.lookup import load_executors
+from common.executors.lookup import custom_types, load_executors
 from common.messaging.factory import create_bus
 from common.process.failpoints import failpoint
 from common.process.plugins import plugin_packages
@@ -184,5 +184,6 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         process_metrics: lambda *_: (CollectorRegistry(), ()),
         CancelToken: WakingCancelToken,
         kill_marked: lambda mark, spare=0: machine().kill_marked(mark, spare),
+        custom_types: lambda _: set(),
         load_executors: lambda *_: {"SHELL": SimulatedExecutor(machine())},
     }

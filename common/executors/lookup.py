@@ -79,20 +79,24 @@ def load_executors(
     return found
 
 
+def custom_types(executors: Mapping[str, Executor]) -> set[str]:
+    """Return the task types whose executor is not a built-in one. Internal."""
+    return {type_ for type_, executor in executors.items() if type(executor) not in _BUILT_IN.values()}
+
+
 def _executor(point: EntryPoint, context: ExecutorContext) -> Executor:
     if not _TYPE.fullmatch(point.name):
         raise BadSetting(f"executor {point.name!r}: a type is written in capitals, digits and _, such as HTTP_GET")
-    executor: Executor = load_extension(
-        "executor", point, lambda make: make(*(() if _takes_nothing(make) else (context,)))
-    )
+    executor = load_extension("executor", point, lambda make: create_executor(make, context))
     if not callable(getattr(executor, "run", None)):
         raise BadSetting(f"executor {point.name}: what {point.value!r} makes has no run(task, cancelled, output)")
     return executor
 
 
-def _takes_nothing(make: Callable[..., object]) -> bool:
+def create_executor(make: Callable[..., Executor], context: ExecutorContext) -> Executor:
+    """Call `make`, with the context if it needs an argument. Internal."""
     try:
         inspect.signature(make).bind()
     except TypeError:
-        return False
-    return True
+        return make(context)
+    return make()

@@ -1,8 +1,12 @@
 """Loads extensions by name, from entry points of installed packages or import strings in the settings."""
 
 import re
+import sys
+import traceback
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from importlib.metadata import EntryPoint, entry_points
+from pathlib import Path
 from typing import Any, TypeVar
 
 from common.domain.errors import BadSetting
@@ -43,7 +47,32 @@ def load_extension(kind: str, point: EntryPoint, make: Callable[[Any], T]) -> T:
         raise BadSetting(f"{kind} {point.name}: {point.value!r} can't be loaded: {why}") from error
 
 
+def load_part(setting: str, text: str, make: Callable[[Any], T]) -> T:
+    """Like `load_extension`, for the import string in a setting like DTS_BUS. Internal."""
+    return load_extension("setting", _named("setting", setting, text, ""), make)
+
+
+def implementing(interface: type, part: T) -> T:
+    """Return `part`. Raises TypeError if it lacks methods of this protocol. Internal."""
+    if missing := [name for name in vars(interface) if name[0] != "_" and not callable(getattr(part, name, None))]:
+        raise TypeError(f"it lacks these methods of a {interface.__name__}: {', '.join(missing)}")
+    return part
+
+
+def describe_error(error: BaseException) -> str:
+    """Return an error that the caller has caught from an extension, with its place there. Internal."""
+    for frame, line in traceback.walk_tb(error.__traceback__):
+        package = frame.f_globals.get("__name__", "").partition(".")[0]
+        if package not in ("common", "dts_tools") and package not in sys.stdlib_module_names:
+            return f"{error!r:.300} in {Path(frame.f_code.co_filename).name}, line {line}"
+    return f"{error!r:.300}"
+
+
 def _named(kind: str, name: str, text: str, group: str) -> EntryPoint:
     if not _IMPORT_STRING.fullmatch(text):
         raise BadSetting(f'{kind} {name}: {text!r} is not an import string; write "module:attr"')
+    # Commands like `dts doctor` must find the same modules as the roles, which search the current folder last.
+    with suppress(FileNotFoundError):
+        if (here := str(Path.cwd())) not in sys.path:
+            sys.path.append(here)
     return EntryPoint(name, text, group)

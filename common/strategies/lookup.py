@@ -7,6 +7,7 @@ from common.contracts import Strategy
 from common.domain.errors import BadSetting
 from common.process.extensions import find_extensions, load_extension
 from common.strategies.built_in import ConsistentHash, LabelMatch, LeastLoad, Random, RoundRobin, Weighted
+from common.strategies.guard import GuardedStrategy
 
 GROUP = "dts.strategies"
 
@@ -35,6 +36,14 @@ def load_strategies(settings: Mapping[str, str], installed: Iterable[EntryPoint]
     found = {name: make() for name, make in _BUILT_IN.items()}
     points = find_extensions("strategy", GROUP, settings, installed)
     return found | {name: _strategy(point) for name, point in points.items()}
+
+
+def guarded(strategies: Mapping[str, Strategy]) -> dict[str, Strategy]:
+    """Return the strategies with a guard around each custom one. Internal."""
+    return {
+        name: strategy if type(strategy) in _BUILT_IN.values() else GuardedStrategy(strategy)
+        for name, strategy in strategies.items()
+    }
 
 
 def check_strategy(name: str, known: Mapping[str, Strategy]) -> None:

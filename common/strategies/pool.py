@@ -204,12 +204,18 @@ class CandidateView:
         if room_for(candidate, self._project) > 0:
             if not known:
                 self._open.insert(place, candidate)
-            for rule in self._rules.values():
-                rule.heed(candidate)
+            self._rank(candidate)
         elif known:
             del self._open[place]
             for rule in self._rules.values():
                 rule.drop(candidate)
+
+    def _rank(self, candidate: Candidate) -> None:
+        try:
+            for rule in self._rules.values():
+                rule.heed(candidate)
+        except Exception:  # noqa: BLE001  from a custom strategy's `by`; its next `least` raises this again
+            self._rules.clear()
 
 
 def room_for(candidate: Candidate, project: str) -> int:

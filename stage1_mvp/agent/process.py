@@ -20,7 +20,7 @@ from common.executors.containment.auto import AutoEnclosures
 from common.executors.containment.enclosure import TaskLimits
 from common.executors.containment.orphans import kill_marked
 from common.executors.context import ExecutorContext, ReuseLimits
-from common.executors.lookup import TaskUsers, load_executors
+from common.executors.lookup import TaskUsers, custom_types, load_executors
 from common.executors.python_script import PythonScriptExecutor
 from common.executors.tracing import traced
 from common.process.events import ForwardingEvent
@@ -38,6 +38,7 @@ from stage1_mvp.agent.running_tasks import RunningTasks
 from stage1_mvp.agent.safety.fence_link import FenceLink
 from stage1_mvp.agent.safety.lease import LeaseHolder, LeaseKeeper, Survivor
 from stage1_mvp.agent.safety.spool import Spool
+from stage1_mvp.agent.safety.watchdog import Watchdog
 from stage1_mvp.agent.safety.work_directory import WorkDirectory
 
 DIED = 70
@@ -99,6 +100,7 @@ class AgentProcess:
             needed_files=lambda *given: self.needed_files(*given),  # noqa: PLW0108 - it is replaced later
         )
         executors = load_executors(settings.executors, context)
+        self._watchdog = Watchdog(self.runs, custom_types(executors), settings.grace)
         if users:
             executors = dict(users.around(executors, context))
         self._call_executors = [one for one in executors.values() if isinstance(one, CallExecutor)]
@@ -159,9 +161,8 @@ class AgentProcess:
 
     def task_runner(self, inbox: Inbox) -> TaskRunner:
         """Return the service that runs the tasks from this inbox."""
-        return TaskRunner(
-            inbox, self.runs, self.executors, self.resources.settings, self.signals, able=self.readiness.able
-        )
+        settings, able = self.resources.settings, self.readiness.able
+        return TaskRunner(inbox, self.runs, self.executors, settings, self.signals, able=able, watchdog=self._watchdog)
 
     def reporting(self, report: Report) -> tuple[Spooler, Reporter]:
         """Return the services that write results to disk and report them. Start them in this order."""
@@ -173,7 +174,8 @@ class AgentProcess:
 
     def serve(self, *services: Service) -> "AgentProcess":
         """Set the services that this boot runs. They are started in this order and stopped in reverse order."""
-        self.host = ServiceHost([*services, self.readiness], self.resources.clock, self.resources.health)
+        first = [self._watchdog] if self._watchdog.types else []
+        self.host = ServiceHost([*first, *services, self.readiness], self.resources.clock, self.resources.health)
         return self
 
     def begin(self, pause: Callable[[float], bool]) -> bool:

@@ -6,6 +6,7 @@ This is the loop of tiny_agent.py: `step` takes tasks, `_run` runs one, and `_en
 import logging
 import threading
 from collections.abc import Mapping
+from functools import partial
 
 from common.contracts import Cancellation, Executor, Inbox, Output
 from common.domain.result import Reason, Result, failure, stopped_result
@@ -16,6 +17,7 @@ from common.process.service import LONG_WAIT, Service, interrupt_of
 from common.process.settings import Settings
 from stage1_mvp.agent.running_tasks import RunningTask, RunningTasks
 from stage1_mvp.agent.safety.result_checks import SHORT, valid_result
+from stage1_mvp.agent.safety.watchdog import Watchdog
 from stage1_mvp.agent.thread_pool import ThreadPool
 
 log = logging.getLogger("dts.agent")
@@ -42,10 +44,11 @@ class TaskRunner(Service):
         signals: Signals,
         *,
         able: threading.Event | None = None,
+        watchdog: Watchdog | None = None,
     ) -> None:
         """If the event `able` is given, the runner takes tasks only while that event is set."""
         self._inbox, self._runs, self._executors, self._able = inbox, runs, executors, able
-        self._settings, self._signals = settings, signals
+        self._settings, self._signals, self._watchdog = settings, signals, watchdog
         self._threads = ThreadPool(self._run, self._no_thread)
         self.interrupt = interrupt_of(inbox)
         runs.wait_begun = self._threads.wait_taken
@@ -72,7 +75,8 @@ class TaskRunner(Service):
         failpoint("task-started")
         if log.isEnabledFor(logging.INFO):
             log.info("started", extra={"task_id": run.task.task_id, "attempt": run.task.attempt})
-        self._end(run, execute(run.task, self._executors, run.cancelled, run.output))
+        work = partial(execute, run.task, self._executors, run.cancelled, run.output)
+        self._end(run, self._watchdog.watch(run, work) if self._watchdog else work())
 
     def _end(self, run: RunningTask, result: Result) -> None:
         if log.isEnabledFor(logging.INFO):
@@ -122,4 +126,7 @@ def execute(task: Task, executors: Mapping[str, Executor], cancelled: Cancellati
     except BaseException as error:
         log.exception("executor failed", extra={"task_id": task.task_id, "attempt": task.attempt})
         returned = failure(Reason.EXECUTOR_ERROR, f"executor {task.spec.type} raised {SHORT.repr(error)}")
+    if type(returned) is Result and returned.output and not getattr(output, "total", 0):
+        # A custom executor may return `success("text")` instead of writing its output.
+        output.write(str(returned.output).encode(errors="replace"))
     return valid_result(returned, task, cancelled)

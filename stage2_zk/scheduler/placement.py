@@ -26,6 +26,8 @@ from common.domain.versions import SANDBOX, STAGE_5_FIELDS, fields_used, lacks_o
 from common.store.attempts import Assignment, Deferral
 from common.store.reading import TaskReader
 from common.store.reasons import load_phrase
+from common.strategies.guard import StrategyFailed, placeholders
+from common.strategies.lookup import guarded
 from common.strategies.pool import (
     AgentPool,
     CandidateView,
@@ -88,7 +90,7 @@ class Placement:
         """`usual` names the default strategy. `busy` returns the load of an agent's machine, or 0 if it is unknown."""
         self._narrow = narrow
         self._store, self._agents, self._clock, self._busy = store, agents, clock, busy
-        self._strategies, self._usual = strategies, usual
+        self._strategies, self._usual = guarded(strategies), usual
         self._pool, self._credits = AgentPool(), PrefetchCredits()
         # The pool's own views are too few for a rollout, whose tasks each ask for another agent.
         self._fitting = lru_cache(10_000)(lambda asked: [agent for agent in self._pool if fits(agent, asked)])
@@ -142,7 +144,11 @@ class Placement:
             task, note = narrowed.get(ready.task_id) or (ready, "")
             view = self._pool.candidates(task)
             if len(view):
-                given.append(self._give(task, view))
+                name = task.spec.strategy if task.spec.strategy in self._strategies else self._usual
+                try:
+                    given.append(self._give(task, view, name))
+                except StrategyFailed as error:
+                    waiting.append(Deferral(task.task_id, _explain_failure(name, error), self._next_aside(task)))
             elif not len(self._pool) or any(not one.shut for one in view.members):
                 full.append(task)
             else:
@@ -192,8 +198,7 @@ class Placement:
             waiting.append(Deferral(task.task_id, words[requirements]))
         return waiting
 
-    def _give(self, task: Task, view: CandidateView) -> Assignment:
-        name = task.spec.strategy if task.spec.strategy in self._strategies else self._usual
+    def _give(self, task: Task, view: CandidateView, name: str) -> Assignment:
         strategy = self._strategies[name]
         candidate = strategy(task, view)
         missing = task.spec.strategy if name != task.spec.strategy else ""
@@ -282,7 +287,7 @@ def explain_choice(
     If the task asks for a strategy that does not exist, `missing` is the name of that strategy.
     """
     beside = {one.agent: _load(one) for one in islice(fitting, SHOWN)}
-    fields = _fields(candidate)
+    fields = placeholders(candidate)
     reason = Phrase(because.format_map(fields), id_of(because), *[fields[name] for name in values_of(because)])
     if missing:
         reason = phrase("no-strategy", "there is no strategy {}; {}", missing, reason)
@@ -294,6 +299,13 @@ def explain_choice(
     if len(fitting) > SHOWN:
         decision["others"] = len(fitting) - SHOWN
     return Phrase(_json(decision), "", reason)
+
+
+def _explain_failure(strategy: str, error: StrategyFailed) -> str:
+    english = "the strategy {} failed: {}. Correct it, and restart the schedulers"
+    failure = phrase("strategy-failed", english, strategy, str(error).encode(errors="replace").decode())
+    reason = Phrase(UNPLACEABLE + failure, "unplaceable", failure)
+    return Phrase(_json({"because": reason}), "", reason)
 
 
 def explain_no_agent(task: Task, agents: Iterable[Candidate], *, placeable: bool = True, note: str = "") -> str:
@@ -401,7 +413,3 @@ def _counted(count: int, kind: str) -> str:
 def _load(one: Candidate) -> str:
     window = f"+{one.window}" if one.window else ""
     return f"{one.held}/{one.slots}{window}" + (f" busy {one.busy:.0%}" if one.busy else "")
-
-
-def _fields(one: Candidate) -> dict[str, Any]:
-    return {"agent": one.agent, "held": one.held, "slots": one.slots, "weight": one.weight, "load": one.load}

@@ -1,7 +1,9 @@
 """Custom executors, correct and faulty, as named in settings: "tests.stage1.custom_executors:Noop"."""
 
+import subprocess
 import sys
 import threading
+from contextlib import suppress
 from typing import Any
 
 from common.contracts import Cancellation, Output
@@ -98,3 +100,25 @@ class Waiting:
             "cancelled": Result(Status.CANCELLED),
             "fail": failure(Reason.EXIT_CODE, "exit code 1", exit_code=1),
         }[str(task.spec.content)]
+
+
+class Stubborn:
+    """Ignores `cancelled`, in the way that the content names."""
+
+    released, rounds = threading.Event(), 0
+
+    def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
+        if task.spec.content == "blocks":
+            self.released.wait()
+            Stubborn.rounds += 1
+        elif task.spec.content == "waits for a process":
+            with subprocess.Popen(["sleep", "600"]) as process:
+                output.write(f"{process.pid}".encode())
+        while task.spec.content == "loops":
+            threading.Event().wait(0.05)
+        while task.spec.content == "catches all":
+            with suppress(BaseException):
+                while True:
+                    Stubborn.rounds += 1
+                    threading.Event().wait(0.05)
+        return success("returned, not written")

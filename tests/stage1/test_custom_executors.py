@@ -11,17 +11,19 @@ from common.domain.output import TaskOutput
 from common.domain.result import Reason
 from common.domain.status import Answer, Status
 from common.domain.task import Task, TaskSpec
+from common.executors.containment.processes import read_process
 from dts_tools.lab.until import until
 from stage1_mvp.agent.runner import execute
 from stage1_mvp.agent.running_tasks import CancelToken
-from tests.stage1.custom_executors import NONSENSE, Echo
+from tests.stage1.custom_executors import NONSENSE, Echo, Stubborn
 from tests.stage1.thread_agent import ThreadAgent, settings_of
+from tests.support.background import passed
 from tests.support.queue_client import QueueClient
 from tests.support.servers import FakeRedisServer
 
 STRANGERS = {
     name.upper(): f"tests.stage1.custom_executors:{name}"
-    for name in ("Noop", "Echo", "Raising", "RaisingWorse", "Exiting", "Babbling", "Sloppy", "Waiting")
+    for name in ("Noop", "Echo", "Raising", "RaisingWorse", "Exiting", "Babbling", "Sloppy", "Waiting", "Stubborn")
 }
 
 
@@ -180,3 +182,41 @@ def test_the_lease_lists_the_supported_types(queue_client: QueueClient) -> None:
     until(lambda: queue_client.redis.exists(queue_client.keys.agent("agent-1")))
     types = str(queue_client.redis.hget(queue_client.keys.agent("agent-1"), "types")).split(",")
     assert set(types) == {"SHELL", "PYTHON", "CALL", *STRANGERS}
+
+
+def test_output_in_the_result_is_kept(queue_client: QueueClient) -> None:
+    assert queue_client.log(queue_client.ran(type="STUBBORN", content="x").task_id) == "returned, not written"
+
+
+@pytest.mark.parametrize("content", ["raise", "cancelled", "succeed", "fail"])
+def test_the_time_limit_sets_cancelled_and_is_the_reason(queue_client: QueueClient, content: str) -> None:
+    task = queue_client.ran(type="WAITING", content=content, timeout=0.1, retries=1, retryDelay=0)
+    assert task.result
+    assert (task.status, task.result.reason, task.attempt) == (Status.FAILED, Reason.TIMEOUT, 2)
+
+
+@pytest.mark.long
+@pytest.mark.timed
+@pytest.mark.filterwarnings("ignore:subprocess .* is still running")
+def test_executors_that_ignore_cancelled_harm_only_their_tasks(tmp_path: Path) -> None:
+    fake = FakeRedisServer()
+    client = QueueClient(fake.client())
+    agent = ThreadAgent(settings_of(tmp_path, executors=STRANGERS, slots=5, grace=0), fake.client)
+    agent.start()
+    other = client.push("sleep 600")
+    ways = ("loops", "waits for a process", "blocks", "catches all")
+    ids = [client.push(way, type="STUBBORN", timeout=0.5, retries=1, retryDelay=0) for way in ways]
+
+    loops, waits, blocks, _ = tasks = [client.ended(task_id) for task_id in ids]
+
+    assert {task.result.reason for task in tasks} == {Reason.TIMEOUT}
+    assert (loops.attempt, waits.attempt, blocks.attempt) == (2, 2, 1)
+    assert read_process(int(waits.result.output)) is None
+    assert "still hangs" in blocks.result.error
+    rounds = Stubborn.rounds
+    Stubborn.released.set()
+    passed(0.3)
+    assert Stubborn.rounds == rounds
+    client.works()
+    assert (client.task(other).status, client.task(other).attempt) == (Status.RUNNING, 1)
+    agent.stop()

@@ -1,0 +1,69 @@
+"""GuardedStrategy: a custom strategy that raises, hangs or returns the wrong thing delays only one task. Internal."""
+
+import threading
+import time
+from concurrent.futures import wait
+from functools import partial
+
+from common.contracts import Candidate, Candidates, Strategy
+from common.domain.errors import DtsError
+from common.domain.task import Task
+from common.process.extensions import describe_error
+from common.process.threads import CallThread, raise_in
+
+WITHIN = 2.0
+"""The seconds that a strategy has for one choice. No other task is assigned meanwhile."""
+PAUSE = 60.0
+"""For how many seconds a task is not tried again after its choice hung."""
+MAX_HUNG = 3
+"""While so many choices hang or pause, the strategy is not called for any task."""
+
+
+class StrategyFailed(DtsError):
+    """A strategy chose no agent. The message says what it did instead."""
+
+
+class GuardedStrategy:
+    """Calls a strategy in another thread, and checks its answer. Raises StrategyFailed."""
+
+    def __init__(self, strategy: Strategy) -> None:
+        self._strategy, self._caller = strategy, CallThread()
+        self._hung: dict[str, tuple[threading.Thread, float]] = {}
+        """For each task whose choice hung: the thread, and the monotonic end of the pause."""
+        self.because = ""
+
+    def __call__(self, task: Task, candidates: Candidates, /) -> Candidate:
+        now = time.monotonic()
+        self._hung = {
+            name: (thread, end) for name, (thread, end) in self._hung.items() if now < end or thread.is_alive()
+        }
+        if task.task_id not in self._hung and len(self._hung) < MAX_HUNG:
+            choice = self._caller.submit(partial(self._choose, task, candidates))
+            if wait([choice], WITHIN).done:
+                return choice.result()
+            raise_in(self._caller.thread, SystemExit)
+            self._hung[task.task_id] = self._caller.thread, now + PAUSE
+            self._caller = CallThread()
+        raise StrategyFailed(f"it did not return within {WITHIN:g} s")
+
+    def _choose(self, task: Task, candidates: Candidates) -> Candidate:
+        try:
+            chosen: object = self._strategy(task, candidates)
+        except BaseException as error:
+            raise StrategyFailed(f"it raised {describe_error(error)}") from error
+        if not isinstance(chosen, Candidate):
+            raise StrategyFailed(f"it returned {chosen!r:.100} instead of a candidate, like candidates[0]")
+        if candidates.get(chosen.agent) is not chosen:
+            raise StrategyFailed(f"it chose {chosen.agent}, which is not among the candidates with room")
+        self.because = getattr(self._strategy, "because", "")
+        try:
+            self.because.format_map(placeholders(chosen))
+        except Exception as error:
+            known = ", ".join(placeholders(chosen))
+            raise StrategyFailed(f"its `because` must be a text with only these placeholders: {known}") from error
+        return chosen
+
+
+def placeholders(chosen: Candidate) -> dict[str, object]:
+    """Return the values for the placeholders in a strategy's `because`."""
+    return {name: getattr(chosen, name) for name in ("agent", "held", "slots", "weight", "load")}
