@@ -59,6 +59,20 @@ class AgentReader:
         # A hold also sets `leader:epoch`, so during a hold only `leader:epoch:current` proves that a scheduler has led.
         return bool(current if held else fenced)
 
+    def epoch_conflict(self, epoch: int) -> tuple[str, str] | None:
+        """Return the cause and the cure if the store refuses the current leader, which has this epoch. Internal."""
+        with redis_errors():
+            stored, moved = self._redis.mget([self.keys.epoch, self.keys.current_epoch])
+        # See `fenced` in prelude.lua.
+        key, newest = (self.keys.current_epoch, moved) if stored == "9" * 19 else (self.keys.epoch, stored)
+        if not str(newest).isdecimal() or int(str(newest)) <= epoch:
+            return None
+        cause = (
+            f"no task is assigned, because the leader's epoch {epoch} is below the one in Redis. "
+            "That one is from another registry, or from before this registry lost its data"
+        )
+        return cause, f"stop all schedulers that use another registry, then run: dts redis SET {key} 0"
+
     def hold(self) -> Hold | None:
         """Return the hold that keeps a restored system from starting tasks; None if the system is not on hold."""
         return read_hold(self._redis, self.keys)

@@ -29,7 +29,7 @@ def role_checks(store: TaskReader, registry: Registry, api_url: str = "") -> Ite
         try:
             yield check(store, registry, api_url)
         except Unavailable as error:
-            yield unknown(name, str(error), "the registry can't be reached: check DTS_ZOOKEEPER")
+            yield unknown(name, str(error), "the registry can't be reached: check DTS_ZOOKEEPER or DTS_REGISTRY")
     with suppress(Unavailable):
         if old := unannounced_processes(registry):
             yield _versions(store, old)
@@ -48,6 +48,9 @@ def _scheduler(store: TaskReader, registry: Registry, _: str) -> CheckResult:
     if not store.led():
         return ok(NAMES[0], "not needed: no scheduler ever led here")
     leader, standing = registry.leader("scheduler"), sorted(registry.members(SCHEDULERS))
+    # Ask the registry again, because a newer leader may have been elected just now.
+    if leader and (conflict := store.epoch_conflict(leader[1])) and registry.leader("scheduler") == leader:
+        return bad(NAMES[0], *conflict)
     if leader:
         return ok(NAMES[0], f"{leader[0]} leads, epoch {leader[1]}; {len(standing)} running")
     if standing:

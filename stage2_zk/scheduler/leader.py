@@ -17,6 +17,7 @@ from common.strategies.lookup import check_strategy, load_strategies
 from stage1_mvp.agent.intake import Intake, pushed_tasks
 from stage1_mvp.agent.scans import DependencyScan, ExpiryScan, PromotionScan, PurgeScan
 from stage2_zk.scheduler.assigner import Assigner
+from stage2_zk.scheduler.foreign_epoch import ForeignEpoch
 from stage2_zk.scheduler.idle import QUIET_INTERVAL, QUIET_REST, Activity, SkipWhenIdle, SlowWhenQuiet, WaitingTaskScans
 from stage2_zk.scheduler.live_agents import LiveAgents
 from stage2_zk.scheduler.placement import Narrow, Placement
@@ -154,5 +155,11 @@ def scheduler_process(
 
     `duties` creates the services of one term. The services in `always` also run while the scheduler does not lead.
     """
-    scheduler = Scheduler(resources.registry, resources.member, duties, resources.clock, resources.health)
+    store = resources.store()
+
+    def services(term: Term) -> Sequence[Service]:
+        foreign_epoch = ForeignEpoch(store, term)
+        return [foreign_epoch] if foreign_epoch.found() else duties(term)
+
+    scheduler = Scheduler(resources.registry, resources.member, services, resources.clock, resources.health)
     return RegisteredProcess(resources, "scheduler", [*always, scheduler], "runs for election")
