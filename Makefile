@@ -19,13 +19,22 @@ DOCS := .venv/.ready-to-document
 PYTEST = PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS)
 
 .DEFAULT_GOAL := help
-.PHONY: help demo replay test test-long test-all check static docs reference fmt setup clean format lint types layers unused linux
+.PHONY: help demo up replay test test-long test-all check static docs reference fmt setup clean format lint types layers unused linux
 
 help: ## show this
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 demo: linux $(RUN) ## install what is needed, then show stage 1 at work (N=5 shows the whole system, ARGS=--step waits for a key)
 	@$(BIN)/dts demo $(or $(N),1) $(ARGS)
+
+up: linux $(RUN) ## install what is needed, then start the whole system on Redis, ZooKeeper and Kafka, and print its addresses
+	@$(BIN)/python -c 'from dts_tools.lab.servers.java.runtime import find_java; find_java()' 2>/dev/null || \
+		UV='$(UV)' PYTHON='$(PYTHON)' sh .ci/setup java
+	@$(BIN)/dts infra install --only zookeeper,kafka
+	@$(BIN)/dts up 5 -d --registry zookeeper --bus kafka $(if $(shell command -v redis-server),--profile real) $(ARGS)
+	@eval "$$($(BIN)/dts env)"; printf '\n'; printf '%-16s %s\n' 'API and console' "$$DTS_API_URL" \
+		Redis "127.0.0.1:$$REDISCLI_PORT" ZooKeeper "$${DTS_ZOOKEEPER:--}" Kafka "$${DTS_KAFKA:--}"
+	@echo 'Next: . $(BIN)/activate && eval "$$(dts env)". Then $$DTS_API_TOKEN has the token for the API and the console.'
 
 replay: linux $(REPLAY) ## check the claims of all five stages on fakeredis, without a server, in about two minutes (N=3 chooses one)
 	@$(BIN)/dts replay $(N) $(ARGS)

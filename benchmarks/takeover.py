@@ -18,8 +18,8 @@ from dts_tools.lab.cluster.infra import servers
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.until import until
 from dts_tools.output.console import print_table
+from dts_tools.testing.contracts.observers import GROUP, OFFICE
 from tests.common.registries.member_processes import MemberProcess, StartMember, member_processes
-from tests.common.registries.observers import GROUP, OFFICE
 from tests.common.registries.registry_server import SOON, RegistryServer, of_zookeeper, registry_server
 
 BLOWS: Mapping[str, Callable[[MemberProcess], None]] = {"killed": MemberProcess.kill, "closed": MemberProcess.close}

@@ -1,6 +1,6 @@
 """The interfaces with more than one implementation: queues, registries, buses, strategies, executors, inboxes, reports.
 
-All implementations of an interface pass the same tests (tests/common/contracts/). All calls are synchronous, and
+All implementations of an interface pass the same tests (dts_tools/testing/contracts/). All calls are synchronous, and
 every wait has a time limit. The docstrings here are not repeated in the implementations.
 """
 
@@ -242,7 +242,8 @@ class Executor(Protocol):
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         """Run a task to its end and return its result. A failing task returns a Result and raises no exception.
 
-        When `cancelled` is set, it ends all processes that the task started, and returns soon.
+        When `cancelled` is set, it ends all processes that the task started, and returns soon. For a custom executor,
+        the agent also sets it at the task's time limit.
         The caller fills in the output fields of the result, from `output`.
         """
         ...

@@ -11,11 +11,15 @@ from common.store.keys import Keys
 
 
 def create_bus(settings: Settings, client: Callable[..., Redis], ids: IdGenerator, name: str) -> Bus:
-    """Return the bus on Kafka if DTS_KAFKA is set, or otherwise the one with Redis lists.
+    """Return the bus of DTS_BUS, or the one at DTS_KAFKA, or otherwise the one with Redis lists.
 
     `client` creates a Redis client and takes the options of `connect`; `name` identifies this process. Does not
     block. Raises BadSetting if an address is invalid.
     """
+    if settings.bus:
+        from common.messaging.custom import load_bus
+
+        return load_bus(settings, client, ids)
     if settings.kafka:
         # Imported here, because loading the Kafka client takes time.
         from common.messaging.kafka.access import kafka_access

@@ -11,11 +11,18 @@ from common.store.keys import Keys
 
 
 def create_registry(settings: Settings, client: Callable[..., Redis], clock: Clock) -> Registry:
-    """Return the registry in ZooKeeper if DTS_ZOOKEEPER is set, or otherwise the one in Redis.
+    """Return the registry of DTS_REGISTRY, or the one at DTS_ZOOKEEPER, or otherwise the one in Redis.
 
     `client` creates a Redis client and takes the options of `connect`. Does not block.
     Raises BadSetting if an address is invalid.
     """
+    if settings.registry:
+        from common.process.extensions import implementing, load_part
+
+        registry: Registry = load_part(
+            "DTS_REGISTRY", settings.registry, lambda make: implementing(Registry, make(settings))
+        )
+        return registry
     if settings.zookeeper:
         # Imported here, because loading the ZooKeeper client takes time.
         from common.registries.zookeeper.access import zookeeper_access

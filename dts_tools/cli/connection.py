@@ -35,7 +35,7 @@ __all__ = [
     "open_connection", "open_tasks", "record_audit", "settings_for", "warn_of_settings", "with_archive",
 ]  # fmt: skip
 
-PLACES = ("zookeeper", "kafka", "api_url", "api_token", "rpc_secret")
+PLACES = ("zookeeper", "kafka", "registry", "bus", "api_url", "api_token", "rpc_secret")
 
 
 @dataclass(frozen=True)

@@ -18,6 +18,7 @@ from common.executors.lookup import load_executors
 from common.process.linux import is_linux
 from common.process.release import DISTRIBUTION
 from common.process.settings import Settings
+from common.strategies.lookup import check_strategy, load_strategies
 from dts_tools.doctor.cgroups import check_cgroups
 from dts_tools.doctor.proc import check_proc
 from dts_tools.doctor.verdicts import CheckResult, bad, ok, warn
@@ -48,6 +49,8 @@ def machine_checks(settings: Settings, ports: Callable[[], Iterator[int]]) -> It
     yield _ports(ports)
     yield _home(settings.home)
     yield _executors(settings)
+    if {"strategy", "strategies"} & settings.model_fields_set:
+        yield _strategies(settings)
 
 
 def _settings() -> CheckResult:
@@ -153,3 +156,12 @@ def _executors(settings: Settings) -> CheckResult:
         return ok("executors", ", ".join(sorted(load_executors(settings.executors, context))))
     except BadSetting as error:
         return bad("executors", str(error), "correct DTS_EXECUTORS, or the package that offers it: no agent starts so")
+
+
+def _strategies(settings: Settings) -> CheckResult:
+    try:
+        strategies = load_strategies(settings.strategies)
+        check_strategy(settings.strategy, strategies)
+    except BadSetting as error:
+        return bad("strategies", str(error), "correct DTS_STRATEGY or DTS_STRATEGIES; until then no scheduler starts")
+    return ok("strategies", ", ".join(sorted(strategies)))

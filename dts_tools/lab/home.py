@@ -94,6 +94,16 @@ class LocalClusterState:
     borrowed: dict[str, str] = field(default_factory=dict)
     """See StageSpec."""
 
+    @property
+    def up_command(self) -> str:
+        """The command that starts it again, with the same kinds of servers."""
+        command, roles = f"dts up {self.stage} -d --profile {self.profile}", {member.role for member in self.members}
+        for part, server, user in (("registry", "zookeeper", "scheduler"), ("bus", "kafka", "manager")):
+            used = self.environment.get(f"DTS_{part.upper()}") or (server if server in roles else "redis")
+            if user in roles and used != (server if self.profile == "real" else "redis"):
+                command += f" --{part} {used}"
+        return command
+
     def named(self, name: str) -> ClusterMember:
         """Return one member. Raises NoSuchMember."""
         for member in self.members:

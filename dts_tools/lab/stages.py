@@ -4,10 +4,12 @@ import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import wraps
 from importlib.metadata import entry_points
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from common.domain.errors import BadSetting
 from dts_tools.lab.errors import NoSuchStage
 
 if TYPE_CHECKING:
@@ -93,6 +95,28 @@ class StageSpec:
         """Internal. Return this stage with its files in the folder `data`. Raises BadSetting."""
         own = self.storage().variables(data, os.environ) if self.storage else {}
         return replace(self, borrowed={**self.borrowed, **own})
+
+    def with_transports(self, registry: str | None, bus: str | None) -> "StageSpec":
+        """Internal. Return this stage with ZooKeeper and Kafka only if they are named. None leaves it to the profile.
+
+        Raises BadSetting if the stage has no such part.
+        """
+        chosen = {"zookeeper": registry, "kafka": bus}
+        roles = {member.role for member in self.members(USUAL)}
+        for server, part, since in (("zookeeper", "registry", 2), ("kafka", "bus", 3)):
+            if chosen[server] and server not in roles:
+                raise BadSetting(f"stage {self.number} has no {part} to choose; stage {since} adds it")
+
+        @wraps(self.members)
+        def members(sizes: RoleCounts) -> list[MemberSpec]:
+            kept = [member for member in self.members(sizes) if chosen.get(member.role) in (None, member.role)]
+            return [replace(member, real=False) if chosen.get(member.role) else member for member in kept]
+
+        return replace(self, members=members)
+
+    def started_with(self, profile: str, sizes: RoleCounts = USUAL) -> list[MemberSpec]:
+        """Internal. Return the members that run in this profile."""
+        return [member for member in self.members(sizes) if profile == "real" or not member.real]
 
     @property
     def package(self) -> str:

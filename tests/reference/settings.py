@@ -17,6 +17,7 @@ SECTIONS = {
     "Archive": "archive artifacts files",
     "Connection to ZooKeeper": "zookeeper",
     "Connection to Kafka": "kafka",
+    "Parts of your own": "registry bus",
     "RPC": "rpc secret",
     "REST API": "api oidc",
     "Notifications": "notify problem console smtp",

@@ -98,7 +98,7 @@ class RedisBus:
 
     def _queue(
         self, name: str, consumer: str, encode: Callable[[T], str | bytes], decode: Callable[[bytes], T]
-    ) -> RedisListQueue[T]:
+    ) -> Inlet[T]:
         client = self._connected(blocking=True)
         return RedisListQueue(client, self._keys, name, consumer, ids=self._ids, encode=encode, decode=decode)
 

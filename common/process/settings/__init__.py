@@ -60,6 +60,13 @@ class Settings(
     def _in_lower_case(cls, words: tuple[str, ...]) -> tuple[str, ...]:
         return tuple(word.lower() for word in words)
 
+    @field_validator("registry", "bus")
+    @classmethod
+    def _import_string(cls, text: str) -> str:
+        if text and ":" not in text:
+            raise ValueError("write module:name, or unset it; DTS_ZOOKEEPER and DTS_KAFKA choose the built-in parts")
+        return text
+
     @classmethod
     def load(cls, environ: Mapping[str, str] | None = None, **overrides: Any) -> "Settings":
         """Read the environment; `overrides` that are not None win. Raises BadSetting, which lists all errors."""

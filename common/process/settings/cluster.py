@@ -74,6 +74,8 @@ class ClusterSettings:
     kafka_ca: Path | None = Field(None, description="PEM file of the CA certificates for Kafka; needs SSL or SASL_SSL")
     kafka_certificate: Path | None = Field(None, description="PEM file of the client certificate for Kafka")
     kafka_key: Path | None = Field(None, description="PEM file of that certificate's key, without a password")
+    registry: str = Field("", description="a registry of your own, as module:name; it replaces ZooKeeper and Redis")
+    bus: str = Field("", description="a bus or queue of your own, as module:name; it replaces Kafka and Redis lists")
     heartbeat: float = Field(1.0, ge=0.1, le=60, description="the time between two heartbeats of an agent")
     forget: float = Field(
         86_400.0, ge=10, description="how long an agent must be gone before its queue on the bus is removed"

@@ -52,6 +52,10 @@ def _members(_: click.Context, __: click.Parameter, incomplete: str) -> list[str
     "ZooKeeper and Kafka where the stage has them.",
 )
 @click.option(
+    "--registry", metavar="redis|zookeeper|MODULE:NAME", help="From stage 2 on; the default depends on the profile."
+)
+@click.option("--bus", metavar="redis|kafka|MODULE:NAME", help="From stage 3 on; the default depends on the profile.")
+@click.option(
     "--agents", type=click.IntRange(1, 100), metavar="K", help="How many agents; the default depends on the stage."
 )
 @click.option("--schedulers", type=click.IntRange(1, 20), metavar="K", help="How many schedulers, from stage 2 on.")
@@ -60,9 +64,17 @@ def _members(_: click.Context, __: click.Parameter, incomplete: str) -> list[str
 @click.option(
     "--zookeepers",
     type=click.Choice(["1", "3", "5"]),
-    help="With --profile real: the size of the ZooKeeper ensemble.",
+    help="The size of the ZooKeeper ensemble, if that is the registry.",
 )
-def up(stage: str, detach: bool, profile: str, zookeepers: str | None, **sizes: int | None) -> None:
+def up(
+    stage: str,
+    detach: bool,
+    profile: str,
+    zookeepers: str | None,
+    registry: str | None = None,
+    bus: str | None = None,
+    **sizes: int | None,
+) -> None:
     """Start all processes of STAGE on this machine, on free ports. State is stored in $DTS_HOME (.dts).
 
     It stays in the foreground, reports when a process starts or ends, and stops everything at Ctrl-C. With -d it
@@ -84,6 +96,8 @@ def up(stage: str, detach: bool, profile: str, zookeepers: str | None, **sizes: 
       dts up 2 --agents 5            several agents, and two schedulers of which one leads
       dts up 2 --profile real --zookeepers 3
       dts up 3 --managers 3 --profile real
+      dts up 3 --registry redis --bus kafka
+      dts up 3 --bus my_queue:MyQueue    a queue of your own: see `dts docs own-parts`
       DTS_API_LISTEN=127.0.0.1:8080 dts up 4 --apis 2
 
     Exit codes: 0 started, or ended by Ctrl-C · 1 a process did not start (its log is shown, the others are stopped) ·
@@ -98,11 +112,12 @@ def up(stage: str, detach: bool, profile: str, zookeepers: str | None, **sizes: 
     warn_of_settings()
     home = _home()
     with translating_errors(), ExitStack() as until_the_end:
-        spec = stage_of(stage).with_storage(Home(home).data)
+        own = _own_part("registry", registry, "zookeeper") | _own_part("bus", bus, "kafka")
+        spec = stage_of(stage).with_storage(Home(home).data).with_transports(registry, bus)
         wanted = RoleCounts(**sizes, zookeepers=int(zookeepers) if zookeepers else None)
         if detach:
             with starting(home) as progress:
-                cluster = Cluster.up(home, spec, profile, sizes=wanted, progress=progress)
+                cluster = Cluster.up(home, spec, profile, sizes=wanted, env=own, progress=progress)
             _note_start(cluster, wanted)
             show(cluster)
             print_note("It runs in the background: `dts submit 'echo hi' --wait` uses it, `dts down` stops it.")
@@ -110,7 +125,9 @@ def up(stage: str, detach: bool, profile: str, zookeepers: str | None, **sizes: 
             return
         until_the_end.enter_context(signals_as_interrupt())
         with starting(home) as progress:
-            owned = Cluster.owned(home, spec, profile, sizes=wanted, progress=progress, hurt=False, keep_data=True)
+            owned = Cluster.owned(
+                home, spec, profile, sizes=wanted, env=own, progress=progress, hurt=False, keep_data=True
+            )
             cluster = until_the_end.enter_context(owned)
         _note_start(cluster, wanted)
         watch_cluster(cluster, show, "Ctrl-C stops everything and keeps the data; `dts fault` simulates failures.")
@@ -235,6 +252,15 @@ def fault(kind: str, names: tuple[str, ...]) -> None:
             print_line(f"{name} is {cluster.member(name).state}")
 
 
+def _own_part(part: str, chosen: str | None, server: str) -> dict[str, str]:
+    """Return the setting for the option --registry or --bus, which wins over that of the shell."""
+    if chosen is None:
+        return {}
+    if chosen not in ("redis", server) and ":" not in chosen:
+        raise click.BadParameter(f"write redis, {server} or MODULE:NAME, not {chosen!r}.", param_hint=f"--{part}")
+    return {f"DTS_{part.upper()}": chosen if ":" in chosen else ""}
+
+
 def _note_start(cluster: "Cluster", wanted: "RoleCounts") -> None:
     """Print what was cleared, and the settings and options that had no effect."""
     note_cleared(cluster)
@@ -244,13 +270,13 @@ def _note_start(cluster: "Cluster", wanted: "RoleCounts") -> None:
     if wanted.apis and "api" not in roles:
         print_note("warning: --apis is ignored: this stage has no API; stage 4 adds it.")
     if wanted.zookeepers and "zookeeper" not in roles:
-        print_note("warning: --zookeepers is ignored: only --profile real has ZooKeeper.")
+        print_note("warning: --zookeepers is ignored: only --profile real has ZooKeeper, or --registry zookeeper.")
 
 
 def _advise_after_a_crash(home: "Home") -> None:
     state = home.read()
     if state.stage and all(member.state == "dead" for member in state.members):
-        print_note(f"`dts up {state.stage} -d --profile {state.profile}` starts it again, with its data.")
+        print_note(f"`{state.up_command}` starts it again, with its data.")
 
 
 def _home() -> Path:

@@ -52,6 +52,8 @@ def complete_stage(_: click.Context, __: click.Parameter, incomplete: str) -> "l
     help="embedded: servers that pip can install, else those of this machine. real: those of this machine. "
     "fake: no servers; everything runs in this process, on fakeredis.",
 )
+@click.option("--registry", type=click.Choice(["redis", "zookeeper"]), help="The default depends on the profile.")
+@click.option("--bus", type=click.Choice(["redis", "kafka"]), help="The default depends on the profile.")
 @click.option("--from", "first", metavar="STEP", help="Begin at this step, by its number. The ones before run unseen.")
 @click.option("--again", metavar="STEP", help="Show only this step.")
 @click.option("--lang", type=click.Choice(LANGUAGES), help="The language of the texts.  [default: from $LANG]")
@@ -72,6 +74,8 @@ def demo(
     lang: str | None,
     web: bool,
     record: Path | None = None,
+    registry: str | None = None,
+    bus: str | None = None,
 ) -> None:
     """Start the real processes and servers of STAGE, break them on purpose, and show how they recover.
 
@@ -90,6 +94,7 @@ def demo(
       dts demo 1 --again 8           show step 8 once more
       dts demo 1 --auto | less -R    without pauses
       dts demo 1 --profile fake      on fakeredis, without a server; it needs the extra `fake`
+      dts demo 3 --bus kafka         with Kafka, while Redis stays the registry
       dts demo 1 --lang zh-CN
 
     Exit codes: 0 all claims are true · 1 a claim is false, or a process did not start · 2 there is no such stage ·
@@ -108,9 +113,16 @@ def demo(
     with translating_errors(), default_settings():
         spec, scenario = scenario_of(stage)
         part = _selected_steps(scenario, first, again)
-        if profile != "real" and not any(scenario.beats[place] in scenario.playable(()) for place in part):
-            raise click.UsageError(f"step {part.start + 1} needs a server that this profile lacks: add --profile real.")
+        spec = spec.with_transports(registry, bus)
+        roles = {member.role for member in spec.started_with(profile)}
+        if not any(scenario.beats[place] in scenario.playable(roles) for place in part):
+            instead = ", without --registry and --bus" if registry or bus else ""
+            raise click.UsageError(
+                f"step {part.start + 1} needs a server that this profile lacks: add --profile real{instead}."
+            )
         if profile == IN_PROCESS:
+            if roles & {"zookeeper", "kafka"}:
+                raise click.UsageError("--profile fake starts no server: leave it out to use ZooKeeper or Kafka.")
             require_fakeredis()
         ctx.exit(_DemoRun(spec, scenario, lang or language_of(), part, web=web, record=record).run(profile, pace))
 
@@ -275,11 +287,12 @@ class _DemoRun:
         self._console.print(wrapped_text(self._phrases(f"demo.{profile}"), self._console), style="dim")
         short = self._phrases("demo.settings", settings=", ".join(settings))
         self._console.print(wrapped_text(short, self._console), style="dim")
-        skipped = [
-            str(number)
-            for number, beat in enumerate(self._scenario, 1)
-            if profile != "real" and beat not in self._scenario.playable(())
-        ]
+        roles = {member.role for member in self._spec.started_with(profile)}
+        for part, user, server in (("registry", "scheduler", "zookeeper"), ("bus", "manager", "kafka")):
+            if user in roles and server not in roles and profile != "fake":
+                self._print(f"demo.redis_{part}")
+        playable = self._scenario.playable(roles)
+        skipped = [str(number) for number, beat in enumerate(self._scenario, 1) if beat not in playable]
         if skipped:
             self._console.print(self._phrases("demo.skipped", steps=", ".join(skipped)), style="dim")
 

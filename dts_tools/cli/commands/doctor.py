@@ -181,7 +181,7 @@ def _registry(place: "Backend", settings: "Settings") -> "Iterator[Registry]":
     try:
         yield registry
     finally:
-        if settings.zookeeper:
+        if settings.zookeeper or settings.registry:
             registry.close()
 
 
@@ -195,6 +195,7 @@ def _check_store(
     from redis.exceptions import ResponseError
 
     from dts_tools.cli.connection import record_audit
+    from dts_tools.doctor.own_parts import transport_checks
     from dts_tools.doctor.roles import role_checks
     from dts_tools.doctor.server import server_checks
     from dts_tools.doctor.store_check import StoreCheck
@@ -202,8 +203,10 @@ def _check_store(
 
     progress("checking Redis …")
     report.server = list(server_checks(place.redis, settings, place.clock))
-    with _registry(place, settings) as registry:
-        report.roles = list(role_checks(place.store, registry, settings.api_url))
+    report.roles = list(transport_checks(settings))
+    if not any(check.name == "registry" and check.advice for check in report.roles):
+        with _registry(place, settings) as registry:
+            report.roles += role_checks(place.store, registry, settings.api_url)
     report.examination = StoreCheck(place.store, place.redis, place.clock, options, progress)
     try:
         report.examination.run()

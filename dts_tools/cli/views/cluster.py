@@ -167,7 +167,7 @@ def starting(home: Path) -> Iterator[Callable[[str], None]]:
     if crashed and crashed.stage > 1 and Home(home).read().stage == 1:
         print_note(
             f"warning: that was stage {crashed.stage}. Stage 1 does not take over the tasks that other agents were "
-            f"running; `dts down --keep-data`, then `dts up {crashed.stage} -d --profile {crashed.profile}` does."
+            f"running; `dts down --keep-data`, then `{crashed.up_command}` does."
         )
 
 

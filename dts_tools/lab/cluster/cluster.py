@@ -249,7 +249,7 @@ class Cluster:
     def _claim(self, stage: StageSpec, profile: str, sizes: RoleCounts, env: Mapping[str, str] | None) -> None:
         """Reserve the home for this stage, before anything is started."""
         settings = {name: value for name, value in os.environ.items() if name.startswith(PREFIX)} | dict(env or {})
-        wanted = [spec for spec in stage.members(sizes) if profile == Profile.REAL or not spec.real]
+        wanted = stage.started_with(profile, sizes)
         members = [ClusterMember(spec.name, spec.role, list(spec.argv), through=spec.through) for spec in wanted]
         if any(map(launch.is_role, members)):
             require_linux(f"Stage {stage.number} of dts")

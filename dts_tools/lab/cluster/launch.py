@@ -82,8 +82,8 @@ def addresses(state: LocalClusterState, through: str = "") -> dict[str, str]:
     apis = [member for member in state.members if member.role in DOORS and member.port]
     if apis:
         known["DTS_API_URL"] = url_of(apis[0], user_settings.api_host_for_clients(state))
-    if namespace := read_variable(state.environment, "DTS_NAMESPACE"):
-        known["DTS_NAMESPACE"] = namespace
+    shared = ("DTS_NAMESPACE", "DTS_REGISTRY", "DTS_BUS")
+    known |= {name: value for name in shared if (value := read_variable(state.environment, name))}
     if PASSWORD in state.secrets:
         port = next(server.port for server in servers if server.role == "redis")
         known |= {"DTS_REDIS_URL": redis_url(port, state.environment[PASSWORD]), PORT: str(port)}

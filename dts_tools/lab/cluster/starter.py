@@ -61,6 +61,7 @@ class ClusterStarter:
             self._await_loaded()
             if had_data:
                 forget_epoch(self._home.read())
+            _try_own_parts(self._home.read())
             prepare_storage(self._home, self._home.read())
             self._start_on_ports(roles)
             self._publish()
@@ -210,3 +211,13 @@ def _full_disk(folder: Path) -> str:
         if place.is_dir() and shutil.disk_usage(place).free < TOO_LITTLE:
             return f": the disk of {place} is full"
     return ""
+
+
+def _try_own_parts(state: LocalClusterState) -> None:
+    """Raise StartFailed if a custom registry or bus does not work."""
+    if launch.addresses(state).keys() & {"DTS_REGISTRY", "DTS_BUS"}:
+        from dts_tools.doctor.own_parts import transport_checks
+
+        for check in transport_checks(launch.settings(state)):
+            if check.advice:
+                raise StartFailed(f"{check.seen}; {check.advice}")

@@ -25,4 +25,4 @@ def _brokers(settings: Settings) -> str:
     """The text is stored and compared, so don't reword it. It has no hosts, because those may change one by one."""
     path = settings.zookeeper.partition("/")[2].strip("/")
     zookeeper = f"ZooKeeper at /{path}" if settings.zookeeper else "no ZooKeeper"
-    return f"{zookeeper} and {'Kafka' if settings.kafka else 'no Kafka'}"
+    return f"{settings.registry or zookeeper} and {settings.bus or ('Kafka' if settings.kafka else 'no Kafka')}"

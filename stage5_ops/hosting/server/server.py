@@ -224,7 +224,7 @@ class Server:
         settings, data = self._settings, self._directory.path
         running.setup_logging(settings, "server")
         valkey = None if self._private else supervisor.valkey
-        alone = bool(valkey) and not (settings.zookeeper or settings.kafka)
+        alone = bool(valkey) and not (settings.zookeeper or settings.kafka or settings.registry or settings.bus)
         host = Host(self._directory, self._options.names, rests=alone and "session" not in settings.model_fields_set)
         run = roles(settings, valkey, data if self._options.agent else None, self._endpoint.url, host)
         # Otherwise the garbage collectors of the forks would write to the memory that they share, and so copy it.

@@ -89,7 +89,7 @@ def _has_manager(store: TaskStore, settings: Settings) -> bool:
         # One may still scan.
         return True
     finally:
-        if settings.zookeeper:
+        if settings.zookeeper or settings.registry:
             registry.close()
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import ExitStack, closing
-from typing import Any, Protocol
+from typing import Any
 from uuid import uuid4
 
 from kazoo.client import KazooClient
@@ -18,30 +18,10 @@ from common.registries.zookeeper.registry import ZooKeeperRegistry
 from common.store.keys import Keys
 from common.transports.redis.client import connect
 from dts_tools.lab.cluster.fault_proxy import FaultProxy
+from dts_tools.testing.contracts.registry import LONG_SESSION, SESSION
 from tests.support.servers import FakeRedisServer, RedisProcess
 
-SESSION = 1.0
-"""The session time in seconds of a handle that is cut off; ZooKeeper grants no shorter one."""
-LONG_SESSION = 60.0
-"""The session time of all other handles. A busy machine does not make them miss it."""
-GONE = 2 * SESSION + 2
-"""Seconds until a silent member is noticed: ZooKeeper checks twice a second, and the machine may be busy."""
-
 Cut = Callable[[bool], None]
-
-
-class RegistryBackend(Protocol):
-    """The server of a registry."""
-
-    def handle(self, session: float = LONG_SESSION) -> Registry:
-        """Return a new handle, which is closed after the test."""
-        ...
-
-    def cut(self, handle: Registry) -> None:
-        """Block all data between this handle and the server, without closing the connection."""
-        ...
-
-    def mend(self, handle: Registry) -> None: ...
 
 
 class _Handles:

@@ -14,7 +14,7 @@ import time
 from typing import Any
 
 from common.domain.term import Term
-from tests.common.registries.observers import GROUP, OFFICE, act
+from dts_tools.testing.contracts.observers import GROUP, OFFICE, act
 from tests.common.registries.registry_server import registry_by
 
 

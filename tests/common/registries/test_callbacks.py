@@ -8,7 +8,7 @@ import pytest
 from common.contracts import Info
 from common.domain.term import Term
 from dts_tools.lab.until import until
-from tests.common.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
+from dts_tools.testing.contracts.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
 from tests.common.registries.registry_server import LONG_SESSION, RegistryServer
 
 

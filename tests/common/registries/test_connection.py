@@ -7,7 +7,7 @@ import pytest
 from common.domain.errors import Unavailable
 from common.registries.zookeeper.client import _Connection
 from dts_tools.lab.until import until
-from tests.common.registries.observers import GROUP, boots
+from dts_tools.testing.contracts.observers import GROUP, boots
 from tests.common.registries.registry_server import RegistryServer
 
 

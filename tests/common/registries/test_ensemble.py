@@ -7,8 +7,9 @@ import pytest
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.servers.zookeeper import mode_of
 from dts_tools.lab.until import until
-from tests.common.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots, led_one_after_the_other
+from dts_tools.testing.contracts.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
 from tests.common.registries.registry_server import SESSION, RegistryServer, of_zookeeper
+from tests.common.registries.terms import led_one_after_the_other
 
 pytestmark = pytest.mark.long
 

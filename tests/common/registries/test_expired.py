@@ -8,8 +8,9 @@ from kazoo.client import KazooClient
 
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from dts_tools.lab.until import until
-from tests.common.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots, led_one_after_the_other
+from dts_tools.testing.contracts.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
 from tests.common.registries.registry_server import RegistryServer
+from tests.common.registries.terms import led_one_after_the_other
 
 
 def expire(registry: ZooKeeperRegistry, hosts: str) -> None:

@@ -13,7 +13,7 @@ from common.clock import SystemClock
 from common.domain.term import Term
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from dts_tools.lab.until import until
-from tests.common.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
+from dts_tools.testing.contracts.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
 from tests.common.registries.registry_server import LONG_SESSION, SESSION, RegistryServer, raw_client
 from tests.support.servers import USUAL
 

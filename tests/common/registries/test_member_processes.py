@@ -5,8 +5,8 @@ import pytest
 from common.contracts import Registry
 from common.registries.watching import POLL_INTERVAL
 from dts_tools.lab.until import until
+from dts_tools.testing.contracts.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
 from tests.common.registries.member_processes import StartMember
-from tests.common.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
 from tests.common.registries.registry_server import LONG_SESSION, SESSION, SOON, RegistryServer
 from tests.support.background import passed
 

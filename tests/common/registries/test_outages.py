@@ -12,8 +12,9 @@ from common.domain.errors import Unavailable
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import WrongState
 from dts_tools.lab.until import until
-from tests.common.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots, led_one_after_the_other
+from dts_tools.testing.contracts.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
 from tests.common.registries.registry_server import SESSION, RegistryServer, of_zookeeper, registry_server
+from tests.common.registries.terms import led_one_after_the_other
 from tests.conftest import OwnRedis, started
 from tests.support.background import in_background, passed
 from tests.support.servers import RedisProcess

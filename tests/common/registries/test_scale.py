@@ -11,7 +11,7 @@ from redis import Redis
 from common.contracts import Info
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from dts_tools.lab.until import until
-from tests.common.registries.observers import GROUP, WatchRecorder, boots
+from dts_tools.testing.contracts.observers import GROUP, WatchRecorder, boots
 from tests.common.registries.registry_server import LONG_SESSION, RegistryServer, raw_client
 from tests.support.servers import USUAL, RedisProcess
 

@@ -3,7 +3,6 @@
 import threading
 import time
 from collections.abc import Callable, Mapping
-from itertools import pairwise
 from typing import Any
 
 from common.contracts import Info, Registry
@@ -78,15 +77,3 @@ def act(term: Term, enough: threading.Event) -> float:
             return acted
         acted = now
         term.lost.wait(0.005)
-
-
-def led_one_after_the_other(*everybody: TermRecorder) -> bool:
-    """Return whether the epochs increased and no term was used after the next one began. All terms must have ended."""
-    terms = sorted(
-        (began, epoch, acted)
-        for leading in everybody
-        for began, epoch, acted in zip(leading.began, leading.epochs, leading.acted, strict=True)
-    )
-    return all(
-        epoch < next_epoch and acted <= next_began for (_, epoch, acted), (next_began, next_epoch, _) in pairwise(terms)
-    )

@@ -1,0 +1,70 @@
+"""Tries a custom registry and bus. If one is broken, every task waits, and only the logs would say why. Internal."""
+
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import wait
+from contextlib import closing
+from functools import partial
+
+from common.clock import SystemClock
+from common.domain.errors import DtsError, Unavailable
+from common.domain.ids import IdGenerator
+from common.domain.messages import Drain
+from common.messaging.factory import create_bus
+from common.process.extensions import describe_error
+from common.process.settings import Settings
+from common.process.threads import CallThread
+from common.registries.factory import create_registry
+from common.transports.redis.client import connect
+from dts_tools.doctor.verdicts import CheckResult, bad, ok
+
+WITHIN = 10.0
+"""How many seconds a member or message may take to arrive. A whole trial may take twice as long."""
+NAME = "dts-trial"
+"""The group and the agent for the trials, which no role uses."""
+ADVICE = "correct it, and test it with its contract: `dts docs own-parts`"
+
+
+def transport_checks(settings: Settings) -> Iterator[CheckResult]:
+    """Yield a check for DTS_REGISTRY and one for DTS_BUS, if they are set."""
+    for part, named, trial in (("registry", settings.registry, _register), ("bus", settings.bus, _send)):
+        if named:
+            outcome = CallThread().submit(partial(trial, settings, IdGenerator(SystemClock())))
+            if not wait([outcome], 2 * WITHIN).done:
+                yield bad(part, f"{named} hangs: a call did not return within {WITHIN:g} s", ADVICE)
+            elif error := outcome.exception():
+                seen = str(error) if isinstance(error, DtsError) else f"{named} failed: {describe_error(error)}"
+                yield bad(part, seen, ADVICE)
+            else:
+                yield ok(part, named)
+
+
+def _register(settings: Settings, ids: IdGenerator) -> None:
+    create, member = partial(create_registry, settings, partial(connect, settings.redis_url), SystemClock()), ids.new()
+    with closing(create()) as writer, closing(create()) as reader:
+        # Unlike `register`, this raises its errors.
+        reader.members(NAME)
+        writer.register(NAME, member, {"boot": member})
+        _expect(lambda: member in reader.members(NAME), f"{settings.registry} does not list a member of another handle")
+
+
+def _send(settings: Settings, ids: IdGenerator) -> None:
+    order = Drain(NAME, ids.new(), [])
+    bus = create_bus(settings, partial(connect, settings.redis_url), ids, NAME)
+    with closing(bus), closing(bus.inbox(NAME)) as inbox:
+        inbox.open()
+        bus.orders().publish([order])
+        missing = f"{settings.bus} does not deliver a message to another handle"
+        _expect(lambda: order in [message.body for message in inbox.take(100, 0.1)], missing)
+        inbox.ack()
+        # An empty queue must return after its timeout.
+        inbox.take(1, 0.1)
+
+
+def _expect(condition: Callable[[], bool], failure: str) -> None:
+    deadline = time.monotonic() + WITHIN
+    while not condition():
+        if time.monotonic() > deadline:
+            raise Unavailable(failure)
+        threading.Event().wait(0.05)
