@@ -1,6 +1,8 @@
 """Runs every command in the documentation, and compares the output."""
 
 import os
+import re
+import subprocess
 import sys
 from collections.abc import Callable
 from contextlib import closing
@@ -13,16 +15,17 @@ from dts_tools.lab.until import until
 from tests.support.doc_pages import ROOT
 from tests.support.doc_shell import DocumentedCommand, Shell, commands_on
 from tests.support.forks import DTS
+from tests.support.patience import SETTINGS
 
 pytestmark = [pytest.mark.long, pytest.mark.needs("redis-cli")]
 
-IN_A_NEW_PYTHON = ("README.md",)
+IN_A_NEW_PYTHON = ("stage1_mvp/README.md",)
 """On other pages, `dts` is a fork of a process that has loaded its modules."""
 WITH_SHORT_LEASES = (
     "docs/quick-start.md",
     *(f"{stage}/README.md" for stage in ("stage2_zk", "stage3_kafka", "stage4_api", "stage5_ops")),
 )
-OTHERS = ("README.md", "docs/logging.md", "stage1_mvp/README.md")
+OTHERS = ("docs/logging.md", "stage1_mvp/README.md")
 
 
 @pytest.mark.parametrize("name", [*OTHERS, *(pytest.param(one, marks=pytest.mark.timed) for one in WITH_SHORT_LEASES)])
@@ -42,6 +45,23 @@ def test_documented_commands_print_the_documented_output(
                     _await_agents(Cluster.at(tmp_path / ".dts"))
         finally:
             shell.run("dts down")
+
+
+@pytest.mark.needs("curl")
+@pytest.mark.usefixtures("kafka")
+def test_the_readme_runs_a_task_on_real_servers(tmp_path: Path) -> None:
+    """The fixture `kafka` only declares the need for Java and the jars."""
+    block = (ROOT / "README.md").read_text().split("```\nmake up\n")[1].split("```")[0]
+    script = f"""trap '.venv/bin/dts down' EXIT; make --old-file=.venv/.ready-to-run up
+        {block.rstrip()} | tee "$DTS_HOME/answer"
+        dts wait "$(sed -E 's/.*"taskId": ?"([^"]+)".*/\\1/' "$DTS_HOME/answer")" """
+    env = _environment(tmp_path) | SETTINGS | {"DTS_HOME": str(tmp_path), "MAKEFLAGS": "", "ARGS": "--agents 1"}
+
+    ran = subprocess.run(["bash", "-ec", script], cwd=ROOT, env=env, capture_output=True, text=True, check=False)
+
+    assert ran.returncode == 0, ran.stdout + ran.stderr
+    assert len(re.findall(r"^(?:API and console|Redis|ZooKeeper|Kafka) +\S+:\d+", ran.stdout, re.MULTILINE)) == 4
+    assert '"PENDING"' in ran.stdout
 
 
 def _check(shell: Shell, typed: DocumentedCommand) -> None:
