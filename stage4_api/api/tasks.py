@@ -149,7 +149,8 @@ def read_task(context: Context, task_id: str, log_bytes: int = 0) -> Document:
     if log_bytes and task["attempt"]:
         page = context.service.read_log(task_id, task["attempt"], -log_bytes, log_bytes)
         logs |= {"text": page.text, "offset": page.offset, "nextOffset": page.next_offset}
-    return task | {"logs": logs}
+    first = {name: task[name] for name in ("taskId", "status", "result", "error")}
+    return {**first, "logs": logs, **task}
 
 
 ROUTES = [

@@ -26,6 +26,13 @@ def test_a_submitted_task_is_pending_and_has_a_new_id(api: ApiClient, backend: A
     assert backend.store.history(task_id)[0]["by"] == "api-1"
 
 
+def test_a_task_begins_with_its_id_and_outcome(api: ApiClient) -> None:
+    task = api("GET", f"{TASKS}/{api.submit()}").json
+    assert list(task)[:5] == ["taskId", "status", "result", "error", "logs"]
+    (listed,) = api("GET", TASKS).json["tasks"]
+    assert list(listed) == [name for name in task if name != "logs"]
+
+
 def test_a_repeated_request_returns_the_same_task(api: ApiClient) -> None:
     body = {"content": "echo hi", "requestId": "order 17"}
     first, second = api("POST", TASKS, body), api("POST", TASKS, body)
