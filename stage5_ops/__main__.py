@@ -98,6 +98,7 @@ def compose_agent(
     gate = RemoteService(managers)
     wait = support_wait(agent_process, assigned, gate.start, gate.confirm)
     seen = AgentMetrics(metrics, resources.clock, agent_process.runs, assigned, settings)
+    seen.start_at_zero(agent_process.executors)
     first = [*first, uploader, janitor, *wait.services]
     return bus_agent(
         agent_process,

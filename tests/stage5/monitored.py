@@ -124,7 +124,7 @@ def all_dropped(seen: MonitoredCluster) -> None:
 
 
 def many_failing(seen: MonitoredCluster) -> None:
-    """Submit failing tasks over time: the first value of a counter does not count as an increase."""
+    """Submit failing tasks that end over some time."""
     from common.clock import SystemClock
     from common.domain.ids import IdGenerator
 

@@ -1,6 +1,6 @@
 """The metrics of an agent: its tasks, the results of attempts, and the time left on its lease."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
@@ -8,6 +8,7 @@ from common.clock import Clock
 from common.contracts import Report
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.result import Reason
+from common.domain.status import FINAL, Status
 from common.domain.task import Task
 from common.process.settings import Settings
 from stage1_mvp.agent.running_tasks import RunningTasks
@@ -36,6 +37,16 @@ class EndMetrics:
         self.run = Histogram(
             "dts_agent_run_seconds", "Run time of attempts.", ["status"], buckets=SECONDS, registry=own
         )
+        for status in sorted(FINAL):
+            self.run.labels(status)
+        self.start_at_zero([""])
+
+    def start_at_zero(self, types: Iterable[str]) -> None:
+        """Export a zero for each result that an attempt of these task types can have."""
+        for type_ in types:
+            self.attempts.labels(type_, Status.SUCCESS, "")
+            for reason in Reason:
+                self.attempts.labels(type_, Status.CANCELLED if reason is Reason.CANCELLED else Status.FAILED, reason)
 
     def count(self, ends: Sequence[FinishedAttempt]) -> None:
         for end in ends:

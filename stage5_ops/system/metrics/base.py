@@ -1,6 +1,7 @@
 """The metrics that all roles have in common.
 
 Names and units follow the conventions of Prometheus: https://prometheus.io/docs/practices/naming/
+Counters and histograms export zeros for their label values from the start, because `rate` ignores a first value.
 """
 
 import logging

@@ -3,13 +3,18 @@
 from collections import Counter as Count
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
+from itertools import product
 from typing import Any
 
 from prometheus_client import CollectorRegistry, Counter, Histogram
 
+from common.domain.status import FINAL, Answer
 from common.domain.timestamps import to_seconds
 from common.store.writing import ScriptObserver
 from stage5_ops.system.metrics.base import SECONDS
+
+_TASK_VERBS = ("submit", "fire", "cancel", "retry", "abandon")
+_ATTEMPT_VERBS = ("assign", "dispatched", "start", "begun", "log", "report", "requeue")
 
 
 class StoreMetrics:
@@ -22,6 +27,9 @@ class StoreMetrics:
             ["verb", "answer"],
             registry=own,
         )
+        for verb, answer in product(_TASK_VERBS + _ATTEMPT_VERBS, Answer):
+            self._answers.labels(verb, answer)
+        self._answers.labels("retry", "ARCHIVED")
 
     def __call__(self, verb: str, answers: Sequence[Any]) -> None:
         counted = Count(answer if isinstance(answer, str) else answer[0] for answer in answers)
@@ -47,6 +55,8 @@ class TaskLatencyMetrics:
             buckets=SECONDS,
             registry=own,
         )
+        for status in sorted(FINAL):
+            self._whole.labels(status)
 
     def __call__(self, verb: str, answers: Sequence[Any]) -> None:
         self._then(verb, answers)

@@ -1,6 +1,7 @@
 """The metrics of each role match its real actions."""
 
 import logging
+import re
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -32,6 +33,7 @@ from stage5_ops.system.metrics.base import LogMetrics, create_registry
 from stage5_ops.system.metrics.manager import RpcMetrics, SystemCollector
 from stage5_ops.system.metrics.scheduler import LeaderMetrics
 from stage5_ops.system.metrics.store import StoreMetrics, TaskLatencyMetrics
+from tests.support.doc_pages import ROOT
 from tests.support.task_driver import AGENT, BOOT, TaskDriver
 
 SETTINGS = Settings.load({}, slots=7, lease=5)
@@ -60,6 +62,13 @@ def test_each_answer_of_the_store_is_counted_by_its_verb(witnessed: TaskDriver, 
     assert own.get_sample_value("dts_store_answers_total", {"verb": "start", "answer": "NOT_FOUND"}) == 1
 
 
+def test_the_answers_of_each_observed_script_start_at_zero(own: CollectorRegistry) -> None:
+    StoreMetrics(own)
+    code = "".join(path.read_text() for folder in ("common", "stage5_ops") for path in (ROOT / folder).rglob("*.py"))
+    verbs = set(re.findall(r'\._(?:batch|observer)\(\s*"(\w+)"', code))
+    assert {sample.labels["verb"] for family in own.collect() for sample in family.samples} == verbs
+
+
 def test_the_waiting_time_of_a_task_ends_with_its_first_start(witnessed: TaskDriver, own: CollectorRegistry) -> None:
     witnessed.dispatched()
     assert own.get_sample_value("dts_task_wait_seconds_count") == 0
@@ -73,7 +82,7 @@ def test_the_waiting_time_of_a_task_ends_with_its_first_start(witnessed: TaskDri
 def test_a_retry_does_not_count_as_the_end_of_a_task(witnessed: TaskDriver, own: CollectorRegistry) -> None:
     witnessed.reported(failure(Reason.EXIT_CODE, "no", exit_code=1), retries=1, retry_delay=0)
     ended = partial(own.get_sample_value, "dts_task_end_to_end_seconds_count")
-    assert (ended({"status": "PENDING"}), ended({"status": "FAILED"})) == (None, None)
+    assert (ended({"status": "PENDING"}), ended({"status": "FAILED"})) == (None, 0)
     witnessed.reported(success())
     assert ended({"status": "SUCCESS"}) == 1
 
@@ -169,7 +178,7 @@ def test_an_end_is_counted_only_after_it_was_reported(own: CollectorRegistry) ->
     sent.away = True
     with pytest.raises(Unavailable):
         report.finished([end])
-    assert own.get_sample_value("dts_agent_attempts_total", labels) is None
+    assert own.get_sample_value("dts_agent_attempts_total", labels) == 0
     sent.away = False
     report.finished([end])
     assert own.get_sample_value("dts_agent_attempts_total", labels) == 1
