@@ -637,6 +637,32 @@ tests:
         eval_time: 25m
         exp_samples: []
 
+  - name: The first server errors all happen between two scrapes
+    interval: 15s
+    input_series:
+      - {series: 'up{member="api-1"}', values: '1x80'}
+      - {series: 'dts_api_requests_total{method="GET", route="/api/v1/tasks", code="503", member="api-1"}', values: '_x40 30x40'}
+    promql_expr_test:
+      - expr: sum(dts:api_requests:rate5m)
+        eval_time: 11m
+        exp_samples: [{labels: '{}', value: 0.1}]
+      - expr: count by (alertname) (ALERTS{alertname="ApiErrors", alertstate="firing"})
+        eval_time: 13m
+        exp_samples: [{labels: '{alertname="ApiErrors"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertname="ApiErrors", alertstate="firing"})
+        eval_time: 17m
+        exp_samples: []
+
+  - name: Old server errors do not count when Prometheus starts, or after failed scrapes
+    interval: 15s
+    input_series:
+      - {series: 'up{member="api-1"}', values: '1x19 0x19 1x40'}
+      - {series: 'dts_api_requests_total{method="GET", route="/api/v1/tasks", code="503", member="api-1"}', values: '30x19 stale _x19 30x40'}
+    promql_expr_test:
+      - expr: sum(max_over_time(dts:api_requests:rate5m[20m]))
+        eval_time: 20m
+        exp_samples: [{labels: '{}', value: 0}]
+
   - name: Clients request unknown tasks
     interval: 15s
     input_series:

@@ -11,7 +11,7 @@ from pathlib import Path
 PROMETHEUS, ALERTMANAGER, RULES, TOKEN = "prometheus.yml", "alertmanager.yml", ("rules.yml", "alerts.yml"), "dts-token"
 SECONDS = {"s": 1, "m": 60, "h": 3600}
 PATIENCE = re.compile(
-    r"(?P<before>\[|\bfor: |\b(?:scrape|evaluation|refresh|group)_interval: |\bgroup_wait: )"
+    r"(?P<before>\[|\boffset |\bfor: |\b(?:scrape|evaluation|refresh|group)_interval: |\bgroup_wait: )"
     r"(?P<count>\d+)(?P<unit>[smh])"
 )
 """Finds the durations that `speed_up` shortens: intervals, ranges and waiting times, but not values in conditions."""

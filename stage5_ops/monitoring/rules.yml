@@ -38,9 +38,19 @@ groups:
 
   - name: dts-door-figures
     rules:
+      # There are too many routes and codes to export zeros, and `rate` ignores the first value of a series. So the whole
+      # value of a new series counts, divided by the interval. It is new if a scrape before the interval did not have it.
       - record: dts:api_requests:rate5m
-        expr: sum by (method, route, code) (rate(dts_api_requests_total[5m]))
+        expr: >-
+          sum by (method, route, code) (
+            (dts_api_requests_total unless dts_api_requests_total offset 5m)
+            / ignoring (method, route, code, le) group_left () (time() - timestamp(up offset 5m) and up offset 5m == 1)
+            or rate(dts_api_requests_total[5m]))
       - record: dts:api_request_seconds:p99_5m
-        expr: histogram_quantile(0.99, sum by (method, route, le) (rate(dts_api_request_seconds_bucket[5m])))
+        expr: >-
+          histogram_quantile(0.99, sum by (method, route, le) (
+            (dts_api_request_seconds_bucket unless dts_api_request_seconds_bucket offset 5m)
+            / ignoring (method, route, code, le) group_left () (time() - timestamp(up offset 5m) and up offset 5m == 1)
+            or rate(dts_api_request_seconds_bucket[5m])))
       - record: dts:rpc_calls:rate5m
         expr: sum by (method, outcome) (rate(dts_rpc_calls_total[5m]))

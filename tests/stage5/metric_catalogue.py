@@ -55,6 +55,12 @@ def all_metrics() -> list[MetricInfo]:
     return [found[name] for name in sorted(found)]
 
 
+def missing_at_start() -> set[str]:
+    """Return the counters and histograms that have no series before their first event."""
+    families = [family for own in _registries().values() for family in own.collect()]
+    return {family.name for family in families if family.type in ("counter", "histogram") and not family.samples}
+
+
 def _registries() -> Mapping[str, CollectorRegistry]:
     own = {role: create_registry(role, f"{role}-1") for role in ("agent", "api", "manager", "scheduler")}
     settings, clock, redis, keys = Settings.load({}), SystemClock(), FakeRedisServer(), Keys()
@@ -68,7 +74,7 @@ def _registries() -> Mapping[str, CollectorRegistry]:
     export_joined_load(own["scheduler"], list)
     JoinedEndMetrics(own["manager"], TaskLatencyMetrics(own["manager"], StoreMetrics(own["manager"])))
     HookMetrics(own["manager"], lambda *_: None)
-    RpcMetrics(own["manager"])
+    RpcMetrics(own["manager"]).measured({"counts": lambda _: None})
     SystemCollector(own["manager"], store, bus, clock)
     ArchiveMonitor(own["manager"], store, [], clock)
     MeteredQueue(bus.status("manager-1"), own["manager"])

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from stage5_ops.monitoring.dashboards.definitions import BOARDS, text
-from tests.stage5.metric_catalogue import all_metrics
+from tests.stage5.metric_catalogue import all_metrics, missing_at_start
 from tests.support.doc_pages import ROOT
 
 FOLDER = ROOT / "stage5_ops" / "monitoring" / "dashboards"
@@ -69,7 +69,7 @@ def test_every_panel_uses_the_selected_data_source(name: str) -> None:
 @pytest.mark.parametrize("name", BOARDS)
 def test_every_variable_in_a_query_can_be_selected(name: str) -> None:
     board = _board(name)
-    choices = {f"${choice['name']}" for choice in board["templating"]["list"]} | {"$__rate_interval"}
+    choices = {f"${choice['name']}" for choice in board["templating"]["list"]} | {"$__rate_interval", "$__range"}
     assert {word for expr in _asked(board) for word in re.findall(r"\$\w+", expr)} <= choices
 
 
@@ -83,13 +83,16 @@ def test_every_metric_in_a_panel_exists(name: str) -> None:
 
 def test_every_metric_in_a_rule_exists() -> None:
     exported = {series for one in all_metrics() for series in one.series} | RECORDED | BY_PROMETHEUS
-    groups = [
-        group
-        for file in ("rules.yml", "alerts.yml")
-        for group in yaml.safe_load((FOLDER.parent / file).read_text())["groups"]
-    ]
-    asked = {word for group in groups for rule in group["rules"] for word in NAME.findall(rule["expr"])}
+    asked = {word for expr in _rule_queries() for word in NAME.findall(expr)}
     assert asked - exported == set()
+
+
+def test_each_counter_starts_at_zero_or_its_queries_count_new_series() -> None:
+    queries = [*_rule_queries(), *(expr for name in BOARDS for expr in _asked(_board(name)))]
+    for counter in missing_at_start():
+        for expr in queries:
+            rates = re.findall(rf"(?:rate|increase)\(\s*{counter}", expr)
+            assert len(rates) == expr.count(f"unless {counter}"), f"start {counter} at zero, for {expr}"
 
 
 def test_the_provisioning_files_are_valid() -> None:
@@ -98,6 +101,12 @@ def test_the_provisioning_files_are_valid() -> None:
     assert source["type"] == "prometheus"
     (provider,) = yaml.safe_load((folder / "dashboards.yaml").read_text())["providers"]
     assert provider["type"] == "file"
+
+
+def _rule_queries() -> Iterator[str]:
+    for file in ("rules.yml", "alerts.yml"):
+        for group in yaml.safe_load((FOLDER.parent / file).read_text())["groups"]:
+            yield from (rule["expr"] for rule in group["rules"])
 
 
 def _asked(board: dict[str, Any]) -> Iterator[str]:

@@ -104,6 +104,7 @@ def test_quick_shortens_intervals_but_not_conditions() -> None:
     )
     assert speed_up("for: 30s", 10) == "for: 8s", "Prometheus itself needs a while to begin"
     assert speed_up("scrape_interval: 15s\nrepeat_interval: 4h", 10) == "scrape_interval: 2s\nrepeat_interval: 4h"
+    assert speed_up("up offset 5m", 10) == "up offset 30s"
     assert speed_up(rule, 1) == rule
 
 

@@ -20,7 +20,7 @@ from tests.stage5.monitored import WITHIN, MonitoredCluster, all_dropped, busy, 
 
 pytestmark = [pytest.mark.long, pytest.mark.timed]
 
-STANDS_FOR = {"$__rate_interval": "30s", "$member": ".*"}
+STANDS_FOR = {"$__rate_interval": "30s", "$__range": "1h", "$member": ".*"}
 """The value that Grafana inserts."""
 
 
@@ -30,6 +30,17 @@ def monitored(program_of: ProgramOf) -> Iterator[MonitoredCluster]:
     program_of("alertmanager")
     with monitored_cluster() as monitored:
         yield monitored
+
+
+def test_the_first_failed_task_is_shown(monitored: MonitoredCluster) -> None:
+    (failures,) = [expr for expr, _ in _queries(BOARDS["overview"]) if "by (reason)" in expr]
+
+    def timeouts() -> list[float]:
+        return [float(line["value"][1]) for line in monitored.query(failures) if line["metric"]["reason"] == "TIMEOUT"]
+
+    assert timeouts() == []
+    monitored.doors.submit("exec sleep 60", timeout=1)
+    until(lambda: any(timeouts()), WITHIN, every=0.5, what="the panel to show the failure")
 
 
 def test_prometheus_answers_the_queries_of_each_panel(monitored: MonitoredCluster) -> None:

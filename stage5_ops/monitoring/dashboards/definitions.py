@@ -13,7 +13,27 @@ MINE = 'member=~"$member"'
 
 def _rate(figure: str, by: str, only: str = "") -> str:
     chosen = f"{{{only}}}" if only else ""
-    return f"sum by ({by}) (rate({figure}{chosen}[$__rate_interval]))"
+    rate = f"rate({figure}{chosen}[$__rate_interval])"
+    if figure.startswith("dts_api_"):
+        rate = f"{_rate_of_new(figure + chosen)} or {rate}"
+    return f"sum by ({by}) ({rate})"
+
+
+def _rate_of_new(series: str) -> str:
+    """Return the query for the rate of the API's series that began in the interval. rules.yml explains it."""
+    earlier, same_process = "offset $__rate_interval", "ignoring (method, route, code, le)"
+    seconds = f"time() - timestamp(up {earlier}) and up {earlier} == 1"
+    return f"({series} unless {series} {earlier}) / {same_process} group_left () ({seconds})"
+
+
+def _occurred(counter: str, by: str, only: str = "") -> str:
+    """Return the query for the label values that were counted in the time range shown."""
+    return f"sum by ({by}) (increase({counter}{{{only}}}[$__range] @ end())) > 0"
+
+
+def _active_rate(counter: str, by: str, only: str = "") -> str:
+    """Return the query for a rate, without the lines that are zero in the whole time range shown."""
+    return f"{_rate(counter, by, only)} and {_occurred(counter, by, only)}"
 
 
 def _quantile(figure: str, share: float, by: str = "", only: str = "") -> str:
@@ -52,7 +72,13 @@ OVERVIEW = Dashboard(
             Panel("Ended attempts", [Query(_rate("dts_agent_attempts_total", "status"), "{{status}}")], "ops"),
             Panel(
                 "Failed attempts by reason",
-                [Query(_rate("dts_agent_attempts_total", "reason", 'status!="SUCCESS"'), "{{reason}}", quiet=True)],
+                [
+                    Query(
+                        _active_rate("dts_agent_attempts_total", "reason", 'status!="SUCCESS"'),
+                        "{{reason}}",
+                        quiet=True,
+                    )
+                ],
                 "ops",
             ),
             Panel(
@@ -137,7 +163,7 @@ SCHEDULING = Dashboard(
                 "Writes refused by the store",
                 [
                     Query(
-                        _rate("dts_store_answers_total", "verb, answer", 'answer!~"OK|SAME|REQUESTED"'),
+                        _active_rate("dts_store_answers_total", "verb, answer", 'answer!~"OK|SAME|REQUESTED"'),
                         "{{verb}} {{answer}}",
                         quiet=True,
                     )
@@ -147,7 +173,7 @@ SCHEDULING = Dashboard(
             ),
             Panel(
                 "Tasks taken back from agents",
-                [Query(_rate("dts_store_answers_total", "answer", 'verb="requeue"'), "{{answer}}", quiet=True)],
+                [Query(_active_rate("dts_store_answers_total", "answer", 'verb="requeue"'), "{{answer}}", quiet=True)],
                 "ops",
             ),
             Panel("Drained and quarantined agents", [Query("max by (why) (dts_shut_agents)", "{{why}}")]),
@@ -182,15 +208,15 @@ AGENTS = Dashboard(
         "Attempts": [
             Panel(
                 "By result",
-                [Query(_rate("dts_agent_attempts_total", "member, status", MINE), "{{member}} {{status}}")],
+                [Query(_active_rate("dts_agent_attempts_total", "member, status", MINE), "{{member}} {{status}}")],
                 "ops",
             ),
-            Panel("By type", [Query(_rate("dts_agent_attempts_total", "type", MINE), "{{type}}")], "ops"),
+            Panel("By type", [Query(_active_rate("dts_agent_attempts_total", "type", MINE), "{{type}}")], "ops"),
             Panel(
                 "Failures by reason",
                 [
                     Query(
-                        _rate("dts_agent_attempts_total", "member, reason", f'{MINE}, status!="SUCCESS"'),
+                        _active_rate("dts_agent_attempts_total", "member, reason", f'{MINE}, status!="SUCCESS"'),
                         "{{member}} {{reason}}",
                         quiet=True,
                     )
@@ -241,8 +267,9 @@ API = Dashboard(
                 "Server errors",
                 [
                     Query(
-                        'sum(rate(dts_api_requests_total{code=~"5.."}[$__rate_interval]))'
-                        " / sum(rate(dts_api_requests_total[$__rate_interval]))",
+                        _rate("dts_api_requests_total", "", 'code=~"5.."')
+                        + " / "
+                        + _rate("dts_api_requests_total", ""),
                         "5xx",
                         quiet=True,
                     )
@@ -262,13 +289,28 @@ API = Dashboard(
             ),
         ],
         "RPC": [
-            Panel("Calls", [Query(_rate("dts_rpc_calls_total", "method"), "{{method}}")], "ops"),
+            Panel("Calls", [Query(_active_rate("dts_rpc_calls_total", "method"), "{{method}}")], "ops"),
             Panel(
-                "Response time (99 %)", [Query(_quantile("dts_rpc_call_seconds", 0.99, "method"), "{{method}}")], "s"
+                "Response time (99 %)",
+                [
+                    Query(
+                        _quantile("dts_rpc_call_seconds", 0.99, "method")
+                        + " and "
+                        + _occurred("dts_rpc_calls_total", "method"),
+                        "{{method}}",
+                    )
+                ],
+                "s",
             ),
             Panel(
                 "Refused and failed calls",
-                [Query(_rate("dts_rpc_calls_total", "method, outcome", 'outcome!="ok"'), "{{method}} {{outcome}}")],
+                [
+                    Query(
+                        _active_rate("dts_rpc_calls_total", "method, outcome", 'outcome!="ok"'),
+                        "{{method}} {{outcome}}",
+                        quiet=True,
+                    )
+                ],
                 "ops",
             ),
         ],
