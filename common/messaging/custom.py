@@ -62,8 +62,9 @@ class QueueBus(RedisBus):
         self._inboxes |= {agent: self.inbox(agent) for agent in agents if agent not in self._inboxes}
 
     def forget(self, agents: Sequence[str]) -> None:
+        self.warm(agents)
         for agent in agents:
-            with closing(self._inboxes.pop(agent, None) or self.inbox(agent)) as inbox:
+            with closing(self._inboxes.pop(agent)) as inbox:
                 while inbox.take(1000, 0):
                     inbox.ack()
         super().forget(agents)
