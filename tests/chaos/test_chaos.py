@@ -25,8 +25,6 @@ from tests.support.shared_stage import stage_on_shared_servers
 
 HURT = ("redis frozen", "redis killed", "zookeeper frozen", "leader frozen", "agent killed")
 """The faults that no other test injects into a whole system under load."""
-ONE_AT_A_TIME = pytest.mark.xdist_group("chaos")
-"""Three systems under load are too much for two cores. The test on real servers has the group of its topics."""
 SMALL = (
     *("--profile", "embedded", "--archive", "none", "--seed", "1", "--rate", "3"),
     *("--joined", "1", "--agents", "2", "--schedulers", "1", "--managers", "1", "--apis", "1"),
@@ -34,7 +32,7 @@ SMALL = (
 
 
 @pytest.mark.long
-@pytest.mark.timed
+@pytest.mark.timed(alone=True)
 def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
     binary_of: Callable[[str], Path], plain_topics: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -66,8 +64,7 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
 
 @pytest.mark.needs("root", "bwrap")
 @pytest.mark.long
-@pytest.mark.timed
-@ONE_AT_A_TIME
+@pytest.mark.timed(alone=True)
 def test_a_wait_task_outlasts_a_joined_agents_outage_and_does_not_overlap_after_a_revocation(tmp_path: Path) -> None:
     # Joined agents get twice this lease. That outlasts a stall of the machine, which would be an unrecorded fault.
     faults = ["--only", "joined away", "--only", "joined revoked", "--faults", "2", "--every", "0", "--lease", "6"]
@@ -79,8 +76,7 @@ def test_a_wait_task_outlasts_a_joined_agents_outage_and_does_not_overlap_after_
 
 @pytest.mark.needs("root", "bwrap")
 @pytest.mark.long
-@pytest.mark.timed
-@ONE_AT_A_TIME
+@pytest.mark.timed(alone=True)
 def test_a_system_without_faults_reports_no_problem_and_no_warning() -> None:
     # The leases outlast a stall of the machine, which would be a fault.
     shown = CliRunner().invoke(chaos, [*SMALL, "--faults", "0", "--minutes", "0.15", "--lease", "20"])

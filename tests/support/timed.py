@@ -2,7 +2,10 @@
 
 Tests with the mark `timed` are about a time limit on a real clock, which an overloaded machine can miss. They run last,
 and one starts only if no other test runs, or if the cores have time to spare. The few in `make test` must pass on a
-busy machine.
+busy machine. Two kinds need more than a look at the cores:
+
+    timed(alone=True)     loads all cores, but has pauses in which another test would start
+    timed(waiting=True)   waits for many minutes with long limits, so it runs beside all others
 """
 
 import fcntl
@@ -12,7 +15,7 @@ import os
 import statistics
 import tempfile
 from collections.abc import Generator, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +27,7 @@ from tests.support.selection import is_quick
 MAX_CORES = 8
 """More workers gain little, because each one collects all tests."""
 LOCKS = pytest.StashKey[Path]()
+TURN = pytest.StashKey[ExitStack]()
 
 
 @functools.cache
@@ -69,16 +73,28 @@ def pytest_configure_node(node: Any) -> None:
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
-def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
-    """Wait for the test's turn before its timeout begins."""
-    if is_quick(item.config):
+def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, object, object]:
+    """Wait for the test's turn before its timeout begins. A series of tests that run alone has one turn."""
+    if is_quick(item.config) or _is(item, "waiting"):
         return (yield)
-    with _turn(item.config.stash[LOCKS], timed=is_timed(item)):
+    stash = item.config.stash
+    if TURN not in stash:
+        stash[TURN] = ExitStack()
+        stash[TURN].enter_context(_turn(stash[LOCKS], timed=is_timed(item), alone=_is(item, "alone")))
+    try:
         return (yield)
+    finally:
+        if not (_is(item, "alone") and nextitem and _is(nextitem, "alone")):
+            stash[TURN].close()
+            del stash[TURN]
+
+
+def _is(item: pytest.Item, kind: str) -> bool:
+    return any(mark.kwargs.get(kind) for mark in item.iter_markers("timed"))
 
 
 @contextmanager
-def _turn(folder: Path, *, timed: bool) -> Iterator[None]:
+def _turn(folder: Path, *, timed: bool, alone: bool) -> Iterator[None]:
     """All running tests share the lock of `running`. The timed test that is next holds the lock of `next`."""
     # Unlike those of `flock`, these locks are not inherited by a fork that outlives the test.
     with (folder / "running").open("a+") as running:
@@ -86,14 +102,14 @@ def _turn(folder: Path, *, timed: bool) -> Iterator[None]:
             if timed:
                 fcntl.lockf(next_test, fcntl.LOCK_EX)
                 _wait_for_room(running.fileno())
-            fcntl.lockf(running, fcntl.LOCK_SH)
+            fcntl.lockf(running, fcntl.LOCK_EX if alone else fcntl.LOCK_SH)
         yield
 
 
 def _wait_for_room(running: int) -> None:
-    """Wait until no test runs, or until half a core has been idle for half a second."""
+    """Wait until no test runs, or until most of a core has been idle for half a second."""
     idle: list[float] = []
-    while len(idle) < 5 or statistics.mean(idle[-5:]) < 0.5:
+    while len(idle) < 5 or statistics.mean(idle[-5:]) < 0.7:
         with suppress(BlockingIOError, PermissionError):
             fcntl.lockf(running, fcntl.LOCK_EX | fcntl.LOCK_NB)
             return

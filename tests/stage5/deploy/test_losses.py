@@ -20,7 +20,7 @@ from tests.conftest import OwnServers
 from tests.stage5.deploy.ladder import ADDRESSES, AGENTS, NOTIFY, SERVERS, Site, commands_of, site
 from tests.support.journal import Journal
 
-pytestmark = [pytest.mark.long, pytest.mark.timed, pytest.mark.needs("root", "ip", "redis-cli")]
+pytestmark = [pytest.mark.long, pytest.mark.timed(waiting=True), pytest.mark.needs("root", "ip", "redis-cli")]
 
 PROMISED, PROBLEM_AFTER = 60, 30
 DATA = "~/.local/state/dts-server"

@@ -22,7 +22,7 @@ from dts_tools.demo.terminal.pace import NoPause
 
 AT_ONCE, WITH_KAFKA = 3, 1
 """How many checks run at once. Each needs servers of its own, and a Kafka takes seconds of processor time to start."""
-PLAYED = (pytest.mark.long, pytest.mark.timed, pytest.mark.timeout(900))
+PLAYED = (pytest.mark.long, pytest.mark.timed(alone=True), pytest.mark.timeout(900))
 """The marks of a test with a job. Steps have short sessions and limits, and the first test waits for all jobs."""
 
 
