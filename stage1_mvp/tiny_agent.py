@@ -24,11 +24,15 @@ def work(redis: Redis) -> None:
         return
     # (1) From here on the task is in no list: only this process knows it.
     task = json.loads(taken[1])
+    content = str(task["content"]).encode(errors="backslashreplace").decode()  # JSON allows invalid Unicode.
     key = f"task:{task['taskId']}"
-    redis.hset(key, mapping={"content": task["content"], "status": "RUNNING"})
-    print(task["taskId"], "started:", task["content"])
+    redis.hset(key, mapping={"content": content, "status": "RUNNING"})
+    print(task["taskId"], "started:", content)
     # (2) From here on the task's status is RUNNING, whether or not anybody runs it.
-    done = subprocess.run(["sh", "-c", task["content"]], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+    try:
+        done = subprocess.run(["sh", "-c", content], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+    except (ValueError, OSError) as error:  # The command can't start: it has a NUL byte, or is too long.
+        done = subprocess.CompletedProcess(content, returncode=126, stdout=str(error).encode())
     # (3) The command has had its effect, and only this process knows how it ended.
     status = "SUCCESS" if done.returncode == 0 else "FAILED"
     redis.hset(key, mapping={"status": status, "exitCode": done.returncode, "result": done.stdout})

@@ -29,10 +29,14 @@ def work(redis: Redis, name: str) -> None:
     if not taken:
         return
     task = json.loads(taken[1])
+    content = str(task["content"]).encode(errors="backslashreplace").decode()  # JSON allows invalid Unicode.
     key = f"task:{task['taskId']}"
-    redis.hset(key, mapping={"content": task["content"], "status": "RUNNING"})
-    print(task["taskId"], "started:", task["content"])
-    done = subprocess.run(["sh", "-c", task["content"]], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+    redis.hset(key, mapping={"content": content, "status": "RUNNING"})
+    print(task["taskId"], "started:", content)
+    try:
+        done = subprocess.run(["sh", "-c", content], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+    except (ValueError, OSError) as error:  # The command can't start: it has a NUL byte, or is too long.
+        done = subprocess.CompletedProcess(content, returncode=126, stdout=str(error).encode())
     status = "SUCCESS" if done.returncode == 0 else "FAILED"
     redis.hset(key, mapping={"status": status, "exitCode": done.returncode, "result": done.stdout})
     print(task["taskId"], "ended:", status)

@@ -46,9 +46,12 @@ def work(redis: Redis, producer: KafkaProducer, task_id: str) -> None:
     content = str(redis.hgetall(f"task:{task_id}")["content"])
     send(producer, UPDATES, taskId=task_id, status="RUNNING")
     print(task_id, "started:", content)
-    done = subprocess.run(["sh", "-c", content], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+    try:
+        done = subprocess.run(["sh", "-c", content], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+    except (ValueError, OSError) as error:  # The command can't start: it has a NUL byte, or is too long.
+        done = subprocess.CompletedProcess(content, returncode=126, stdout=str(error).encode())
     status = "SUCCESS" if done.returncode == 0 else "FAILED"
-    result = done.stdout.decode(errors="replace")
+    result = done.stdout[-100_000:].decode(errors="replace")  # Kafka refuses a message of more than 1 MB.
     send(producer, UPDATES, taskId=task_id, status=status, exitCode=done.returncode, result=result)
     print(task_id, "ended:", status)
 

@@ -33,8 +33,9 @@ def assign(redis: Redis, producer: KafkaProducer) -> None:
         time.sleep(2)
     agent = random.choice(agents)
     print(task["taskId"], "goes to", agent)
+    content = str(task["content"]).encode(errors="backslashreplace").decode()  # JSON allows invalid Unicode.
     # The command stays in Redis, which has a password. Everybody on this machine can write to this Kafka.
-    redis.hset(f"task:{task['taskId']}", mapping={"content": task["content"], "status": "DISPATCHED"})
+    redis.hset(f"task:{task['taskId']}", mapping={"content": content, "status": "DISPATCHED"})
     producer.send(f"task-dispatch-topic.{agent}", json.dumps({"taskId": task["taskId"]}).encode()).get()
 
 

@@ -45,8 +45,9 @@ def submit() -> tuple[dict[str, Any], int]:
     """Create a task."""
     if not isinstance(request.json, dict) or not isinstance(request.json.get("content"), str):
         return {"error": 'send JSON like {"content": "echo hi"}'}, 400
+    content = request.json["content"].encode(errors="backslashreplace").decode()  # JSON allows invalid Unicode.
     with connect() as manager:
-        task_id = manager.root.submit(request.json["content"])  # It looks like a local call, and runs in the manager.
+        task_id = manager.root.submit(content)  # It looks like a local call, and runs in the manager.
     return {"taskId": task_id, "status": "PENDING"}, 201
 
 

@@ -19,3 +19,10 @@ def test_a_pushed_task_runs_and_its_hash_has_the_result(redis: Redis, content: s
     redis.lpush(QUEUE, json.dumps({"taskId": "one", "content": content}))
     work(redis)
     assert redis.hgetall("task:one") == {"content": content, **end}
+
+
+@pytest.mark.parametrize("content", ["echo \0", "\ud800", 5, None, ["echo", "hi"]], ids=ascii)
+def test_a_command_that_cannot_run_fails_its_task(redis: Redis, content: object) -> None:
+    redis.lpush(QUEUE, json.dumps({"taskId": "one", "content": content}))
+    work(redis)
+    assert redis.hget("task:one", "status") == "FAILED"

@@ -1,5 +1,6 @@
 """Each tour and each fault in the READMEs really happens, on real servers and without anything that only Linux has."""
 
+import json
 import re
 import secrets
 import socket
@@ -80,6 +81,32 @@ def test_the_fault_of_stage_1_happens(name: str) -> None:
 def test_the_fault_of_a_later_stage_happens(stage: int, name: str, servers: Servers, tmp_path: Path) -> None:
     with playground_on(servers, stage, tmp_path) as running:
         Player(running).play(shows_of(stage)[name])
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("stage", VERSIONS)
+def test_a_bad_command_harms_only_its_own_task(stage: int, servers: Servers, tmp_path: Path) -> None:
+    commands = [
+        ("echo \0", "FAILED", "null byte"),
+        ("echo " + "x" * 3_000_000, "FAILED", "too long"),
+        ("printf %s '\ud800 \udc80 好'", "SUCCESS", r"\ud800 \udc80 好"),
+        ("head -c 2000000 /dev/zero; echo end", "SUCCESS", "end"),
+        ("echo next", "SUCCESS", "next"),
+    ]
+    with playground_on(servers, stage, tmp_path) as running, clients.redis_of(running.settings) as redis:
+        running.start_all(["agent-1", "scheduler-1", "manager-1", "api-1"][:stage])
+        for number, (content, _, _) in enumerate(commands, 1):
+            task = json.dumps({"taskId": f"task-{number}", "content": content})
+            if stage == 4:
+                assert clients.request(running.settings, "POST", "/api/v1/tasks", task).startswith("201")
+            else:
+                redis.lpush(clients.QUEUE, task)
+        last = f"task:task-{len(commands)}"
+        until(lambda: redis.hget(last, "result") or "dead" in running.states().values(), 60)
+        assert "dead" not in running.states().values()
+        for number, (_, status, result) in enumerate(commands, 1):
+            assert redis.hget(f"task:task-{number}", "status") == status
+            assert result in str(redis.hget(f"task:task-{number}", "result"))[-100:]
 
 
 def test_a_show_fails_if_its_fault_does_not_happen() -> None:
