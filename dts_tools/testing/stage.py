@@ -1,5 +1,6 @@
 """FakeStage: a stage that runs on fakeredis, with the methods that a test needs."""
 
+import json
 from collections.abc import Mapping
 from contextlib import ExitStack, closing
 from typing import Any
@@ -151,12 +152,14 @@ class StageFactory(ExitStack):
     def __call__(self, number: int, *, settings: Mapping[str, object] | None = None, **counts: int) -> FakeStage:
         """Start a stage, and return it when all its roles are ready.
 
-        `settings` are DTS_* variables for all roles. `counts` can be `agents`, `schedulers`, `managers` and `apis`.
+        `settings` are DTS_* variables for all roles, as texts or Python values; None keeps the default.
+        `counts` can be `agents`, `schedulers`, `managers` and `apis`.
         """
         require_linux("The fixture `dts_stage`")
-        variables = SETTINGS | {name: str(value) for name, value in (settings or {}).items()}
+        settings = settings or {}
+        variables = SETTINGS | {name: _as_text(value) for name, value in settings.items() if value is not None}
         known = {PREFIX + name.upper() for name in Settings.model_fields}
-        if unknown := sorted(variables.keys() - known):
+        if unknown := sorted(settings.keys() - known):
             raise BadSetting(f"{unknown[0]} is not a setting; `dts docs settings` lists them, like DTS_SLOTS")
         if unknown := sorted(counts.keys() - set(COUNTS)):
             raise TypeError(f"dts_stage has no argument {unknown[0]!r}; it takes settings, {', '.join(COUNTS)}")
@@ -178,6 +181,15 @@ class StageFactory(ExitStack):
         variables.delenv("DTS_API_TOKEN_FILE", raising=False)
         default_client.cache_clear()
         self.callback(default_client.cache_clear)
+
+
+def _as_text(value: object) -> str:
+    """Return the value of a setting as it is written in an environment variable."""
+    if isinstance(value, Mapping):
+        return json.dumps({str(name): _as_text(item) for name, item in value.items()})
+    if isinstance(value, list | tuple | set | frozenset):
+        return ",".join(map(str, value))
+    return json.dumps(value) if isinstance(value, bool) else str(value)
 
 
 def _described(task: Mapping[str, str]) -> str:

@@ -53,6 +53,23 @@ def test_mistakes_in_the_choice_of_a_stage_are_named(dts_stage: StageFactory) ->
         dts_stage(2, managers=1)
     with pytest.raises(StartFailed, match=r"agent-1 did not start: .*no_such_module"):
         dts_stage(1, settings={"DTS_EXECUTORS": '{"SQL": "no_such_module:Executor"}'})
+    with pytest.raises(StartFailed, match=r"agent-1 did not start: .*no_such_module"):
+        dts_stage(1, settings={"DTS_EXECUTORS": {"SQL": "no_such_module:Executor"}})
+
+
+def test_settings_can_be_python_values(dts_stage: StageFactory, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("FIRST", "a")
+    monkeypatch.setenv("SECOND", "b")
+    settings = {
+        "DTS_LABELS": {"zone": "east", "rack": 7, "gpu": True},
+        "DTS_NOTIFY_OUTPUT": False,
+        "DTS_EXECUTORS": {},
+        "DTS_ENV_PASSTHROUGH": ["FIRST", "SECOND"],
+        "DTS_SLOTS": None,
+        "DTS_GRACE": None,
+    }
+    stage = dts_stage(1, settings={**LONG_LEASES, **settings})
+    assert stage.wait(stage.submit("echo $FIRST$SECOND"), within=60)["result"] == "ab\n"
 
 
 def test_mistakes_with_a_running_stage_are_named(dts_stage: StageFactory) -> None:
