@@ -1,6 +1,7 @@
 """The options of functions and steps, which are fields of their tasks. docs/reference/fields.md explains each."""
 
 import os
+import re
 import sys
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, TypedDict
@@ -82,7 +83,7 @@ _IN_OTHER_TOOLS = {
     "after": "needs dependson upstream",
     "allowFailure": "allowfailure continueon continueonerror ignoreerror ignoreerrors softfail",
     "atOnce": "serial forks parallelism maxparallel concurrency throttle",
-    "content": "command commands cmd run script execstart",
+    "content": "command commands cmd run script execstart code shellcommand executioncontent",
     "cwd": "dir chdir workdir workingdir workingdirectory",
     "delay": "countdown deferby",
     "env": "environment variables vars",
@@ -90,13 +91,14 @@ _IN_OTHER_TOOLS = {
     "labels": "queue queuename routingkey hosts runson nodeselector",
     "limits": "concurrency pool mutex lock resourcegroup",
     "maxRetryDelay": "retrybackoffmax",
+    "name": "title",
     "needs": "after depends dependson requires runafter upstream",
     "notify": "mailto email notifications",
     "onlyIf": "if condition",
     "overlap": "concurrencypolicy maxinstances",
     "params": "inputs parameters with",
-    "retries": "retry maxretries backofflimit",
-    "retryDelay": "defaultretrydelay retrydelayseconds",
+    "retries": "retry maxretries backofflimit retrycount maxretrycount retrylimit attempts maxattempts",
+    "retryDelay": "defaultretrydelay retrydelayseconds retryinterval",
     "retryOn": "autoretryfor",
     "returns": "output outputs register",
     "schedule": "cron every scheduleinterval",
@@ -105,6 +107,7 @@ _IN_OTHER_TOOLS = {
     "stopAfter": "failfast anyerrorsfatal",
     "tasks": "steps jobs",
     "timeout": "timelimit softtimelimit jobtimeout executiontimeout activedeadlineseconds",
+    "type": "executor",
     "user": "becomeuser runas runasuser",
     "when": "triggerrule",
     "workflow": "steps tasks",
@@ -113,8 +116,13 @@ _IN_OTHER_TOOLS = {
 
 def fields_for(word: str) -> list[str]:
     """Return the fields that do what this word does in Celery, Ansible, Airflow and other tools. Internal."""
-    plain = word.lower().replace("_", "").replace("-", "")
-    return [field for field, words in _IN_OTHER_TOOLS.items() if plain in words.split()]
+    spellings = {word.lower().replace("_", "").replace("-", ""), bare_name(word)}
+    return [field for field, words in _IN_OTHER_TOOLS.items() if spellings.intersection(words.split())]
+
+
+def bare_name(word: str) -> str:
+    """Return a field's name in lower case, without separators and without the prefix `task` or `job`. Internal."""
+    return re.sub(r"^(task|job)(?=..)|[_-]", "", word.lower())
 
 
 def json_name(name: str) -> str:

@@ -15,7 +15,7 @@ from common.domain.stage5.approval import ONLY_JOBS
 from common.domain.syntax.values import TOO_DEEP, BadSyntax, DuplicateKey, line_of
 from common.domain.text import json_document
 from common.domain.validation import DOCUMENT_CONFIG, BadField, checking
-from dts_client.options import SIMILAR, fields_for
+from dts_client.options import SIMILAR, bare_name, fields_for
 
 __all__ = ["DOCUMENT_CONFIG", "BadField", "DocumentReader", "checking"]
 
@@ -139,5 +139,6 @@ def similar_fields(name: str, known: list[str]) -> list[str]:
     """Return the fields that may be meant, best first. In a tie, the earlier one wins: `retries` before `returns`."""
     if ours := fields_for(name):
         return [field for field in ours if field in known]
-    near = get_close_matches(name, known, cutoff=SIMILAR)
+    same = [field for field in known if bare_name(field) == bare_name(name)]
+    near = same or get_close_matches(name, known, cutoff=SIMILAR)
     return sorted(near, key=lambda field: (-SequenceMatcher(None, field, name).ratio(), known.index(field)))

@@ -93,6 +93,7 @@ UNREADABLE: dict[str, tuple[str | bytes, str]] = {
         TASK + '"retrys":1}',
         "'retrys' is not a field of a task (did you mean 'retries'?)",
     ),
+    "a guessed field": (TASK + '"retryCount":1}', "(did you mean 'retries'?)"),
     "a field in snake case": (TASK + '"retry_delay":1}', "'retry_delay' is not a field of a task"),
     "a field that only dts sets": (TASK + '"status":"SUCCESS"}', "'status' is not a field of a task"),
     "a field as long as the message": (TASK + f'"{"f" * MAX}":1}}', "'ffff"),

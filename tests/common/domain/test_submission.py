@@ -231,6 +231,23 @@ def test_invisible_characters_around_a_name_are_removed() -> None:
     assert parse(name="backup ").name == "backup "
 
 
+@pytest.mark.parametrize(
+    ("field", "guesses"),
+    [
+        ("name", "taskName task_name jobName title NAME"),
+        ("type", "taskType TASK_TYPE executor"),
+        ("content", "command script code taskCommand executionContent shellCommand"),
+        ("timeout", "timeoutSeconds taskTimeout"),
+        ("retries", "retryCount retry_count maxRetries maxRetryCount retryLimit maxAttempts taskRetryCount"),
+        ("retryDelay", "retryInterval"),
+        ("taskId", "id jobId TASK_ID"),
+    ],
+)
+def test_a_guessed_field_is_refused_with_the_right_name(field: str, guesses: str) -> None:
+    for guess in guesses.split():
+        assert f"(did you mean {field!r}?)" in refused(f'{{"content": "true", "{guess}": 1}}'.encode())
+
+
 def test_all_errors_are_reported_at_once() -> None:
     error_text = refused(b'{"content": "", "timeout": -1, "retrys": 1}')
     assert "content: must not be empty; timeout: " in error_text
