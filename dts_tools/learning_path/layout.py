@@ -29,6 +29,10 @@ def guide_lines(guide: ReadingGuide, columns: int | None) -> Iterator[Text]:
     Code is never cut off. A terminal gets long lines wrapped, and a pipe gets them as they are.
     """
     prose = min(columns or PROSE, PROSE)
+    yield from map(Text, paragraphs(guide.interface.text, prose))
+    yield Text()
+    yield from _listing(guide.interface.title, guide.interface.excerpts, columns or UNWRAPPED)
+    yield Text()
     yield from map(Text, paragraphs(guide.introduction, prose))
     for number, comparison in enumerate(guide.comparisons, 1):
         yield Text()

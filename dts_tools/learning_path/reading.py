@@ -27,10 +27,20 @@ class Comparison:
 
 
 @dataclass(frozen=True, slots=True)
+class Interface:
+    """The Python interface that a stage is built around. `text` says who calls it."""
+
+    title: str
+    text: str
+    excerpts: tuple[Excerpt, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class ReadingGuide:
-    """The comparisons of a stage in reading order, with texts in one language."""
+    """The interface of a stage and its comparisons in reading order, with texts in one language."""
 
     readme: Path
+    interface: Interface
     introduction: str
     comparisons: tuple[Comparison, ...]
     tiny_heading: str
@@ -39,13 +49,14 @@ class ReadingGuide:
     @property
     def files(self) -> list[str]:
         """The files of the real excerpts, relative to SOURCE_ROOT."""
-        return list(dict.fromkeys(excerpt.file for comparison in self.comparisons for excerpt in comparison.real))
+        real = [excerpt for comparison in self.comparisons for excerpt in comparison.real]
+        return list(dict.fromkeys(excerpt.file for excerpt in (*self.interface.excerpts, *real)))
 
 
 def reading_guide(number: int, language: str) -> ReadingGuide:
     """Return the guide to a stage, with excerpts from the installed source. Raises ExcerptError."""
     texts = load(DATA, language)
-    places = tomllib.loads((files(DATA) / "places.toml").read_text(encoding="utf-8"))[str(number)]
+    places = tomllib.loads((files(DATA) / "places.toml").read_text(encoding="utf-8"))
     comparisons = tuple(
         Comparison(
             name,
@@ -55,15 +66,18 @@ def reading_guide(number: int, language: str) -> ReadingGuide:
             tiny=tuple(cut(Place(**place)) for place in sides["tiny"]),
             real=tuple(cut(Place(**place)) for place in sides["real"]),
         )
-        for name, sides in places.items()
+        for name, sides in places[str(number)].items()
     )
+    excerpts = tuple(cut(Place(**place)) for place in places["interface"][str(number)])
+    interface = Interface(texts("interface"), texts(f"{number}.interface"), excerpts)
     readme = SOURCE_ROOT / stage(str(number)).package / ("README.md" if language == "en" else f"README.{language}.md")
-    return ReadingGuide(readme, texts(f"{number}.introduction"), comparisons, texts("tiny"), texts("real"))
+    return ReadingGuide(readme, interface, texts(f"{number}.introduction"), comparisons, texts("tiny"), texts("real"))
 
 
 def as_markdown(guide: ReadingGuide, code: Callable[[ReadingGuide, Comparison], str] | None = None) -> str:
     """Return a guide as Markdown. `code` lays out both versions; by default, one is above the other."""
-    blocks = [guide.introduction]
+    listings = [f"`{excerpt.label}`\n\n```py\n{excerpt.code}\n```" for excerpt in guide.interface.excerpts]
+    blocks = [f"### {guide.interface.title}", guide.interface.text, *listings, guide.introduction]
     for number, comparison in enumerate(guide.comparisons, 1):
         blocks += [f"### {number}. {comparison.title}", f"{comparison.problem}\n{comparison.remedy}"]
         blocks.append((code or _code_blocks)(guide, comparison))

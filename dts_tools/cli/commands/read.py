@@ -17,7 +17,7 @@ from dts_tools.output.console import colour_wanted, on_terminal, page_console, p
 @click.option("--lang", type=click.Choice(LANGUAGES), help="The language of the texts.  [default: from $LANG]")
 @json_option
 def read(stage: int, lang: str | None, as_json: bool) -> None:
-    """Show short excerpts of the real code of STAGE, 1 to 5, each with the tiny lines that it replaces.
+    """Show the interface of STAGE, 1 to 5, then excerpts of its real code with the tiny lines that they replace.
 
     Two sentences say what goes wrong in the tiny version, and how the real code prevents it. The two versions are side
     by side if the terminal has at least 160 columns.

@@ -80,9 +80,10 @@ def test_the_excerpts_show_the_idea_of_their_stage(stage: int, calls: list[str])
 def test_each_excerpt_has_a_title_and_two_sentences_in_each_language(language: str) -> None:
     folder = ROOT / DATA.replace(".", "/")
     places, texts = tomllib.loads((folder / "places.toml").read_text()), dict(load(DATA, language).items())
-    ids = [f"{stage}.{name}" for stage in places for name in places[stage]]
+    ids = [f"{stage}.{name}" for stage in STAGES for name in places[str(stage)]]
     sentences = [f"{name}.{part}" for name in ids for part in ("problem", "remedy")]
     others = ["tiny", "real", *(f"{stage}.introduction" for stage in STAGES), *(f"{name}.title" for name in ids)]
+    others += ["interface", *(f"{stage}.interface" for stage in STAGES)]
     assert (folder / f"{language}.toml").is_file()
     assert {name for name, text in texts.items() if text} == {*sentences, *others}
     assert [name for name in sentences if len(re.findall(r"。|\.(?:\s|$)", texts[name])) != 1] == []
@@ -160,3 +161,17 @@ def test_the_json_has_the_excerpts_beside_its_released_fields() -> None:
         assert excerpt["code"].split() == " ".join(lines).split()
         assert excerpt["code"] in document["text"]
         assert any(file.endswith(excerpt["file"]) for file in document["files"])
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.parametrize(
+    ("stage", "name"), [(1, "Queue"), (2, "Registry"), (3, "Bus"), (4, "StoreTaskOperations"), (5, "Report")]
+)
+def test_a_stage_begins_with_its_interface_in_python(stage: int, name: str, language: str) -> None:
+    command = ["read", str(stage), "--lang", language]
+    document = json.loads(CliRunner().invoke(root, [*command, "--json"]).stdout)
+    for text in (CliRunner().invoke(root, command).stdout, document["text"]):
+        before, found, _ = text.partition(f"class {name}(")
+        assert found
+        assert "lua" not in before.lower()
+        assert document["excerpts"][0]["title"] not in before
