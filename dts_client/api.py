@@ -152,7 +152,7 @@ class Api(Generic[T]):
         return _submitted(result), result.get("task")
 
     def _send_with_warnings(self, tasks: Sequence[Document]) -> list[tuple[Submitted, str]]:
-        """Like `_send`. Each answer comes with the reason why no agent can run the task now, or ''."""
+        """Like `_send`. Each answer comes with the API's warning about the task, or ''."""
         again = all(task.get("taskId") or task.get("requestId") for task in tasks)
         results: list[Document] = []
         try:

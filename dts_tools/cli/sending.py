@@ -66,6 +66,7 @@ def _to_api(api: "Http", fields: Fields, ids: Ids) -> tuple[Submitted, str]:
 
 def _to_store(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitted, str]:
     from common.domain.stage5.projects import DEFAULT_PROJECT
+    from common.domain.workflows.mistakes import strategy_warning
     from common.service.documents import PlacementCheck
 
     store, submission = place.service, validated(fields)
@@ -74,5 +75,6 @@ def _to_store(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitte
         project = submission.project or DEFAULT_PROJECT
         # The task is stored, so this advice must not fail the command.
         with suppress(DtsError):
-            return submitted, PlacementCheck(store.agents, place.clock).warning(submission, project)
+            warning = PlacementCheck(store.agents, place.clock).warning(submission, project)
+            return submitted, warning or strategy_warning(submission)
     return submitted, ""

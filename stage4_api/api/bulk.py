@@ -8,6 +8,7 @@ from common.domain.errors import DtsError, InvalidTask, Unanswered
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import acting_as
+from common.domain.workflows.mistakes import strategy_warning
 from common.service.operations import role_of
 from common.service.schedules import Document
 from common.service.store_service import StoreService
@@ -47,7 +48,7 @@ def submit_batch(context: Context, request: Request) -> Reply:
             continue
         answered = next(answers)
         if answered.answer is Answer.OK:
-            warning = context.warning(one)
+            warning = context.warning(one) or strategy_warning(one)
             results.append(_done(201, answered.task_id) | ({"warning": warning} if warning else {}))
         elif answered.answer is Answer.SAME:
             results.append(_done(200, answered.task_id))

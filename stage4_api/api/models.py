@@ -30,7 +30,7 @@ class Submitted(ApiModel):
     task_id: TaskId
     status: Status
     warning: str | None = None
-    """Why no agent can run the task now. The field is left out if an agent can."""
+    """Why no agent can run the task now, or a hint about a misspelt strategy. Otherwise the field is left out."""
 
 
 class Cancelled(ApiModel):

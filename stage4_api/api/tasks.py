@@ -11,6 +11,7 @@ from typing import Any
 from common.domain.errors import InvalidTask, Unanswered
 from common.domain.status import Answer, Status
 from common.domain.task import MAX_CONTENT, Submission
+from common.domain.workflows.mistakes import strategy_warning
 from common.process.logs import log_by_outcome
 from common.service.documents import task_document
 from common.service.schedules import Document
@@ -60,7 +61,7 @@ def submit_task(context: Context, request: Request) -> Reply:
     new = submitted.answer is Answer.OK or (submitted.task_id == task_id and request.body.task_id is None)
     status = Status.PENDING if new else context.progress(submitted.task_id).status
     location = {"Location": f"/api/v1/tasks/{submitted.task_id}"}
-    warning = context.warning(submission) if status is Status.PENDING else None
+    warning = (context.warning(submission) or strategy_warning(submission)) if status is Status.PENDING else None
     document = {"taskId": submitted.task_id, "status": status} | ({"warning": warning} if warning else {})
     return Reply(document, 201 if new else 200, location)
 

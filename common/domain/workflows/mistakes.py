@@ -3,6 +3,7 @@
 import re
 from collections.abc import Collection, Container, Iterator, Mapping
 from dataclasses import dataclass
+from difflib import get_close_matches
 from itertools import islice
 from typing import Any
 
@@ -35,6 +36,8 @@ _SELECTOR = re.compile(r"[*?|]|&&|^[!^~<>]|[!<>]$|:[!&]|\[\w+[-:]\w+\]|^not ")
 _USES_RETURN = re.compile(r"""(?<!\\)\$(?:TASK_RETURN\b|\{TASK_RETURN\})|environ\[["']TASK_RETURN["']""")
 _RETURNS_NUL = re.compile(r"(?:-print0|--null|--zero| -z)\b[^\n|;&]{0,200}>\W{1,5}TASK_RETURN")
 _CHECKS_RETURN = re.compile(r"""TASK_RETURN(?::?[-+=]|["'] in |"? \])|-[nzv] "?\$?\{?TASK_RETURN""")
+_STRATEGIES = ("random", "round-robin", "least-load", "weighted", "consistent-hash", "label-match")
+"""The built-in strategies. Only schedulers know the custom ones."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,12 +71,7 @@ def task_mistakes(tasks: Mapping[Path, TaskSpec], parameters: Collection[str] = 
     """Yield the mistakes in the tasks of one document. `parameters` are those of its job."""
     steps = {path[-1] for path, task in tasks.items() if isinstance(task, WorkflowTaskSpec)}
     for path, task in tasks.items():
-        if warning := return_warning(task):
-            yield Mistake((*path, "content"), "TASK_RETURN", warning)
-        if task.returns == "lines" and _RETURNS_NUL.search(COMMENT.sub("", str(task.content))):
-            english = "`returns: lines` fails on NUL characters; write one item on each line, like `find -print`"
-            yield Mistake((*path, "content"), "TASK_RETURN", phrase("job.nul-lines", english))
-        yield from label_mistakes((*path, "labels"), task.labels)
+        yield from _field_mistakes(path, task)
         data: dict[str, object] = {"content": task.content, "args": task.args, "kwargs": task.kwargs, "env": task.env}
         sources = {"task": steps.difference(path[-1:]), "from": parameters}
         if isinstance(task, WorkflowTaskSpec):
@@ -90,6 +88,17 @@ def task_mistakes(tasks: Mapping[Path, TaskSpec], parameters: Collection[str] = 
             yield from plain_references((*path, *field.split(".")), values, sources)
 
 
+def _field_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
+    if warning := return_warning(task):
+        yield Mistake((*path, "content"), "TASK_RETURN", warning)
+    if task.returns == "lines" and _RETURNS_NUL.search(COMMENT.sub("", str(task.content))):
+        english = "`returns: lines` fails on NUL characters; write one item on each line, like `find -print`"
+        yield Mistake((*path, "content"), "TASK_RETURN", phrase("job.nul-lines", english))
+    if warning := strategy_warning(task):
+        yield Mistake((*path, "strategy"), task.strategy, warning)
+    yield from label_mistakes((*path, "labels"), task.labels)
+
+
 def return_warning(task: TaskSpec) -> str:
     """Return a warning if a script relies on $TASK_RETURN, which it does not get; otherwise ''."""
     script = task.content if isinstance(task.content, str) else " ".join(task.content)
@@ -99,6 +108,20 @@ def return_warning(task: TaskSpec) -> str:
         return ""
     english = "$TASK_RETURN is set only for a task with `returns`; set `returns` to json, text or lines"
     return phrase("job.no-returns", english)
+
+
+def strategy_warning(task: TaskSpec) -> str:
+    """Return a warning if the task's strategy looks like a misspelt built-in one; otherwise ''."""
+    if not task.strategy or task.strategy in _STRATEGIES:
+        return ""
+    written = re.sub(r"[._-]", "", task.strategy)
+    names = {name.replace("-", ""): name for name in _STRATEGIES}
+    near = get_close_matches(written, names, n=1, cutoff=0.83)
+    # A built-in name with an addition, like round-robin2, is probably a custom strategy. least-loaded is a mistake.
+    if not near or (near[0] in written and written.removeprefix(near[0]) not in ("", "ed", "ing")):
+        return ""
+    english = "asks for {} (did you mean {}?). Unless that is a custom strategy, the scheduler uses its default one"
+    return phrase("warning.strategy", english, task.strategy, names[near[0]])
 
 
 def label_mistakes(path: Path, labels: Mapping[str, str]) -> Iterator[Mistake]:

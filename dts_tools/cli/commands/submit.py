@@ -218,7 +218,7 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
 
 
 def _warn(place: "TaskConnection", task_id: str, warning: str) -> None:
-    """Print a warning if no agent can run the task now: it is stored, and waits."""
+    """Print why the stored task is on hold, or else the warning about its submission."""
     with suppress(DtsError):
         decision = place.tasks.explain(task_id) or {}
         if "hold" in decision:

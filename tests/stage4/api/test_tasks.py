@@ -208,3 +208,15 @@ def test_a_task_without_a_matching_agent_is_stored_with_a_warning(
     assert (answer.status, answer.json.get("warning")) == (201, why)
     (one,) = api("POST", f"{TASKS}:batch", {"tasks": [{"content": "x", **asked}]}).json["results"]
     assert (one["status"], one.get("warning")) == (201, why)
+
+
+def test_a_misspelt_strategy_is_stored_with_a_warning(api: ApiClient) -> None:
+    task = {"content": "true", "strategy": "roundrobin"}
+    assert "did you mean round-robin?" in api("POST", TASKS, task).json["warning"]
+    assert "did you mean round-robin?" in api("POST", f"{TASKS}:batch", {"tasks": [task]}).json["results"][0]["warning"]
+
+
+def test_a_guessed_field_is_refused_with_the_right_name(api: ApiClient) -> None:
+    detail = api("POST", TASKS, {"content": "true", "retryCount": 1, "taskName": "a"}).json["detail"]
+    assert "did you mean 'retries'?" in detail
+    assert "did you mean 'name'?" in detail

@@ -69,3 +69,10 @@ def test_a_task_without_a_matching_agent_is_submitted_with_a_warning_and_marked_
     dts.place.store.defer([Deferral(task_id, why, 60)], "leader", 1)
     (shown,) = json.loads(dts("list", "--json").stdout)["tasks"]
     assert shown["waiting"] == "can't be placed: 1 run no SQL"
+
+
+def test_a_misspelt_strategy_is_submitted_with_a_warning(dts: Dts) -> None:
+    done = dts("submit", "--strategy", "roundrobin", "true")
+    assert done.exit_code == ExitCode.OK
+    assert "did you mean round-robin?" in done.stderr
+    assert "strategy" not in dts("submit", "--strategy", "cheapest", "true").stderr

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from common.strategies.lookup import load_strategies
 from stage5_ops.automation.apply.models import AppliedFile
 from stage5_ops.automation.apply.reader import read_files
 from tests.stage5.automation.apply.test_files import EXAMPLES
@@ -134,3 +135,25 @@ def test_real_references_and_ordinary_data_get_no_warning(field: str) -> None:
 )
 def test_a_script_that_needs_returns_is_named(content: str, warns: bool) -> None:
     assert ("set `returns`" in "".join(warnings(f"{HEAD}task:\n  content: {content}"))) == warns
+
+
+@pytest.mark.parametrize(
+    ("written", "meant"),
+    [
+        *((name[:-1], name) for name in load_strategies({}, installed=())),
+        *((name, "round-robin") for name in ("roundrobin", "round_robin", "round-robbin")),
+        ("least-loaded", "least-load"),
+        ("consistent_hashing", "consistent-hash"),
+        ("rnadom", "random"),
+    ],
+)
+def test_a_misspelt_strategy_gets_the_built_in_name(written: str, meant: str) -> None:
+    (warning,) = warnings(f"{STEP}content: x\n      strategy: {written}")
+    assert f"did you mean {meant}?" in warning
+
+
+@pytest.mark.parametrize(
+    "name", ["round-robin", "cheapest", "least-cost", "least-lag", "my-random", "round-robin2", "weighted-round-robin"]
+)
+def test_a_built_in_or_custom_strategy_gets_no_warning(name: str) -> None:
+    assert warnings(f"{STEP}content: x\n      strategy: {name}") == []
