@@ -85,7 +85,9 @@ def test_the_fault_of_a_later_stage_happens(stage: int, name: str, servers: Serv
 
 @pytest.mark.timed
 @pytest.mark.parametrize("stage", VERSIONS)
-def test_a_bad_command_harms_only_its_own_task(stage: int, servers: Servers, tmp_path: Path) -> None:
+def test_a_bad_command_harms_only_its_own_task(stage: int, server_address: Callable[[str], str]) -> None:
+    if stage in LATER:
+        server_address("zookeeper")
     commands = [
         ("echo \0", "FAILED", "null byte"),
         ("echo " + "x" * 3_000_000, "FAILED", "too long"),
@@ -93,7 +95,11 @@ def test_a_bad_command_harms_only_its_own_task(stage: int, servers: Servers, tmp
         ("head -c 2000000 /dev/zero; echo end", "SUCCESS", "end"),
         ("echo next", "SUCCESS", "next"),
     ]
-    with playground_on(servers, stage, tmp_path) as running, clients.redis_of(running.settings) as redis:
+    # The topics of `servers` have several partitions, so RUNNING could arrive there after the result.
+    with (
+        playground(VERSIONS[stage], Screen(colour=False), TEXTS) as running,
+        clients.redis_of(running.settings) as redis,
+    ):
         running.start_all(["agent-1", "scheduler-1", "manager-1", "api-1"][:stage])
         for number, (content, _, _) in enumerate(commands, 1):
             task = json.dumps({"taskId": f"task-{number}", "content": content})
