@@ -31,7 +31,8 @@ def register(name: str) -> None:
 
 def send(producer: KafkaProducer, topic: str, **message: object) -> None:
     """Append a message to a topic, and wait until Kafka has it. Nobody has to be reading."""
-    producer.send(topic, json.dumps(message).encode()).get()
+    key = str(message.get("taskId")).encode()  # Kafka keeps the order only among messages with the same key.
+    producer.send(topic, json.dumps(message).encode(), key).get()
 
 
 def beat(producer: KafkaProducer, name: str) -> None:

@@ -288,9 +288,10 @@ class _DemoRun:
         short = self._phrases("demo.settings", settings=", ".join(settings))
         self._console.print(wrapped_text(short, self._console), style="dim")
         roles = {member.role for member in self._spec.started_with(profile)}
-        for part, user, server in (("registry", "scheduler", "zookeeper"), ("bus", "manager", "kafka")):
+        notes = (("demo.redis_registry", "scheduler", "zookeeper"), ("demo.redis_bus", "manager", "kafka"))
+        for note, user, server in notes:
             if user in roles and server not in roles and profile != "fake":
-                self._print(f"demo.redis_{part}")
+                self._print(note)
         playable = self._scenario.playable(roles)
         skipped = [str(number) for number, beat in enumerate(self._scenario, 1) if beat not in playable]
         if skipped:

@@ -161,7 +161,7 @@ def test_a_task_has_its_history_and_attempts(api: ApiClient, backend: ApiBackend
     assert (second["attempt"], second["agent"], second["endedAt"], second["ended"]) == (2, "agent-2", None, None)
     assert api("GET", f"{path}/explain").json["chosen"] == "agent-2"
     verbs = [entry["verb"] for entry in api("GET", f"{path}/history").json["history"]]
-    assert verbs == ["submit", "assign", "start", "report", "assign", "start"]
+    assert verbs == ["submit", "assign", "dispatched", "start", "report", "assign", "dispatched", "start"]
     for what in ("history", "attempts", "explain"):
         assert api("GET", f"{TASKS}/nobody/{what}").code == "NOT_FOUND"
 

@@ -32,7 +32,7 @@ def test_a_run_waits_without_a_place_under_its_limit_until_it_is_approved(store:
     assert store.approve(run, comment=" fine\nby me ") == "OK"
     assert (store.ready(), store.waiting()) == ([run], [])
     store.finish(run)
-    assert store.verbs(run) == "submit ask approve assign start report"
+    assert store.verbs(run) == "submit ask approve assign dispatched start report"
     assert store.store.history(run)[2].items() >= {"by": BOB, "comment": "fine by me"}.items()
     assert store.state(run) == "SUCCESS approved"
 

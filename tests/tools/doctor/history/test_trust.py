@@ -170,7 +170,7 @@ def test_a_run_that_gets_an_approval_after_an_assignment_is_correct(store: Store
         if role:
             change(store, "plain", task={"content": "x"}, approval={"role": role})
     store.finish(run)
-    assert store.verbs(run) == "submit assign requeue ask approve ask approve assign start report"
+    assert store.verbs(run) == "submit assign requeue ask approve ask approve assign dispatched start report"
     assert in_store(store) == []
 
 
