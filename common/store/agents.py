@@ -61,8 +61,10 @@ class AgentReader:
 
     def epoch_conflict(self, epoch: int) -> tuple[str, str] | None:
         """Return the cause and the cure if the store refuses the current leader, which has this epoch. Internal."""
-        with redis_errors():
-            stored, moved = self._redis.mget([self.keys.epoch, self.keys.current_epoch])
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            pipe.get(self.keys.epoch)
+            pipe.get(self.keys.current_epoch)
+            stored, moved = pipe.execute()
         # See `fenced` in prelude.lua.
         key, newest = (self.keys.current_epoch, moved) if stored == "9" * 19 else (self.keys.epoch, stored)
         if not str(newest).isdecimal() or int(str(newest)) <= epoch:

@@ -51,7 +51,7 @@ def test_joined_agents_need_a_task_manager_and_a_task_api(store: TaskStore, regi
 
 
 def test_an_election_in_progress_is_a_warning(store: TaskStore, registry: MemoryRegistry) -> None:
-    store.defer([], "scheduler-1", 7)
+    store.defer([], "scheduler-1", 1)
     registry.register("live-schedulers", "scheduler-1", {"boot": "b"})
     until(lambda: registry.members("live-schedulers"))
     assert verdicts(store, registry)[0] is Verdict.WARN
