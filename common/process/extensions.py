@@ -13,6 +13,7 @@ from common.domain.errors import BadSetting
 
 T = TypeVar("T")
 
+_OURS = re.compile(r"common|dts_(client|tools)|stage[1-5]_(mvp|zk|kafka|api|ops)")
 _IMPORT_STRING = re.compile(r"[\w.]+:[\w.]+")
 
 
@@ -44,6 +45,8 @@ def load_extension(kind: str, point: EntryPoint, make: Callable[[Any], T]) -> T:
     # Third-party code can raise anything. The user has to change the setting.
     except Exception as error:
         why = f"{type(error).__name__}: {error}"
+        if isinstance(error, ModuleNotFoundError) and f"{point.module}.".startswith(f"{error.name}."):
+            why += ". Name the module without .py, and run dts in its folder or install it"
         raise BadSetting(f"{kind} {point.name}: {point.value!r} can't be loaded: {why}") from error
 
 
@@ -61,11 +64,16 @@ def implementing(interface: type, part: T) -> T:
 
 def describe_error(error: BaseException) -> str:
     """Return an error that the caller has caught from an extension, with its place there. Internal."""
+    return f"{error!r:.300}{place_of(error)}"
+
+
+def place_of(error: BaseException) -> str:
+    """Return the first line of a traceback inside an extension, like " in mine.py, line 3", or ''. Internal."""
     for frame, line in traceback.walk_tb(error.__traceback__):
         package = frame.f_globals.get("__name__", "").partition(".")[0]
-        if package not in ("common", "dts_tools") and package not in sys.stdlib_module_names:
-            return f"{error!r:.300} in {Path(frame.f_code.co_filename).name}, line {line}"
-    return f"{error!r:.300}"
+        if not _OURS.fullmatch(package) and package not in sys.stdlib_module_names:
+            return f" in {Path(frame.f_code.co_filename).name}, line {line}"
+    return ""
 
 
 def _named(kind: str, name: str, text: str, group: str) -> EntryPoint:

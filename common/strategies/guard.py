@@ -37,7 +37,9 @@ class GuardedStrategy:
         self._hung = {
             name: (thread, end) for name, (thread, end) in self._hung.items() if now < end or thread.is_alive()
         }
-        if task.task_id not in self._hung and len(self._hung) < MAX_HUNG:
+        if task.task_id not in self._hung:
+            if len(self._hung) >= MAX_HUNG:
+                raise StrategyFailed(f"it hung for {MAX_HUNG} other tasks, and is not called for now")
             choice = self._caller.submit(partial(self._choose, task, candidates))
             if wait([choice], WITHIN).done:
                 return choice.result()

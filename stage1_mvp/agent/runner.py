@@ -11,6 +11,7 @@ from functools import partial
 from common.contracts import Cancellation, Executor, Inbox, Output
 from common.domain.result import Reason, Result, failure, stopped_result
 from common.domain.task import Task
+from common.process.extensions import place_of
 from common.process.failpoints import failpoint
 from common.process.running import Signals
 from common.process.service import LONG_WAIT, Service, interrupt_of
@@ -125,7 +126,8 @@ def execute(task: Task, executors: Mapping[str, Executor], cancelled: Cancellati
     # Catch SystemExit too: it would end this thread, and the task would stay RUNNING.
     except BaseException as error:
         log.exception("executor failed", extra={"task_id": task.task_id, "attempt": task.attempt})
-        returned = failure(Reason.EXECUTOR_ERROR, f"executor {task.spec.type} raised {SHORT.repr(error)}")
+        raised = SHORT.repr(error) + place_of(error)
+        returned = failure(Reason.EXECUTOR_ERROR, f"executor {task.spec.type} raised {raised}")
     if type(returned) is Result and returned.output and not getattr(output, "total", 0):
         # A custom executor may return `success("text")` instead of writing its output.
         output.write(str(returned.output).encode(errors="replace"))

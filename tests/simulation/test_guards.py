@@ -42,8 +42,8 @@ def test_options_that_would_have_no_effect_are_refused(options: str) -> None:
     [
         ("lease", 1, "! the command of A#2 starts", "the command of A#1 is killed"),
         ("epoch", 1, "! assign", "is refused: FENCED"),
-        # Seed 16 is the first with a violation, so the search still has to skip one.
-        ("attempt", 15, "! report A#1", "is refused: STALE_ATTEMPT"),
+        # Seed 18 is the next with a violation, so the search still has to skip one.
+        ("attempt", 17, "! report A#1", "is refused: STALE_ATTEMPT"),
     ],
 )
 def test_the_diagrams_show_what_a_guard_prevents(name: str, first: int, without: str, with_guard: str) -> None:

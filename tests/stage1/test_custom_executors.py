@@ -57,6 +57,7 @@ def test_an_error_in_an_executor_fails_its_task_and_keeps_the_output(
     assert task.result
     assert task.result.reason is Reason.EXECUTOR_ERROR
     assert task.result.error.startswith("executor RAISING raised ValueError('no \\x1b[31mluck")
+    assert " in custom_executors.py, line " in task.result.error
     assert task.result.output == "so far so good\n"
     (record, _) = [record for record in caplog.records if record.message == "executor failed"]
     assert record.levelno == logging.ERROR
@@ -78,6 +79,7 @@ def test_an_invalid_result_fails_the_task(queue_client: QueueClient, nonsense: s
     assert task.result.reason is Reason.EXECUTOR_ERROR
     assert task.result.error.startswith("executor BABBLING returned ")
     assert task.result.error.endswith(" instead of a result")
+    assert ("'BAD_LUCK' is not a valid Reason" in task.result.error) == (nonsense == "a reason of its own")
 
 
 @pytest.mark.parametrize(

@@ -244,7 +244,10 @@ def fault(kind: str, names: tuple[str, ...]) -> None:
 
     with translating_errors():
         cluster = Cluster.at(_home())
-        members = [cluster.meant(name) for name in names]
+        members = []
+        for name in names:
+            in_state = [member.name for member in cluster.members() if member.state == name]
+            members += in_state if in_state and name in ("dead", "frozen") else [cluster.meant(name)]
         for name in members:
             with spinner() as show_text:
                 show_text(f"{kind} {name} ...")

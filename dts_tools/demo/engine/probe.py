@@ -32,6 +32,8 @@ class Probe:
     """Values for the text of the claim, such as the number of a term."""
     nearby: bool = False
     """Whether it reads processes or log files, which can be seen only in a cluster on this machine."""
+    counts_messages: bool = False
+    """Whether it needs the number of messages on the bus, which a custom bus may not know."""
 
     def seen(self, picture: SystemSnapshot) -> Any:
         """Return the value. If it can't be read, return the reason, which never equals an expected value."""

@@ -10,7 +10,7 @@ The texts are in one file per language, under `<beat>.title`, `<beat>.say`, `<be
 `dts demo` shows the beats, the tests repeat them, and `dts verify` checks those that do no harm.
 """
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from dts_tools.demo.engine.actions import Action, InjectFault
@@ -173,12 +173,17 @@ class Scenario:
     @property
     def from_afar(self) -> Sequence[Beat]:
         """Return the harmless beats without the claims about processes and log files, for a system elsewhere."""
-        return [
-            Beat(
-                beat.id,
-                *(step for step in beat.steps if not (isinstance(step, Claim) and step.probe.nearby)),
-                look=beat.look,
-                needs=beat.needs,
-            )
-            for beat in self.harmless
-        ]
+        return without_claims(self.harmless, lambda probe: probe.nearby)
+
+
+def without_claims(beats: Sequence[Beat], unfit: Callable[[Probe], bool]) -> Sequence[Beat]:
+    """Return the beats without the claims whose probes can't be used. Internal."""
+    return [
+        Beat(
+            beat.id,
+            *(step for step in beat.steps if not (isinstance(step, Claim) and unfit(step.probe))),
+            look=beat.look,
+            needs=beat.needs,
+        )
+        for beat in beats
+    ]

@@ -70,7 +70,7 @@ def waits_for_managers(count: int) -> Probe:
         waiting = _waiting(picture, queue, STATUS_TOPIC)
         return min(waiting, count) if count else waiting
 
-    return Probe(see, count, lambda names: names.waiting_for_managers())
+    return Probe(see, count, lambda names: names.waiting_for_managers(), counts_messages=True)
 
 
 def manager_dead_letters(count: int) -> Probe:

@@ -5,7 +5,7 @@ from common.domain.errors import Unavailable
 from common.domain.status import Status
 from dts_tools.demo.engine.observer import AttachedSystem
 from dts_tools.demo.engine.player import ClaimFailed, ClaimOutcome, Player, QuietListener
-from dts_tools.demo.engine.scenario import Beat, Scenario
+from dts_tools.demo.engine.scenario import Beat, Scenario, without_claims
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 from dts_tools.demo.terminal.reporters import BROKEN, HELD, UNKNOWN, ClaimResult, ResultReporter, Totals
 from dts_tools.output.exit_codes import ExitCode
@@ -20,6 +20,8 @@ class Verifier(QuietListener):
         self._there, self._sheet, self._prefix = there, sheet, prefix
         # On another machine, "its process is gone" would always look true.
         self._beats = scenario.harmless if there.world.home else scenario.from_afar
+        if there.world.tap and not there.world.tap.counts_messages:
+            self._beats = without_claims(self._beats, lambda probe: probe.counts_messages)
         self._patience = patience
         self._checks: list[ClaimResult] = []
 

@@ -32,6 +32,7 @@ class BusTap:
 
     def __init__(self, settings: Settings, client: Callable[..., Redis]) -> None:
         self._settings, self._client = settings, client
+        self.counts_messages = not settings.bus
         self._keys = Keys(settings.namespace)
         self._bus = create_bus(settings, client, IdGenerator(SystemClock()), NAME)
         self._beats = self._bus.beats()

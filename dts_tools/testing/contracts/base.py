@@ -10,6 +10,8 @@ import pytest
 
 from common.process.settings import Settings
 from common.process.threads import CallThread
+from dts_tools.lab.cluster.cluster import Cluster
+from dts_tools.lab.stages import SERVERS_ONLY
 
 T = TypeVar("T")
 SOON = 30.0
@@ -23,14 +25,15 @@ class Contract:
     """The class to test."""
 
     @pytest.fixture
-    def settings(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Settings:
-        """Keep the tests apart: each has an empty current folder, and a namespace of its own."""
-        monkeypatch.chdir(tmp_path)
-        return Settings.load(namespace=f"test-{uuid4().hex[:12]}:")
+    def settings(self, cleanup: ExitStack) -> Settings:
+        """The settings of your shell, but with a private Redis and a new namespace."""
+        redis = cleanup.enter_context(Cluster.temporary(SERVERS_ONLY))
+        return Settings.load(redis_url=redis.redis_url, namespace=f"test-{uuid4().hex[:12]}:")
 
     @pytest.fixture
-    def cleanup(self, settings: Settings) -> Iterator[ExitStack]:
-        """Close the handles of a test before it leaves its folder."""
+    def cleanup(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ExitStack]:
+        """Give the test an empty current folder, and close its handles before it leaves that."""
+        monkeypatch.chdir(tmp_path)
         with ExitStack() as stack:
             yield stack
 

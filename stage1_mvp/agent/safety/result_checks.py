@@ -62,15 +62,17 @@ def _is_plain_success(returned: Any) -> bool:
 
 def _checked(returned: Any, task: Task) -> Result:
     """Return the result with fields of the right types, or a failure if the executor returned something else."""
+    cause = ""
     try:
         status = Status(returned.status)
         reason = Reason(returned.reason) if returned.reason else None
         exit_code = None if returned.exit_code is None else int(returned.exit_code)
         error = _text(returned.error) if returned.error else ""
-    except (AttributeError, TypeError, ValueError):
+    except (AttributeError, TypeError, ValueError) as invalid:
         status = Status.RUNNING
+        cause = f"an invalid value ({invalid})" if isinstance(returned, Result) else ""
     if not status.final:
-        what = SHORT.repr(returned)
+        what = cause or SHORT.repr(returned)
         return failure(Reason.EXECUTOR_ERROR, _text(f"executor {task.spec.type} returned {what} instead of a result"))
     if status is Status.SUCCESS:
         return Result(status, None, exit_code)

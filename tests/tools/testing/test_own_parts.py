@@ -97,7 +97,7 @@ def test_up_starts_no_role_on_a_broken_queue() -> None:
         (QUEUE, "Message(str(number), body)", "body", "instead of a list of Message(id, bytes)"),
         (QUEUE, "return []", "return None", "it returned None"),
         (QUEUE, '"queues.db"', '":memory:"', "does not deliver a message to another handle"),
-        (QUEUE, "time.monotonic() + timeout", "time.monotonic() + 4", "hangs"),
+        (QUEUE, "time.monotonic() + timeout", "time.monotonic() + 6", "hangs"),
         (REGISTRY, "(DocumentRegistry)", "", "can't be loaded"),
         (REGISTRY, " if file.exists() else {}", "", "FileRegistry.transaction failed: FileNotFoundError"),
         (REGISTRY, "draft.replace(file)", "pass", "does not list a member of another handle"),
@@ -110,6 +110,25 @@ def test_the_trial_names_a_mistake(part: str, old: str, new: str, seen: str, mon
     (check,) = own_parts.transport_checks(settings)
     assert check.verdict == "bad"
     assert seen in check.seen
+
+
+@pytest.mark.long
+def test_the_trial_finds_parts_that_work_only_within_one_process() -> None:
+    change(QUEUE, '"queues.db"', '"file:queues?mode=memory&cache=shared", uri=True')
+    change(REGISTRY, '"registry.json"', 'str(__import__("os").getpid())')
+    settings = Settings.load({"DTS_BUS": QUEUE, "DTS_REGISTRY": REGISTRY} | SETTINGS, redis_url="unix:///unused")
+    assert ["only within one process" in check.seen for check in own_parts.transport_checks(settings)] == [True, True]
+
+
+@pytest.mark.long
+@pytest.mark.timed
+def test_verify_passes_on_the_examples_after_all_dead_roles_are_started_again() -> None:
+    ran = shell(
+        f"""trap 'dts down' EXIT; DTS_SESSION=5 dts up 3 -d --bus {QUEUE} --registry {REGISTRY}
+        dts fault kill manager-1 manager-2; dts fault start dead; dts verify 3"""
+    )
+    assert ran.returncode == 0, ran.stdout + ran.stderr
+    assert "manager-1 is running\nmanager-2 is running" in ran.stdout
 
 
 class TestBusFromAQueue(BusContract):
