@@ -1,5 +1,6 @@
 """Reads DTS_* variables: their values, the files that DTS_*_FILE name, and names that are not settings."""
 
+import os
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from difflib import get_close_matches
@@ -117,3 +118,10 @@ def without_settings(env: Mapping[str, str]) -> dict[str, str]:
     """
     values = {name: env.get(name) for name in env if not name.startswith(PREFIX) and name != "REDISCLI_AUTH"}
     return {name: value for name, value in values.items() if value is not None}
+
+
+def refuse_foreign_code(file: Path, variables: Mapping[str, str]) -> None:
+    """Raise BadSetting if another user's file names code that a command would load, just for being in that folder."""
+    named = any(value for name, value in variables.items() if name.upper().startswith(("DTS_BUS", "DTS_REGISTRY")))
+    if named and file.stat().st_uid != os.geteuid():
+        raise BadSetting(f"{file} belongs to another user, and names a custom bus or registry; run dts as that user")

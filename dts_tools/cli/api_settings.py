@@ -16,6 +16,7 @@ from common.process.environment import (
     home_directory,
     parse_setting,
     read_variable,
+    refuse_foreign_code,
     scheme_in_lower_case,
     variable_warnings,
 )
@@ -68,7 +69,9 @@ def local_cluster_env(home: Path) -> dict[str, str]:
     except (FileNotFoundError, NotADirectoryError):
         return {}
     words = (word for line in text.splitlines() for word in shlex.split(line, comments=True)[1:])
-    return dict(word.split("=", 1) for word in words if "=" in word)
+    variables = dict(word.split("=", 1) for word in words if "=" in word)
+    refuse_foreign_code(home / ENV_FILE, variables)
+    return variables
 
 
 def _has_other_settings() -> bool:

@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
+from common.process.environment import refuse_foreign_code
 from dts_tools.lab.errors import AlreadyUp, NoSuchMember, NotUp, UnusableHome
 from dts_tools.lab.processes import Process, children, fenced_child, find
 
@@ -182,6 +183,8 @@ class Home:
             raise UnusableHome(
                 f"the cluster's state in {self.run} is damaged; `dts up` starts the cluster again with its data"
             ) from error
+        refuse_foreign_code(self.run / STATE, state.environment)
+        refuse_foreign_code(self.run / STATE, state.borrowed)
         for member in state.members:
             # After a reboot, another program can have both the pid and the start time of a member.
             if member.pid and member.process.alive() and member.process.lacks(MARK):

@@ -54,7 +54,7 @@ def test_the_readme_runs_a_task_on_real_servers(tmp_path: Path) -> None:
     block = (ROOT / "README.md").read_text().split("```\nmake up\n")[1].split("```")[0]
     script = f"""trap '.venv/bin/dts down' EXIT; make --old-file=.venv/.ready-to-run up
         {block.rstrip()} | tee "$DTS_HOME/answer"
-        dts wait "$(sed -E 's/.*"taskId": ?"([^"]+)".*/\\1/' "$DTS_HOME/answer")" """
+        dts logs -f "$(sed -E 's/.*"taskId": ?"([^"]+)".*/\\1/' "$DTS_HOME/answer")" """
     env = _environment(tmp_path) | SETTINGS | {"DTS_HOME": str(tmp_path), "MAKEFLAGS": "", "ARGS": "--agents 1"}
 
     ran = subprocess.run(["bash", "-ec", script], cwd=ROOT, env=env, capture_output=True, text=True, check=False)
@@ -62,6 +62,7 @@ def test_the_readme_runs_a_task_on_real_servers(tmp_path: Path) -> None:
     assert ran.returncode == 0, ran.stdout + ran.stderr
     assert len(re.findall(r"^(?:API and console|Redis|ZooKeeper|Kafka) +\S+:\d+", ran.stdout, re.MULTILINE)) == 4
     assert '"PENDING"' in ran.stdout
+    assert ran.stdout.endswith("hi\n")
 
 
 def _check(shell: Shell, typed: DocumentedCommand) -> None:

@@ -1,11 +1,16 @@
 """`dts up` and `dts demo` choose the registry and the bus separately."""
 
+import os
+from pathlib import Path
+
 import pytest
 from click.testing import CliRunner
 
+from common.domain.errors import BadSetting
+from dts_tools.cli.api_settings import local_cluster_env
 from dts_tools.cli.commands.cluster import up
 from dts_tools.cli.commands.demo import demo
-from dts_tools.lab.home import ClusterMember, LocalClusterState
+from dts_tools.lab.home import ClusterMember, Home, LocalClusterState
 from dts_tools.lab.stages import stage
 
 
@@ -46,3 +51,16 @@ def test_an_impossible_choice_is_refused(line: str, error: str) -> None:
     result = CliRunner().invoke({"up": up, "demo": demo}[name], arguments)
     assert result.exit_code
     assert error in f"{result.output}{result.exception}"
+
+
+def test_no_command_loads_the_parts_of_another_users_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    home, variables = Home(tmp_path), {"DTS_BUS": "their:Queue"}
+    home.claim(LocalClusterState(3, "", "embedded", "", variables), lambda: None)
+    home.publish(variables)
+    assert local_cluster_env(tmp_path) == home.read().environment == variables
+
+    monkeypatch.setattr(os, "geteuid", lambda: os.getuid() + 1)
+
+    for read in (home.read, lambda: local_cluster_env(tmp_path)):
+        with pytest.raises(BadSetting, match="belongs to another user"):
+            read()
