@@ -101,7 +101,8 @@ def test_a_task_is_submitted_awaited_and_read(backend: ApiBackend, client: Clien
     assert found.result
     assert (found.task_id, found.result.output, found.result.exit_code) == (task.task_id, "hi\n", 0)
     assert client.explain(task.task_id)
-    assert [entry["verb"] for entry in client.history(task.task_id)] == ["submit", "assign", "start", "report"]
+    verbs = [entry["verb"] for entry in client.history(task.task_id)]
+    assert verbs == ["submit", "assign", "dispatched", "start", "report"]
 
 
 def test_the_client_returns_the_same_task_as_the_store(backend: ApiBackend, client: Client) -> None:
