@@ -229,7 +229,7 @@ def fault(kind: str, names: tuple[str, ...]) -> None:
       stop    shut down cleanly (SIGTERM) and wait; an agent finishes its running tasks first
       start   start it again with the same command; a server gets the same port and data
 
-    NAME is a name from `dts ps`, `leader` for the leading scheduler, or `dead` or `frozen` for all in that state.
+    NAME is a name from `dts ps`, `leader` for the leading scheduler, or `dead` or `frozen` for the first such one.
     In stage 2, the last agent is connected to the servers through `cable`: freeze it to simulate a network failure.
 
     \b
@@ -244,10 +244,7 @@ def fault(kind: str, names: tuple[str, ...]) -> None:
 
     with translating_errors():
         cluster = Cluster.at(_home())
-        members = []
-        for name in names:
-            in_state = [member.name for member in cluster.members() if member.state == name]
-            members += in_state if in_state and name in ("dead", "frozen") else [cluster.meant(name)]
+        members = [cluster.meant(name) for name in names]
         for name in members:
             with spinner() as show_text:
                 show_text(f"{kind} {name} ...")

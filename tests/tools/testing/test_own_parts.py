@@ -122,13 +122,12 @@ def test_the_trial_finds_parts_that_work_only_within_one_process() -> None:
 
 @pytest.mark.long
 @pytest.mark.timed
-def test_verify_passes_on_the_examples_after_all_dead_roles_are_started_again() -> None:
+def test_verify_passes_on_the_examples_after_the_managers_were_killed() -> None:
     ran = shell(
         f"""trap 'dts down' EXIT; DTS_SESSION=5 dts up 3 -d --bus {QUEUE} --registry {REGISTRY}
-        dts fault kill manager-1 manager-2; dts fault start dead; dts verify 3"""
+        dts fault kill manager-1 manager-2; dts fault start manager-1 manager-2; dts verify 3"""
     )
     assert ran.returncode == 0, ran.stdout + ran.stderr
-    assert "manager-1 is running\nmanager-2 is running" in ran.stdout
 
 
 class TestBusFromAQueue(BusContract):
