@@ -81,6 +81,7 @@ class Campaign:
         self._candidacy, self._lead = candidacy, lead
         self._pace, self._stand_every, self._clock = pace, stand_every, clock
         self._term: _Term | None = None
+        self._pause_until = 0.0
         self.loop = PeriodicThread(f"campaign of {candidate} for {office}", self._step, self._finish, clock)
 
     def doubt(self) -> None:
@@ -102,6 +103,9 @@ class Campaign:
     def _step(self) -> float:
         if self._term:
             return self._go_on(self._term)
+        if self._clock.monotonic() < self._pause_until:
+            # The end of `lead` has woken this thread, which must not shorten the pause.
+            return AFTER_TERM
         held = self._candidacy.stand()
         if held is None or self.loop.ending:
             return self._stand_every
@@ -136,7 +140,7 @@ class Campaign:
         if term.thread.is_alive():
             return AFTER_TERM
         log.info("%s no longer leads %s", self._candidate, self._office, extra={"epoch": term.epoch})
-        self._term = None
+        self._term, self._pause_until = None, self._clock.monotonic() + AFTER_TERM
         return AFTER_TERM
 
     def _finish(self) -> None:

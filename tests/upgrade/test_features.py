@@ -39,12 +39,14 @@ def test_a_new_feature_waits_for_the_upgrade_and_then_no_old_scheduler_leads(
     until(lambda: "stepped down: a newer term has begun" in system.log("scheduler-1"), WITHIN)
     assert "older than 0.3.0: scheduler scheduler-1, but newer features are in use" in system.dts("doctor").stdout
     assert system.ask("GET", "/tasks/after")[1]["status"] == "PENDING"
+    # As the doctor advises. A scheduler of 0.2.0 often runs again so soon that no other one is elected.
+    system.stop("scheduler-1")
     system.start("scheduler-2")
     until(lambda: system.ended_well("after"), WITHIN)
     history = system.ask("GET", "/tasks/after/history")[1]["history"]
     assert [entry["by"] for entry in history if entry["verb"] == "assign"] == ["scheduler-2"]
 
-    for name in ("scheduler-1", "scheduler-2", "manager-1"):
+    for name in ("scheduler-2", "manager-1"):
         system.stop(name)
     command, *words = shlex.split(between(ROOT / "docs" / "upgrade.md", "going back").strip("`"))
     assert (command, system.dts(*words).returncode) == ("dts", 0)
