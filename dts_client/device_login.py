@@ -59,7 +59,7 @@ def is_offered(http: Http) -> bool:
 def device_flow(http: Http, show: Callable[[str], object]) -> Document:
     """Internal. Do what `log_in` does, with a connection that has no token."""
     if not is_offered(http):
-        raise Rejected(f"{http.urls} has no provider for logins. Log in with a token; `dts token new` creates one")
+        raise Rejected(f"{http.urls} has no provider for logins. Log in with a token; `dts token add` creates one")
     code = http.ask("POST", PATH)
     show("Open this address in a browser, on any device:")
     show(f"  {code['url']}")

@@ -526,8 +526,18 @@ RENAMED = {
     },
     "dts_tools.cli.commands.infra": {"InOrder": "OrderedGroup", "Roles": "RolesType"},
     "dts_tools.cli.commands.schedule_storing": {"listed": "join_names"},
-    "dts_tools.cli.commands.tasks": {"retry": "dts_tools.cli.commands.retry:retry"},
-    "dts_tools.cli.commands.workflow": {"known": "require_workflow"},
+    "dts_tools.cli.commands.tasks": {
+        "get": "dts_tools.cli.commands.get:get",
+        "cancel": "dts_tools.cli.commands.cancel:cancel",
+        "retry": "dts_tools.cli.commands.retry:retry",
+    },
+    "dts_tools.cli.commands.workflow": {
+        "known": "require_workflow",
+        "show": "dts_tools.cli.commands.get:get",
+        "wait_for_end": "dts_tools.cli.commands.get:wait",
+        "cancel": "dts_tools.cli.commands.cancel:cancel",
+        "retry": "dts_tools.cli.commands.retry:retry",
+    },
     "dts_tools.cli.connection": {
         "Place": "Connection",
         "Tasks": "common.service.compatibility:Tasks",

@@ -81,6 +81,9 @@ class Stage5Operations(Protocol):
     def job_run(self, job_id: str, number: int) -> "RunId | None":
         """Return the run of a job with this number, or None if there is none."""
 
+    def job_runs(self, job_id: str, limit: int) -> Mapping[str, Any] | None:
+        """Return the newest `runs` of a job, or None if there is no such job."""
+
     def retry_on_machine(self, workflow_id: str, machine: str, by: str) -> dict[str, Any] | None:
         """Add a machine to a run that has left it out. Returns None if the run does not exist."""
 

@@ -7,29 +7,29 @@ from common.domain.workflows.steps import Entry, failure_path, label, listed_tas
 from dts_tools.cli.api_task import AnyTask
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound
-from dts_tools.cli.run_names import WorkflowRun
-from dts_tools.cli.steps import read_steps
+from dts_tools.cli.run_names import FoundRun
+from dts_tools.cli.steps import find_steps, read_steps
 from dts_tools.output.console import one_line, print_note
 
 
-def task_with_output(place: TaskConnection, given: str) -> AnyTask:
-    """Return the task with this id, or choose one of this run or step and name it on stderr. Raises NotFound."""
-    task = None if isinstance(given, WorkflowRun) else place.tasks.get(given)
+def task_with_output(place: TaskConnection, run: FoundRun) -> AnyTask | None:
+    """Return this task, or choose one of this run or step and name it on stderr; None for a run without a failure."""
+    given = run.id
+    task = place.tasks.get(given) if run.is_task else None
     # No agent runs a step that has items or a child run.
     if task and (task.agent or not task.workflow):
         return task
-    run = None if task else _read(place, given)
-    steps = run["steps"] if run else _step(place, given, task.workflow if task else given.rpartition(".")[0])
-    failed = failure_path(steps, partial(_read, place))
-    if run and not failed:
-        raise NotFound(
-            f"{given} is a workflow, and none of its tasks has failed. Name one of its steps, like "
-            f"`dts logs {given}.{steps[0]['name']}`; `dts workflow show {given}` lists them"
-        )
+    around = task.workflow if task else run.workflow_id
+    steps = read_steps(place, given)["steps"] if run.is_workflow else _step(place, given, around)
+    failed = failure_path(steps, partial(find_steps, place))
+    if run.is_workflow and not failed:
+        return None
     path = failed or _first_active(place, steps)
     if path and (task_id := path[-1]["taskId"]) != given:
         which = "The first failure is" if failed else "No task of this step has failed. This is"
         print_note(f"{which} {one_line(' / '.join(map(label, path)))}: dts logs {task_id}")
+        if run.is_workflow:
+            print_note(f"The output of all steps: dts logs -f {given}")
         task = place.tasks.get(task_id)
     if task is None:
         raise NotFound(f"there is no task {given}. `dts list` shows the existing ones")
@@ -39,7 +39,7 @@ def task_with_output(place: TaskConnection, given: str) -> AnyTask:
 def _step(place: TaskConnection, step_id: str, workflow_id: str) -> Sequence[Entry]:
     """Return a list with only this step or item; an empty one if the workflow does not have it."""
     name = step_id.removeprefix(f"{workflow_id}.")
-    workflow = _read(place, workflow_id) if workflow_id else None
+    workflow = find_steps(place, workflow_id) if workflow_id else None
     if workflow is None:
         return []
     found = [entry for entry in (*workflow["steps"], *listed_tasks(workflow["steps"])) if entry["name"] == name]
@@ -54,12 +54,5 @@ def _first_active(place: TaskConnection, steps: Sequence[Entry]) -> list[Entry]:
     if not (tasks := listed_tasks(steps)):
         return []
     first = min(tasks, key=lambda task: (state_of(task) != "running", not task["startedAt"]))
-    child = _read(place, first["child"]) if first.get("child") else None
+    child = find_steps(place, first["child"]) if first.get("child") else None
     return [first, *_first_active(place, child["steps"] if child else ())]
-
-
-def _read(place: TaskConnection, workflow_id: str) -> Entry | None:
-    try:
-        return read_steps(place, workflow_id)
-    except NotFound:
-        return None

@@ -38,13 +38,7 @@ class NewFiles:
     def give_to(self, task_id: str) -> Answer | None:
         """Replace a task's files. Returns its answer, or None if it must be retried now. Raises Unavailable."""
         if not (task := self._place.tasks.get(task_id)):
-            if not self._place.tasks.workflow(task_id):
-                return Answer.NOT_FOUND
-            self.reasons[task_id] = (
-                f"refused: it is a workflow; name one of its failed or waiting steps, as {task_id}.STEP. "
-                f"`dts workflow show {task_id}` lists them"
-            )
-            return Answer.CONFLICT
+            return Answer.NOT_FOUND
         try:
             if task_id not in self._replaced:
                 self._replace(task)

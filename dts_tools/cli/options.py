@@ -41,14 +41,13 @@ class TaskIdType(click.ParamType):  # type: ignore[type-arg]  # generic only sin
 
 
 class RunType(TaskIdType):
-    """A task id, or a name like `release#42`. The command also needs `takes_runs`."""
+    """The id or name of a run. dts_tools.cli.run_names finds it."""
 
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        if name := RunName.parse(trimmed(str(value))):
-            return str(name)
-        if "#" in str(value):
-            self.fail(f"{value!r} is not a valid run. Write its job and number, like release#42.", param, ctx)
-        return super().convert(value, param, ctx)
+        if not (text := trimmed(str(value))) or not text.isprintable():
+            self.fail(f"{value!r} is not a valid task id.", param, ctx)
+        # The title of a step, like `release #42 / build`.
+        return str(RunName.parse(text.replace(" / ", ".")) or text)
 
 
 class ProjectType(click.ParamType):  # type: ignore[type-arg]  # generic only since click 8.4
@@ -118,6 +117,7 @@ include_option = click.option(
     multiple=True,
     help="Send this file, folder or quoted pattern; '!PATH' excludes. See `dts docs files` (repeatable; dts server).",
 )
+wait_option = click.option("-w", "--wait", is_flag=True, help="Print its output as it comes, and wait for its end.")
 json_option = click.option("--json", "as_json", is_flag=True, help="Print one JSON document.")
 
 server_option = click.option(

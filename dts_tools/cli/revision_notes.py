@@ -1,4 +1,4 @@
-"""What `dts retry` and `dts workflow retry` say about older revisions and releases. Internal."""
+"""What `dts retry` says about older revisions and releases. Internal."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

@@ -2,7 +2,7 @@
 
 Another package adds a command with an entry point in the group `dts.commands` that names a click command, and a
 plug-in with `COMMANDS` in its commands.py. Such a module should import only click and the standard library at its top,
-because `dts --help` loads all commands.
+because `dts help` loads all commands.
 """
 
 import contextlib
@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from importlib import import_module
+from itertools import takewhile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TextIO
 
@@ -21,8 +22,9 @@ from common.process.plugins import installed_entry_points, plugin_module, plugin
 from common.process.release import DISTRIBUTION
 from dts_tools.cli.commands import COMMANDS, COMPLETE
 from dts_tools.cli.errors import print_error, report_error
+from dts_tools.cli.groups import Group, command_meant
 from dts_tools.cli.interrupts import interrupts
-from dts_tools.cli.linux_only import check_platform
+from dts_tools.cli.words import BORROWED, OPTION_ADVICE
 from dts_tools.output.exit_codes import EXIT_HELP, ExitCode
 
 if TYPE_CHECKING:
@@ -31,16 +33,66 @@ if TYPE_CHECKING:
 GROUP = "dts.commands"
 SHOW_CURSOR = "\x1b[?25h"
 SECTIONS = {
-    "Learn and look": ("tiny", "demo", "learn", "read", "diff", "simulate", "replay", "verify", "look", "docs"),
-    "Tasks": ("submit", "get", "list", "logs", "cancel", "retry", "schedule", "workflow", "late", "notify", "dlq"),
-    "Jobs": ("run", "job", "approve", "reject", "apply", "secret", "hook"),
-    "Run a server": (
-        *("server", "service", "status", "silence", "doctor", "agent"),
-        *("login", "whoami", "logout", "token", "project", "backup", "restore", "archive"),
+    "Runs": (
+        "submit",
+        "run",
+        "list",
+        "get",
+        "logs",
+        "wait",
+        "cancel",
+        "retry",
+        "approve",
+        "reject",
+        "artifacts",
+        "late",
+    ),
+    "Jobs and schedules": ("apply", "job", "schedule", "workflow", "calendar", "secret", "hook", "notify"),
+    "Server": (
+        *("server", "service", "status", "silence", "doctor", "agent", "login", "whoami", "logout", "token"),
+        *("session", "project", "audit", "backup", "restore", "archive"),
+    ),
+    "Learn and look": (
+        "tiny",
+        "demo",
+        "learn",
+        "read",
+        "diff",
+        "replay",
+        "verify",
+        "simulate",
+        "look",
+        "trace",
+        "docs",
     ),
     "Run a stage": ("up", "ps", "env", "fault", "down", "infra"),
 }
-"""The order of the commands in the help. Commands that are not listed here follow under "More"."""
+"""The order of the commands in `dts help`. Commands that are not listed here follow under "More"."""
+FIRST_SCREEN = """\
+Usage: dts COMMAND [ARGS]...
+
+Start    submit         run a command, a script or a function
+         run            run a job with parameters
+Follow   list           list tasks, newest first
+         get, logs      show a run's status and result, or print its output
+         wait           wait for the end of a run
+         cancel, retry  stop a run, or run again what failed
+         approve        let a run start that waits for approval
+Define   apply          store jobs and schedules from files
+         job, schedule  list, show and remove them
+Operate  server         run all of dts on this machine
+         login          connect to a server
+         status         show what is wrong, and what to do
+Learn    tiny           run a stage's tiny version; begin with `dts tiny 1`
+         learn          write the parts of a scheduler yourself
+         demo           start a stage, and watch it work, fail and recover
+         replay         check the claims of the demos, without any server
+         verify         check those claims on a stage that you have started
+         simulate       search simulated clusters for bugs, with random faults
+
+`dts help` lists all commands, and `dts COMMAND --help` explains one.
+`dts docs` is the manual, and `dts --version` prints the version.
+"""
 
 
 @dataclass(frozen=True)
@@ -56,7 +108,7 @@ class BuiltinCommand:
         return getattr(import_module(module), name)
 
 
-class RootGroup(click.Group):
+class RootGroup(Group):
     """A group that loads each command when it is needed."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
@@ -66,28 +118,12 @@ class RootGroup(click.Group):
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         entry = self._entries(cmd_name).get(cmd_name)
+        if entry is None and cmd_name in BORROWED:
+            return Group(cmd_name, help=f"Takes these commands of dts: {BORROWED[cmd_name]}.")
         return entry if entry is None or isinstance(entry, click.Command) else _load(entry)
 
-    def resolve_command(
-        self, ctx: click.Context, args: list[str]
-    ) -> tuple[str | None, click.Command | None, list[str]]:
-        name = args[0]
-        if name not in self._entries(name) and not ctx.resilient_parsing:
-            from difflib import get_close_matches
-
-            near = get_close_matches(name, self.list_commands(ctx), n=1)
-            hint = f" Did you mean {near[0]!r}?" if near else ""
-            ctx.fail(f"Unknown command {name!r}.{hint}")
-        if not ctx.resilient_parsing:
-            check_platform(args)
-        return super().resolve_command(ctx, args)
-
-    def format_help_text(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        from dts_tools.demo.engine.texts import language_of
-        from dts_tools.learning_path.directions import where_to_begin
-
-        super().format_help_text(ctx, formatter)
-        formatter.write(f"\n{where_to_begin(language_of())}\n")
+    def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        formatter.write(FIRST_SCREEN)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         names = self.list_commands(ctx)
@@ -127,6 +163,10 @@ class RootGroup(click.Group):
             return ExitCode.OK
         except click.exceptions.Exit as end:
             return end.exit_code
+        except click.UsageError as error:
+            if advice := _advice(error, words):
+                raise click.UsageError(f"{error.message}\n{advice}", error.ctx) from None
+            raise
 
     def _short_help(self, ctx: click.Context, name: str, width: int) -> str:
         command = self.get_command(ctx, name)
@@ -177,6 +217,19 @@ def _broken_command(entry: "BuiltinCommand | EntryPoint", why: str) -> click.Com
     return click.Command(
         entry.name, callback=refuse, params=[rest], short_help="(can't be loaded)", context_settings=settings
     )
+
+
+def _advice(error: click.UsageError, words: Sequence[str]) -> str:
+    """Return a further sentence if a command line was guessed from other programs, like `dts list jobs`."""
+    if not error.ctx or isinstance(error.ctx.command, click.Group):
+        return ""
+    name = error.ctx.command.name
+    if isinstance(error, click.NoSuchOption):
+        found = OPTION_ADVICE.get(f"{name} {error.option_name}") or OPTION_ADVICE.get(error.option_name)
+    else:
+        extra = "unexpected extra argument" in error.message  # click has no class for this error
+        found = (command_meant(error.ctx, words[1:]) or OPTION_ADVICE.get(f"{name} ARGUMENT")) if extra else ""
+    return found or ""
 
 
 def _run_and_flush(run: Callable[[], int]) -> int:
@@ -251,15 +304,10 @@ def _open_closed_streams() -> None:
 
 
 @click.group(
+    "dts",
     cls=RootGroup,
     invoke_without_command=True,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
-    epilog=f"""\b
-Examples:
-  dts up 1 -d && dts submit --wait 'date' start stage 1 on this machine and run a task
-  dts list --status FAILED --json         print failed tasks as JSON
-
-Exit codes: {EXIT_HELP}.""",
 )
 @click.version_option(package_name=DISTRIBUTION, prog_name="dts")
 @click.pass_context
@@ -271,6 +319,27 @@ def root(ctx: click.Context) -> None:
 
         texts = load(TEXTS, language_of())
         click.echo("\n\n".join((texts("about"), where_to_begin(language_of()), texts("more"))))
+
+
+@click.command(
+    "help", short_help="List all commands, or explain one.", context_settings={"ignore_unknown_options": True}
+)
+@click.argument("words", metavar="[COMMAND]...", nargs=-1)
+@click.pass_context
+def help_command(ctx: click.Context, words: Sequence[str]) -> None:
+    """List all commands, or explain one. In all groups, the verbs are add, list, get, set and remove.
+
+    \b
+    Example:
+      dts help schedule add
+    """
+    if path := list(takewhile(lambda word: not word.startswith("-"), words)):
+        root.invoke(root.make_context("dts", [*path, "--help"]))
+    formatter = ctx.make_formatter()
+    root.format_commands(ctx, formatter)
+    formatter.write_paragraph()
+    formatter.write_text(f"Exit codes: {EXIT_HELP}.")
+    click.echo(formatter.getvalue(), nl=False)
 
 
 def main() -> None:

@@ -1,64 +1,231 @@
-"""Lets commands take `release#42` in place of an id. Internal."""
+"""Finds the run that an id or a name stands for. All commands on runs use this. Internal."""
 
-from collections.abc import Callable
-from functools import wraps
-from typing import ParamSpec, TypeVar
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
 import click
 
-from dts_client.run_names import RunId, RunName
+from common.domain.errors import InvalidTask, Unavailable
+from common.domain.task_limits import TASK_ID_PATTERN
+from common.domain.workflows.steps import Entry, step_name
+from dts_client import http
+from dts_client.errors import NotConnected
+from dts_client.query import Query
+from dts_client.resources import read_item
+from dts_client.run_names import RunName
+from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound
+from dts_tools.cli.groups import command_meant
+from dts_tools.cli.steps import find_steps, no_workflow
+from dts_tools.output.console import one_line, print_note
 
-P = ParamSpec("P")
-T = TypeVar("T")
+if TYPE_CHECKING:
+    from common.service.stage5 import Stage5Operations
 
-
-class WorkflowRun(str):
-    """The id of a workflow that was given by its number, so the user need not know that it is a workflow."""
-
-    __slots__ = ()
-
-
-def takes_runs(parameter: str, *, workflow: bool = False) -> Callable[[Callable[P, T]], Callable[P, T]]:
-    """Replace names of runs in this parameter of a command by ids. With `workflow`, refuse a run that is a task."""
-
-    def decorate(command: Callable[P, T]) -> Callable[P, T]:
-        @wraps(command)
-        def with_ids(*args: P.args, **values: P.kwargs) -> T:
-            if isinstance(given := values[parameter], tuple):
-                values[parameter] = tuple(_id_of(text, workflow=workflow) for text in given)
-            elif isinstance(given, str):
-                values[parameter] = _id_of(given, workflow=workflow)
-            return command(*args, **values)
-
-        return with_ids
-
-    return decorate
+SEARCHED, LISTED = 50, 5
+"""How many of the newest runs are read to find candidates, and how many candidates an error lists."""
 
 
-def _id_of(text: str, *, workflow: bool) -> str:
-    if not (name := RunName.parse(text)):
-        return text
-    if not (run := _find(name)):
-        raise NotFound(f"there is no run {name}. `dts job history {name.job_id}` lists the runs of that job")
-    if "workflowId" in run:
-        return run["workflowId"] + name.step if name.step else WorkflowRun(run["workflowId"])
-    if workflow or name.step:
-        whole = name._replace(step="")
-        raise NotFound(f"{whole} is a single task, not a workflow. `dts get {whole}` shows it")
-    return run["taskId"]
+class FoundRun(NamedTuple):
+    """A workflow, or else a task or a step."""
+
+    id: str
+    is_workflow: bool = False
+    number: str = ""
+    """Like release#42, if it is known."""
+    status: str = ""
+    step: str = ""
+    """Only for a step with machines or shards, which has no task of its own."""
+
+    @property
+    def is_task(self) -> bool:
+        return not (self.is_workflow or self.step)
+
+    @property
+    def workflow_id(self) -> str:
+        return self.id.removesuffix(f".{self.step}") if self.step else self.id
+
+    @classmethod
+    def of(cls, document: Mapping[str, Any]) -> Self:
+        """Read an entry in a list of runs."""
+        number = f"{document['jobId']}#{document['number']}" if document.get("number") and "jobId" in document else ""
+        workflow_id = document.get("workflowId")
+        return cls(workflow_id or document["taskId"], bool(workflow_id), number, document.get("status") or "")
 
 
-def _find(name: RunName) -> RunId | None:
-    from dts_client.resources import read_item
-    from dts_tools.cli.connection import open_tasks
+class NotCreated(NotFound):
+    """A schedule has given out this id, but creates the run only when its turn comes."""
 
+
+def run_to_read(place: TaskConnection, text: str) -> FoundRun:
+    """Return the run with this id or number. For another name, choose its newest run and say so. Raises NotFound."""
+    if run := exact_run(place, text):
+        if run.is_task:
+            note_same_id(place, text)
+        return run
+    kind, runs = _named(place, text)
+    if not runs:
+        error = _unknown(place, text, kind)
+        # A schedule may have created the run between these requests.
+        if "." in text and (run := exact_run(place, text)):
+            return run
+        raise error
+    print_note(f"The newest run of the {kind} {text} is {runs[0].number or runs[0].id}.")
+    return runs[0]
+
+
+def run_to_change(place: TaskConnection, text: str) -> FoundRun:
+    """Return the run with this id or number. Raises NotFound, which lists the candidates for another name."""
+    if run := exact_run(place, text):
+        return run
+    kind, runs = _named(place, text)
+    if not runs:
+        raise _unknown(place, text, kind)
+    raise NotFound(f"{text} is the name of a {kind}, which can have many runs. Name one of them:{_listed(runs)}")
+
+
+def exact_run(place: TaskConnection, text: str) -> FoundRun | None:
+    """Return the run with this id or number. Raises NotFound for an unknown number, or if it must be a workflow."""
+    run = _numbered(place, name) if (name := RunName.parse(text)) else _with_id(place, text)
+    if run and not run.is_workflow and only_workflows():
+        raise NotFound(f"{text} is a single task, not a workflow. `dts get {text}` shows it")
+    return run
+
+
+def id_of(place: TaskConnection, text: str) -> str:
+    """Return the id for a name like release#42, and any other text as it is. Raises NotFound."""
+    return _numbered(place, name).id if (name := RunName.parse(text)) else text
+
+
+def tasks_of(place: TaskConnection, run: FoundRun) -> list[Entry]:
+    """Return all tasks of a workflow or of a step. Raises NotFound."""
+    if not (workflow := place.tasks.workflow(run.workflow_id)):
+        raise no_workflow(run.workflow_id)
+    return [task for task in workflow["tasks"] if run.step in ("", step_name(task["name"]))]
+
+
+def note_same_id(place: TaskConnection, task_id: str) -> None:
+    """Say so if a workflow has the id of this task too. That is only checked for short ids, which people choose."""
+    verb = click.get_current_context().command.name
+    with suppress(Unavailable):
+        if re.fullmatch(r"[\w-]{1,25}", task_id) and find_steps(place, task_id):
+            print_note(f"This is the task {task_id}. For the workflow with that id: dts workflow {verb} {task_id}")
+
+
+def is_id(text: str) -> bool:
+    """Return whether a run can have this id."""
+    return bool(re.fullmatch(TASK_ID_PATTERN, text))
+
+
+def only_workflows() -> bool:
+    """Return whether the command line can only mean a workflow. That matters if a task has the same id."""
     ctx = click.get_current_context()
-    with open_tasks(ctx, ctx.params.get("redis_url")) as place:
-        if not place.api:
-            from common.service import stage5
+    in_group = ctx.parent is not None and ctx.parent.command.name == "workflow"
+    return in_group or any(map(ctx.params.get, ("tree", "step", "everything", "machine")))
 
-            return stage5.operations(place.service).job_run(name.job_id, name.number)
-        if not (run := read_item(place.api, f"/api/v1/jobs/{name.job_id}/runs", str(name.number))):
-            return None
-        return RunId(workflowId=run["workflowId"]) if "workflowId" in run else RunId(taskId=run["taskId"])
+
+def read_schedule(place: TaskConnection, name: str) -> Mapping[str, Any] | None:
+    """Return a schedule, or None if it does not exist or the caller is a runner, whose try would be audited."""
+    me = read_item(place.api, "/api/v1", "me") if place.api else None
+    return place.tasks.schedule(name) if is_id(name) and (me or {}).get("role") != "runner" else None
+
+
+def _with_id(place: TaskConnection, text: str) -> FoundRun | None:
+    if not is_id(text):
+        return None
+    workflow = FoundRun(text, is_workflow=True)
+    if only_workflows() and find_steps(place, text):
+        return workflow
+    try:
+        if place.tasks.get(text):
+            return FoundRun(text)
+    except Unavailable as error:
+        # The archive is asked for each unknown task. While it is away, a workflow in the store must still be found.
+        if isinstance(error, NotConnected) or not find_steps(place, text):
+            raise
+    return workflow if find_steps(place, text) else _step(place, text)
+
+
+def _step(place: TaskConnection, text: str) -> FoundRun | None:
+    workflow_id, _, step = text.rpartition(".")
+    if not (workflow_id and (around := find_steps(place, workflow_id))):
+        return None
+    if step not in (names := [known["name"] for known in around["steps"]]):
+        raise NotFound(f"{workflow_id} has no step {step!r}. Its steps are: {', '.join(names)}")
+    return FoundRun(text, step=step)
+
+
+def _numbered(place: TaskConnection, name: RunName) -> FoundRun:
+    found = (
+        read_item(place.api, f"/api/v1/jobs/{name.job_id}/runs", str(name.number))
+        if place.api
+        else _jobs(place).job_run(name.job_id, name.number)
+    )
+    if not found:
+        raise NotFound(f"there is no run {name}. `dts job history {name.job_id}` lists the runs of that job")
+    run, whole = FoundRun.of(found), name._replace(step="")
+    if not name.step:
+        return run
+    if not run.is_workflow:
+        raise NotFound(f"{whole} is a single task, not a workflow. `dts get {whole}` shows it")
+    return _with_id(place, run.id + name.step) or FoundRun(run.id + name.step)
+
+
+def _named(place: TaskConnection, name: str) -> tuple[str, list[FoundRun]]:
+    """Return what has this name (a job, schedule or task, or ''), and its runs, newest first."""
+    if is_id(name) and (job := _job_runs(place, name)):
+        return "job", [FoundRun.of({**run, "jobId": name}) for run in job["runs"] if not run.get("deleted")]
+    if schedule := read_schedule(place, name):
+        return "schedule", [FoundRun.of(run) for run in schedule["runs"] if run.get("status")]
+    tasks = [run for known, run in _tasks(place, Query(name=name)) if known == name]
+    return ("task" if tasks else ""), tasks
+
+
+def _job_runs(place: TaskConnection, job_id: str) -> Mapping[str, Any] | None:
+    if place.api:
+        return read_item(place.api, f"/api/v1/jobs/{job_id}", "runs", [("limit", str(SEARCHED))])
+    return _jobs(place).job_runs(job_id, SEARCHED)
+
+
+def _jobs(place: TaskConnection) -> "Stage5Operations":
+    from common.service import stage5
+
+    return stage5.operations(place.service)
+
+
+def _tasks(place: TaskConnection, query: Query) -> Iterator[tuple[str, FoundRun]]:
+    """Yield the newest tasks with their names. A name that no task can have finds nothing."""
+    with suppress(InvalidTask, http.Refused):
+        for task in () if only_workflows() else place.tasks.find(query, SEARCHED).tasks:
+            yield task.spec.name, FoundRun(task.task_id, status=task.status)
+
+
+def _unknown(place: TaskConnection, text: str, kind: str) -> click.ClickException:
+    if kind:
+        return NotFound(f"the {kind} {text} has no runs. `dts {kind} get {text}` shows it")
+    if not is_id(text):
+        return click.UsageError(
+            f"{text!r} is not a valid task id, a run like release#42, or the name of a recent task."
+        )
+    schedule_id = text.removesuffix(".run").rpartition(".")[0]
+    if schedule_id and text in (read_schedule(place, schedule_id) or {}).get("waiting", ()):
+        return NotCreated(f"{text} is not created until its turn comes. `dts schedule get {schedule_id}` shows why")
+    if only_workflows():
+        return no_workflow(text)
+    if similar := [run for _, run in _tasks(place, Query()) if text.lower() in run.id.lower()]:
+        return NotFound(f"there is no run {text}. These ids contain it:{_listed(similar)}")
+    meant = command_meant(click.get_current_context(), [text])
+    return NotFound(f"there is no run {text}. {meant or '`dts list` shows the existing ones'}")
+
+
+def _listed(runs: Sequence[FoundRun]) -> str:
+    """Return a line for each of the first runs. Those that the command is most likely meant for come first."""
+    ctx = click.get_current_context()
+    likely = (
+        ("FAILED", "CANCELLED") if ctx.command.name == "retry" else ("PENDING", "SCHEDULED", "DISPATCHED", "RUNNING")
+    )
+    first = sorted(runs, key=lambda run: run.status not in likely)[:LISTED]
+    lines = [one_line(f"{ctx.command_path} {run.number or run.id}   # {run.status}") for run in first]
+    return "".join(f"\n  {line}" for line in (*lines, *(["and others"] if len(runs) > LISTED else [])))

@@ -38,6 +38,14 @@ def read_steps(
     return found
 
 
+def find_steps(place: TaskConnection, workflow_id: str) -> Document | None:
+    """Return the workflow with its steps, or None if it does not exist."""
+    try:
+        return read_steps(place, workflow_id)
+    except NotFound:
+        return None
+
+
 def no_workflow(workflow_id: str) -> NotFound:
     """Return the error for an unknown id."""
     return NotFound(f"there is no workflow {workflow_id!r}. `dts workflow list` shows the existing ones")

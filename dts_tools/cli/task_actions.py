@@ -1,15 +1,14 @@
 """The shared parts of `dts cancel` and `dts retry`. Internal."""
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, NamedTuple
 
-import click
-
+from common.domain.status import Answer
+from dts_tools.cli.errors import NotFound, print_error
 from dts_tools.output.console import print_json, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
-    from common.domain.status import Answer
     from dts_tools.cli.connection import TaskConnection
 
 BY = "cli"
@@ -18,38 +17,93 @@ NAMED = 5
 """How many tasks a note names."""
 
 
-def answer_each(
-    ctx: click.Context,
-    redis_url: str | None,
-    task_ids: Sequence[str],
-    ask: "Callable[[TaskConnection], Sequence[Answer]]",
-    meanings: dict[str, tuple[ExitCode, str]],
-    *,
-    as_json: bool,
-    reasons: Mapping[str, str] | None = None,
-) -> None:
-    """Send one request for all ids, print the answer for each, and exit with the highest of their codes.
+class Outcome(NamedTuple):
+    """What has happened to one task or workflow."""
 
-    `reasons` has more exact texts for some ids. `ask` may add to it.
-    """
-    from dts_tools.cli.connection import open_tasks
+    id: str
+    answer: Answer
+    code: ExitCode
+    text: str
+    is_workflow: bool = False
 
-    with open_tasks(ctx, redis_url) as place:
-        answers = ask(place)
-    if as_json:
-        print_json([{"taskId": task_id, "answer": answer} for task_id, answer in zip(task_ids, answers, strict=True)])
-    else:
-        texts = zip(task_ids, (meanings[answer][1] for answer in answers), strict=True)
-        rows = [(task_id, (reasons or {}).get(task_id, text)) for task_id, text in texts]
+    @classmethod
+    def of_workflow(cls, workflow_id: str, answer: Answer, text: str) -> "Outcome":
+        return cls(workflow_id, answer, ExitCode.OK if answer.done else ExitCode.REFUSED, text, is_workflow=True)
+
+
+def outcomes_of(
+    ids: Sequence[str],
+    answers: Sequence[Answer],
+    meanings: Mapping[str, tuple[ExitCode, str]],
+    reasons: Mapping[str, str],
+) -> list[Outcome]:
+    """Return the outcomes of tasks. `reasons` has more exact texts for some ids."""
+    return [
+        Outcome(task_id, answer, meanings[answer][0], reasons.get(task_id, meanings[answer][1]))
+        for task_id, answer in zip(ids, answers, strict=True)
+    ]
+
+
+def change_runs(
+    place: "TaskConnection",
+    names: Sequence[str],
+    change_tasks: Callable[[Sequence[str]], list[Outcome]],
+    change_workflow: Callable[[str], Outcome],
+) -> Iterator[Outcome]:
+    """Change each run once. Raises NotFound for a wrong number like release#42, before anything is changed."""
+    from dts_tools.cli.run_names import (
+        FoundRun,
+        exact_run,
+        is_id,
+        note_same_id,
+        only_workflows,
+        run_to_change,
+        tasks_of,
+    )
+
+    # Ids are sent as tasks first, because one request takes hundreds of them.
+    runs = [FoundRun(name) if is_id(name) and not only_workflows() else run_to_change(place, name) for name in names]
+    others = [run for run in runs if not run.is_task]
+    task_ids, missing = [run.id for run in runs if run.is_task], 0
+    for outcome in change_tasks(task_ids) if task_ids else ():
+        run = None
+        if outcome.answer is Answer.NOT_FOUND:
+            try:
+                run = run_to_change(place, outcome.id) if missing < NAMED else exact_run(place, outcome.id)
+            except NotFound as error:
+                missing += 1
+                error.show()
+        elif len(names) == 1:
+            note_same_id(place, names[0])
+        if run and not run.is_task:
+            others.append(run)
+        else:
+            yield outcome
+    for run in {run.id: run for run in others}.values():
+        if run.is_workflow:
+            yield change_workflow(run.id)
+        else:
+            tasks = change_tasks([task["taskId"] for task in tasks_of(place, run)])
+            yield from [outcome for outcome in tasks if outcome.answer.done] or tasks
+
+
+def print_outcomes(outcomes: Sequence[Outcome], *, as_json: bool, waits: bool = False) -> ExitCode:
+    """Print the outcomes, and return the exit code. If the command `waits`, stdout is left to the runs."""
+    if as_json and not waits:
+        print_json([{"workflowId" if run.is_workflow else "taskId": run.id, "answer": run.answer} for run in outcomes])
+    elif not waits and (rows := [(run.id, run.text) for run in outcomes if not run.is_workflow]):
         print_table(("task id", "answer"), rows)
-    if left := sum(answer == "FULL" for answer in answers):
+    for run in outcomes:
+        if run.text and (run.is_workflow or waits):
+            (print_error if run.code else print_note)(run.text if run.is_workflow else f"{run.id}: {run.text}")
+    if left := sum(run.answer == "FULL" for run in outcomes):
         print_note(
-            f"Not retried: {left} of {len(answers)} tasks, because too many would wait (DTS_PENDING_BOUND, or the "
+            f"Not retried: {left} of {len(outcomes)} tasks, because too many would wait (DTS_PENDING_BOUND, or the "
             "quota maxWaiting). Repeat this for them when fewer wait. A workflow above three quarters of the bound "
-            "never fits; `dts workflow retry ID` retries it."
+            "never fits; retry it by its own id."
         )
-        ctx.exit(ExitCode.FAILED)
-    ctx.exit(max(meanings[answer][0] for answer in answers))
+        return ExitCode.FAILED
+    return max(run.code for run in outcomes)
 
 
 def first_names(names: Sequence[str]) -> str:

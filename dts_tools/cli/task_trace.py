@@ -68,7 +68,7 @@ def history_events(history: Sequence[Mapping[str, Any]]) -> Iterator[TraceEvent]
 def log_events(source: LogSource, file: IO[bytes], task_id: str) -> Iterator[TraceEvent]:
     """Return all events in a log that mention the task."""
     named = re.compile(rf"(?<![\w.-]){re.escape(task_id)}(?![\w-]|\.\w)")
-    for line in events(_candidates(file, task_id.encode())):
+    for line in events(lines_with(file, task_id.encode())):
         if any(named.search(text) for text in (line.event, *_values(line))):
             yield _event(source, line, task_id)
 
@@ -78,8 +78,8 @@ def source_for(path: str) -> LogSource:
     return LogSource(path, "" if path == "-" else Path(path).stem)
 
 
-def _candidates(file: IO[bytes], needle: bytes) -> Iterator[str]:
-    """Yield lines with the task's id, and the stack traces below them. Other lines are not parsed."""
+def lines_with(file: IO[bytes], needle: bytes) -> Iterator[str]:
+    """Yield lines with the task's id, and the stack traces below them. Other lines are not parsed. Internal."""
     wanted = False
     while line := file.readline(LONGEST):
         wanted = needle in line or (wanted and line.startswith(b"    "))

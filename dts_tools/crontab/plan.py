@@ -292,7 +292,7 @@ class _Planner:
         if not ids:
             return ""
         if self._lines[line][0].named:
-            return f"{ids[0]} runs this job already. To give it the new id, first run `dts schedule delete {ids[0]}`"
+            return f"{ids[0]} runs this job already. To give it the new id, first run `dts schedule remove {ids[0]}`"
         return (
             f"it may be a new job or an edit of {' or '.join(ids[:5])}. Say which in a comment above the line: "
             f"`# dts-id: {ids[0].removeprefix(self._options.prefix)}` for an edit, or an unused id for a new job. "
@@ -306,7 +306,7 @@ class _Planner:
         if stored and self._other_machine(stored):
             return (
                 f"{stored.schedule_id} exists with other labels. For the crontab of another machine, use --prefix; "
-                f"to move the job, first run `dts schedule delete {stored.schedule_id}`"
+                f"to move the job, first run `dts schedule remove {stored.schedule_id}`"
             )
         if stored and self._options.source and not self._lines[line][0].named:
             return (

@@ -149,7 +149,7 @@ AGENTS = Rule(
 LETTERS = Rule(
     "dead letters",
     "no message is unreadable",
-    "`dts dlq list` shows them with the reason, `dts dlq replay` sends them again, `dts dlq drop` deletes them",
+    "`dts dlq list` shows them with the reason, `dts dlq replay` sends them again, `dts dlq remove` deletes them",
     verdict=Verdict.WARN,
 )
 GIVEN_UP = Rule(

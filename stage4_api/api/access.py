@@ -358,6 +358,6 @@ def listen_address(settings: Settings) -> tuple[str, int]:
     if not (closed or is_local(host)):
         raise BadSetting(
             f"DTS_API_LISTEN: {text} is open to other machines, and there are no tokens; make one with "
-            "`dts token new NAME --role admin --file F` and set DTS_API_TOKENS=F, or listen on 127.0.0.1"
+            "`dts token add NAME --role admin --file F` and set DTS_API_TOKENS=F, or listen on 127.0.0.1"
         )
     return host, port

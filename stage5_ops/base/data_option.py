@@ -1,4 +1,4 @@
-"""The option --data, for all commands that use a data directory. It loads quickly, for `dts --help`."""
+"""The option --data, for all commands that use a data directory. It loads quickly, for `dts help`."""
 
 import os
 from contextlib import suppress

@@ -96,7 +96,11 @@ class RunRef:
 
     @property
     def show_command(self) -> str:
-        return f"dts get {self.id}" if self.kind == "task" else f"dts workflow show {self.id}"
+        return f"dts get {self.id}"
+
+    @property
+    def cancel_command(self) -> str:
+        return f"dts cancel {self.id}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,8 +8,8 @@
 #   echo "CONFIG_DIR='$CONFIG_DIR'" >>"$CONFIG_DIR/.env"
 #   echo "COMPOSE_FILE='$PWD/stage5_ops/deploy/compose.yaml'" >>"$CONFIG_DIR/.env"
 #   cp stage5_ops/monitoring/alertmanager.yml "$CONFIG_DIR"
-#   .venv/bin/dts token new admin --role admin --file "$CONFIG_DIR/tokens"
-#   .venv/bin/dts token new prometheus --role viewer --file "$CONFIG_DIR/tokens" >"$CONFIG_DIR/prometheus"
+#   .venv/bin/dts token add admin --role admin --file "$CONFIG_DIR/tokens"
+#   .venv/bin/dts token add prometheus --role viewer --file "$CONFIG_DIR/tokens" >"$CONFIG_DIR/prometheus"
 #   .venv/bin/dts secret new-key "$CONFIG_DIR/secret-keys"
 #   chmod 644 "$CONFIG_DIR"/*    # for the users in the containers; here, the folder's mode protects the files
 #

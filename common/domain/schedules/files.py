@@ -19,7 +19,7 @@ RESPONSE_FIELDS = frozenset(
         *("stuck", "project"),
     )
 )
-"""Fields that the API adds. They are ignored, so that the output of `dts schedule show --json` can be applied."""
+"""Fields that the API adds. They are ignored, so that the output of `dts schedule get --json` can be applied."""
 _IDS = frozenset({"scheduleId", "id"})
 
 

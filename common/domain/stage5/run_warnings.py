@@ -134,7 +134,7 @@ def _about_agent(record: Mapping[str, Any]) -> str:
         english = "it was started again after its agent {} was lost or stopped, so some work may have been done twice"
         return phrase("run-warning.restarted", english, agent)
     if record.get("run"):
-        english = "{}. When it is back, run `dts workflow retry {} --machine {}`"
+        english = "{}. When it is back, run `dts retry {} --machine {}`"
         return phrase("later.advice", english, _about_agent({**record, "run": ""}), record["run"], agent)
     steps = ", ".join(record["steps"])
     if record["why"] == "quarantined":

@@ -40,7 +40,7 @@ class ApiSettings:
     api_token: str = Field("", repr=False, description="a client's token for the API")
     api_tokens: Path | None = Field(
         None,
-        description="the API's token file, written by `dts token new`; changes apply without a restart",
+        description="the API's token file, written by `dts token add`; changes apply without a restart",
     )
     api_require_token: bool = Field(False, description="whether the API requires a token even if none exists")
     api_certificate: Path | None = Field(

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from common.process.plugins import plugin_modules
+from dts_tools.cli.groups import Group
 from dts_tools.cli.options import json_option, tasks_option
 from dts_tools.output.console import on_terminal, print_json, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
@@ -18,7 +19,7 @@ BY = "cli"
 COLUMNS = ("agent", "state", "holds", "slots", "host", "pid", "boot", "version")
 
 
-class _ExtensibleGroup(click.Group):
+class _ExtensibleGroup(Group):
     """Also has the commands in `SUBCOMMANDS[name of the group]` of each plug-in's commands.py.
 
     Plug-ins are loaded only for the help, and for a command that the group itself does not have.

@@ -11,7 +11,6 @@ import click
 
 from common.domain.timestamps import from_datetime
 from dts_tools.cli.options import json_option, tasks_option
-from dts_tools.cli.run_names import takes_runs
 from dts_tools.output.console import on_terminal, print_json, print_note, print_table
 
 if TYPE_CHECKING:
@@ -55,7 +54,6 @@ MOMENT = MomentType()
 @click.option("-f", "--follow", is_flag=True, help="Then print new entries as they come, until Ctrl-C.")
 @json_option
 @tasks_option
-@takes_runs("about")
 @click.pass_context
 def audit(
     ctx: click.Context,
@@ -86,12 +84,13 @@ def audit(
     """
     from common.domain.audit import AuditQuery
     from dts_tools.cli.connection import open_tasks
+    from dts_tools.cli.run_names import id_of
     from dts_tools.cli.views.audit import COLUMNS, audit_row, print_entry
 
     if follow and until:
         raise click.UsageError("--follow and --until can't be combined.")
-    query = AuditQuery(since or "", until or "", user, verb, about)
     with open_tasks(ctx, redis_url) as place:
+        query = AuditQuery(since or "", until or "", user, verb, id_of(place, about))
         found = list(_entries(place, query, limit or (None if since else 50)))
         if follow:
             for entry in reversed(found):

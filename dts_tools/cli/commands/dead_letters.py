@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from dts_tools.cli.errors import NotFound
+from dts_tools.cli.groups import Group
 from dts_tools.cli.options import json_option, server_option
 from dts_tools.output.console import Cell, on_terminal, print_details, print_json, print_note, print_table
 
@@ -15,7 +16,7 @@ if TYPE_CHECKING:
     from dts_tools.cli.connection import Backend
 
 
-@click.group(short_help="Show invalid messages; send them again or delete them.")
+@click.group(cls=Group, short_help="Show invalid messages; send them again or delete them.")
 def dlq() -> None:
     """Show and handle dead letters: messages that could not be processed, such as invalid tasks pushed into the queue.
     They are kept, with the reason, until you send them again or delete them.
@@ -23,9 +24,9 @@ def dlq() -> None:
     \b
     Examples:
       dts dlq list
-      dts dlq show 1
+      dts dlq get 1
       dts dlq replay 1               send it again to its first destination
-      dts dlq drop --all
+      dts dlq remove --all
     """
 
 
@@ -60,7 +61,7 @@ def list_letters(ctx: click.Context, limit: int, as_json: bool, redis_url: str |
         print_note("No dead letters.")
 
 
-@dlq.command(short_help="Show one dead letter in full.")
+@dlq.command("get", short_help="Show one dead letter in full.")
 @click.argument("number", type=click.IntRange(min=1))
 @json_option
 @server_option
@@ -70,7 +71,7 @@ def show(ctx: click.Context, number: int, as_json: bool, redis_url: str | None) 
 
     \b
     Example:
-      dts dlq show 1 --json | jq -r .body
+      dts dlq get 1 --json | jq -r .body
 
     \b
     Exit codes: 0 shown · 3 there are fewer · 5 no server
@@ -102,17 +103,17 @@ def replay(ctx: click.Context, numbers: Sequence[int], all_of_them: bool, redis_
     _each(ctx, redis_url, numbers, all_of_them, "replay")
 
 
-@dlq.command(short_help="Delete dead letters.")
+@dlq.command("remove", short_help="Remove dead letters.")
 @click.argument("numbers", type=click.IntRange(min=1), nargs=-1)
 @click.option("--all", "all_of_them", is_flag=True, help="All of them.")
 @server_option
 @click.pass_context
 def drop(ctx: click.Context, numbers: Sequence[int], all_of_them: bool, redis_url: str | None) -> None:
-    """Delete dead letters. NUMBERS are those in `dts dlq list`.
+    """Remove dead letters. NUMBERS are those in `dts dlq list`.
 
     \b
     Example:
-      dts dlq drop --all
+      dts dlq remove --all
 
     \b
     Exit codes: 0 done · 2 none is named · 3 there are fewer · 5 no server

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from dts_tools.cli.errors import NotFound, Refused
+from dts_tools.cli.groups import Group
 from dts_tools.cli.options import json_option
 from dts_tools.cli.views.cluster import (
     note_cleared,
@@ -54,7 +55,7 @@ only_option = click.option(
 )
 
 
-class OrderedGroup(click.Group):
+class OrderedGroup(Group):
     """A group whose help lists the commands in the order of their use."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:

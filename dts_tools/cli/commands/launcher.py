@@ -3,11 +3,12 @@
 import click
 
 from dts_tools.cli.errors import CommandError
+from dts_tools.cli.groups import Group
 from dts_tools.cli.options import json_option
 from dts_tools.output.console import print_json
 
 
-@click.group(short_help="Build the optional library that starts programs faster.")
+@click.group(cls=Group, short_help="Build the optional library that starts programs faster.")
 def launcher() -> None:
     """The launcher is a small C library. With it, agents need less processor time to start a program.
 

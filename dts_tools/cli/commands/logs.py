@@ -1,33 +1,36 @@
-"""`dts logs`: prints the output of a task."""
+"""`dts logs`: prints the output of a run."""
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 import click
 
+from common.domain.status import Status
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.options import RUN, json_option, tasks_option
-from dts_tools.cli.run_names import takes_runs
 from dts_tools.output.console import one_line, print_json, print_note
 
 if TYPE_CHECKING:
     from dts_tools.cli.api_task import AnyTask
+    from dts_tools.cli.connection import TaskConnection
+    from dts_tools.cli.following import Shown
 
 
-@click.command(short_help="Print a task's output; -f follows it live.")
-@click.argument("task_id", metavar="ID", type=RUN)
-@click.option("-f", "--follow", is_flag=True, help="Print new output until the task has ended, retries included.")
+@click.command(short_help="Print a run's output; -f follows it live.")
+@click.argument("task_id", metavar="RUN", type=RUN)
+@click.option("-f", "--follow", is_flag=True, help="Print new output until the run has ended, retries included.")
 @click.option("--attempt", type=click.IntRange(min=1), metavar="N", help="Which attempt.  [default: the latest]")
 @click.option("--raw", is_flag=True, help="Print control characters unchanged, even on a terminal.")
 @click.option("--encoding", metavar="NAME", help="Convert the output from this encoding, like gbk, to UTF-8.")
 @json_option
 @tasks_option
-@takes_runs("task_id")
 @click.pass_context
 def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
-    """Print a task's output: its standard output and standard error together.
+    """Print a run's output: its standard output and standard error together. `dts get --help` explains RUN.
 
-    For a workflow, or a step with many tasks or a child run, it prints the task that failed first. If no task of a
-    step has failed, it prints one that runs, or else the first one.
+    In a run with steps, each line begins with the name of its step. If a step has failed, only the first failure is
+    printed; -f always prints all steps. For one step with many tasks or a child run, it prints the first failure, or
+    else a task that runs, or the first one.
 
     In a pipe you get the exact bytes, or UTF-8 text with --encoding. On a terminal, colours and progress bars are
     shown, and other control sequences are removed, because they could take control of your terminal; --raw keeps them.
@@ -45,21 +48,26 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
 
     \b
     Exit codes: 0 printed (with -f: and it succeeded) · 1 with -f: it failed or was cancelled
-      3 there is no such task or attempt · 5 no server · 6 printed, but some of the output is missing
+      3 there is no such run or attempt · 5 no server · 6 printed, but some of the output is missing
     """
-    from common.domain.output import decoded_part
-    from common.domain.status import Status
     from dts_tools.cli.connection import open_tasks
+    from dts_tools.cli.following import Shown, follow_workflow, once_created
     from dts_tools.cli.log_source import task_with_output
+    from dts_tools.cli.run_names import run_to_read
     from dts_tools.cli.views.output import TaskOutput
     from dts_tools.cli.waiting import exit_for, follow_output, noting_task_continues, print_outcome, print_output
-    from dts_tools.cli.watcher import LogPosition, TaskWatcher
+    from dts_tools.cli.watcher import TaskWatcher
 
     if options["follow"] and options["as_json"]:
         raise click.UsageError("--follow and --json can't be combined: --follow prints output as it comes.")
     encoding = _encoding(options["encoding"]) if options["encoding"] else ""
     with open_tasks(ctx, options["redis_url"]) as place:
-        task = task_with_output(place, task_id)
+        run = once_created(place, task_id) if options["follow"] else run_to_read(place, task_id)
+        shown = Shown(raw=options["raw"], encoding=encoding)
+        if run.is_workflow and options["follow"] and not options["attempt"]:
+            ctx.exit(follow_workflow(place, run.id, shown))
+        if not (task := task_with_output(place, run)):
+            ctx.exit(_all_steps(place, run.id, shown, options))
         task_id = task.task_id
         attempt = _attempt(task, options["attempt"])
         watcher = TaskWatcher(place.tasks, place.clock, task_id)
@@ -70,18 +78,46 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
                 task, reached = follow_output(watcher, max(attempt, 1), output)
                 ctx.exit(print_outcome(task) or exit_for(reached, limit))
         if options["as_json"]:
-            data = bytearray()
-            over = task.status.final or task.attempt > attempt
-            reached = watcher.read(attempt, 0, data.extend, over=over) if attempt else LogPosition(0)
-            text, _ = decoded_part(bytes(data), encoding or usual, last=True)
-            print_json({"taskId": task_id, "attempt": attempt, "log": text})
-            ctx.exit(exit_for(reached, limit))
-        if task.status is Status.FAILED and task.result and not (task.agent and task.started_at):
-            print_note(f"The task failed: {one_line(task.result.error)}")
-        elif not attempt:
-            print_note(f"The task has not started yet; it is {task.status}.")
+            document, code = _log_document(place, task, attempt, encoding)
+            print_json(document)
+            ctx.exit(code)
+        _note_not_started(task)
         if attempt:
             ctx.exit(exit_for(print_output(watcher, task, attempt, output), limit))
+
+
+def _note_not_started(task: "AnyTask") -> None:
+    if task.status is Status.FAILED and task.result and not (task.agent and task.started_at):
+        print_note(f"The task failed: {one_line(task.result.error)}")
+    elif not task.attempt:
+        print_note(f"The task has not started yet; it is {task.status}.")
+
+
+def _all_steps(place: "TaskConnection", workflow_id: str, shown: "Shown", options: Mapping[str, Any]) -> int:
+    from dts_tools.cli.commands.workflow import require_workflow
+    from dts_tools.cli.following import print_workflow_output
+
+    if options["attempt"]:
+        raise click.UsageError(f"--attempt is for one step, like {workflow_id}.STEP.")
+    if not options["as_json"]:
+        return print_workflow_output(place, workflow_id, shown)
+    tasks = (place.tasks.get(task["taskId"]) for task in require_workflow(place, workflow_id)["tasks"])
+    read = [_log_document(place, task, task.attempt, shown.encoding) for task in tasks if task]
+    print_json({"workflowId": workflow_id, "tasks": [document for document, _ in read]})
+    return max((code for _, code in read), default=0)
+
+
+def _log_document(place: "TaskConnection", task: "AnyTask", attempt: int, encoding: str) -> tuple[object, int]:
+    """Return the JSON of an attempt's output, and the exit code."""
+    from common.domain.output import decoded_part
+    from dts_tools.cli.waiting import exit_for
+    from dts_tools.cli.watcher import LogPosition, TaskWatcher
+
+    data, watcher = bytearray(), TaskWatcher(place.tasks, place.clock, task.task_id)
+    over = task.status.final or task.attempt > attempt
+    reached = watcher.read(attempt, 0, data.extend, over=over) if attempt else LogPosition(0)
+    text, _ = decoded_part(bytes(data), encoding or task.spec.output_encoding, last=True)
+    return {"taskId": task.task_id, "attempt": attempt, "log": text}, exit_for(reached, task.spec.output_limit)
 
 
 def _encoding(name: str) -> str:

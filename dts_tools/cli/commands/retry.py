@@ -1,4 +1,4 @@
-"""`dts retry`: run tasks again, with their old files or with new ones."""
+"""`dts retry`: runs again what failed, with its old files or with new ones."""
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -8,12 +8,9 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from common.domain.errors import DtsError
-from dts_tools.cli.commands.tasks import leave_to_workflow
-from dts_tools.cli.errors import Refused
-from dts_tools.cli.options import RUN, include_option, json_option, tasks_option
-from dts_tools.cli.run_names import WorkflowRun, takes_runs
-from dts_tools.cli.task_actions import BY, answer_each, first_names
-from dts_tools.output.console import print_note
+from dts_tools.cli.options import RUN, include_option, json_option, tasks_option, wait_option
+from dts_tools.cli.task_actions import BY, Outcome, change_runs, first_names, outcomes_of, print_outcomes
+from dts_tools.output.console import print_line, print_note
 from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
@@ -31,20 +28,33 @@ _RETRIED = {
 }
 
 
-@click.command(short_help="Run failed or cancelled tasks again.")
-@click.argument("task_ids", metavar="ID...", nargs=-1, required=True, type=RUN)
+def _one_machine(_ctx: click.Context, _option: click.Parameter, machines: tuple[str, ...]) -> str | None:
+    if len(machines) > 1:
+        raise click.UsageError("--machine can be given only once. Add the next machine when the first has succeeded")
+    return machines[0] if machines else None
+
+
+@click.command(short_help="Run again what failed or was cancelled.")
+@click.argument("task_ids", metavar="RUN...", nargs=-1, required=True, type=RUN)
+@wait_option
+@click.option("--all", "everything", is_flag=True, help="Submit all its steps again, and print the new run's id.")
+@click.option(
+    "--machine",
+    metavar="AGENT",
+    multiple=True,
+    callback=_one_machine,
+    help="Run only its onEach steps, on this machine, which it left out (dts server).",
+)
 @include_option
 @json_option
 @tasks_option
-@takes_runs("task_ids")
 @click.pass_context
-def retry(
-    ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url: str | None, include: Sequence[str] = ()
-) -> None:
-    """Run failed or cancelled tasks again, with all their retries. The history keeps the earlier results.
+def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options: Any) -> None:
+    """Run again what failed or was cancelled, with all its retries. The history keeps the earlier results.
 
-    Tasks that were skipped because of them continue. Those that need them with `when: always` or `when: failure` run
-    again; while one of these is ready or running, the retry is refused.
+    Steps that were skipped because of that continue. Those that need it with `when: always` or `when: failure` run
+    again; while one of these is ready or running, the retry is refused. No other step that succeeded is repeated,
+    unless a step with `onEach: {reached: STEP}` has rolled it back.
 
     Of several tasks, only as many are retried as leave a quarter of the queue free.
     The tasks of one workflow are never split.
@@ -54,33 +64,60 @@ def retry(
 
     \b
     Examples:
-      dts retry 01JC5W3N8Q0000000000000000
-      dts retry release#42
+      dts retry release#42 --wait
+      dts retry release#42 --machine web4
       dts list --status FAILED | cut -f1 | xargs dts retry
       dts retry --include '*.py' --include requirements.txt 01JC5W3N8Q0000000000000000
 
     \b
-    Exit codes: 0 it waits to run · 3 not found · 4 it or its clean-up has not ended, it succeeded,
-      or it can't take the files · 5 no server
-      With several ids, 1 if some are left because the queue is full, 0 if all were retried now or before,
+    Exit codes: 0 it waits to run (with --wait: it succeeded) · 1 it failed again · 3 not found
+      4 it or its clean-up has not ended, it succeeded, or it can't take the files or machine · 5 no server
+      With several runs, 1 if some are left because the queue is full, 0 if all were retried now or before,
       and otherwise the highest code.
     """
-    if include and any(isinstance(task_id, WorkflowRun) for task_id in task_ids):
-        raise Refused("nothing was changed: a run of a job keeps its files. Apply the job, and start a new run")
-    leave_to_workflow(ctx, task_ids, as_json=as_json)
-    request = _Retry(task_ids, include, as_json=as_json)
-    answer_each(ctx, redis_url, task_ids, request.send, request.meanings, as_json=as_json, reasons=request.reasons)
+    from dts_tools.cli.connection import open_tasks
+    from dts_tools.cli.following import attempts_so_far, follow_run
+    from dts_tools.cli.run_names import FoundRun, run_to_change
+
+    machine, as_json = options["machine"], options["as_json"]
+    if machine == "" or sum(map(bool, (machine, options["everything"], options["include"]))) > 1:
+        raise click.UsageError(
+            "--machine takes the name of an agent. --machine, --all and --include can't be combined."
+        )
+    if wait and as_json and len(task_ids) > 1:
+        raise click.UsageError("--wait with --json prints one run; name only one.")
+    with open_tasks(ctx, options["redis_url"]) as place:
+        before = attempts_so_far(place, [run_to_change(place, name) for name in task_ids if wait])
+        request = _Retry(place, options)
+        outcomes = list(change_runs(place, task_ids, request.tasks, request.workflow))
+        code: int = print_outcomes(outcomes, as_json=as_json, waits=wait)
+        for run in (run for run in outcomes if not run.code):
+            if wait:
+                code = max(code, follow_run(place, FoundRun(run.id, run.is_workflow), as_json=as_json, skipped=before))
+            elif options["everything"] and not as_json:
+                print_line(run.id)
+        ctx.exit(code)
 
 
 class _Retry:
-    """One command's request. After `send`, `meanings` and `reasons` have the texts for its answers."""
+    """The requests of one command."""
 
-    def __init__(self, task_ids: Sequence[str], include: Sequence[str], *, as_json: bool) -> None:
-        self._task_ids, self._include, self._as_json = task_ids, include, as_json
+    def __init__(self, place: "TaskConnection", options: Mapping[str, Any]) -> None:
+        self._place, self._options, self._include = place, options, options["include"]
         self.reasons, self.meanings = dict[str, str](), dict(_RETRIED)
 
-    def send(self, place: "TaskConnection") -> Sequence["Answer"]:
-        return self._retry_with_files(place) if self._include else self._retry(place, self._task_ids)
+    def tasks(self, task_ids: Sequence[str]) -> list[Outcome]:
+        answers = self._retry_with_files(task_ids) if self._include else self._retry(self._place, task_ids)
+        return outcomes_of(task_ids, answers, self.meanings, self.reasons)
+
+    def workflow(self, workflow_id: str) -> Outcome:
+        from dts_tools.cli.workflow_retry import repeat, retry_failed, retry_on_machine, retry_with_files
+
+        if self._include:
+            return retry_with_files(self._place, workflow_id, self._include)
+        if machine := self._options["machine"]:
+            return retry_on_machine(self._place, workflow_id, machine)
+        return (repeat if self._options["everything"] else retry_failed)(self._place, workflow_id)
 
     def _retry(self, place: "TaskConnection", task_ids: Sequence[str]) -> Sequence["Answer"]:
         from dts_tools.cli.revision_notes import old_code_notes, retry_warnings, revision_notes
@@ -100,18 +137,18 @@ class _Retry:
                 self.meanings.update(STALE_STATE=_RETRIED["SAME"], TERMINAL=_RETRIED["SAME"])
         return answers
 
-    def _retry_with_files(self, place: "TaskConnection") -> Sequence["Answer"]:
+    def _retry_with_files(self, task_ids: Sequence[str]) -> Sequence["Answer"]:
         from dts_tools.cli.new_files import NewFiles
 
-        files = NewFiles(place, self._include)
-        answers = {task_id: files.give_to(task_id) for task_id in dict.fromkeys(self._task_ids)}
+        files = NewFiles(self._place, self._include)
+        answers = {task_id: files.give_to(task_id) for task_id in dict.fromkeys(task_ids)}
         ended = [task_id for task_id, answer in answers.items() if not answer]
-        retried = dict(zip(ended, self._retry(place, ended), strict=True)) if ended else {}
+        retried = dict(zip(ended, self._retry(self._place, ended), strict=True)) if ended else {}
         self.reasons.update(files.reasons)
         self.meanings["OK"] = ExitCode.OK, "waits to run again, with the new files"
-        for task_id in (task_id for task_id in answers if self._as_json and answers[task_id] == "CONFLICT"):
+        for task_id in (task_id for task_id in answers if self._options["as_json"] and answers[task_id] == "CONFLICT"):
             print_note(f"{task_id}: {self.reasons[task_id]}")
-        return [answers[task_id] or retried[task_id] for task_id in self._task_ids]
+        return [answers[task_id] or retried[task_id] for task_id in task_ids]
 
 
 def _held_back(place: "TaskConnection", task_ids: Sequence[str], *, alone: bool) -> dict[str, str]:
@@ -124,7 +161,7 @@ def _held_back(place: "TaskConnection", task_ids: Sequence[str], *, alone: bool)
         for task_id in task_ids:
             task = place.tasks.get(task_id)
             if task and task.status.final:
-                show = f": `dts workflow show {task.workflow}`" if task.workflow else ""
+                show = f": `dts get {task.workflow}`" if task.workflow else ""
                 why = task.workflow and why_retry_waits(workflow(task.workflow))
                 why = why or f"a task that depends on it is ready or running{advice}"
                 reasons[task_id] = f"refused: {why}{show}"
@@ -167,7 +204,7 @@ def _note_rest(place: "TaskConnection", task_ids: Sequence[str]) -> None:
             if found and left:
                 print_note(
                     f"Still failed, cancelled or skipped in {found['workflowId']}: {first_names(left)}. "
-                    f"`dts workflow retry {found['workflowId']}` runs the rest of the workflow."
+                    f"`dts retry {found['workflowId']}` runs the rest of the workflow."
                 )
 
 

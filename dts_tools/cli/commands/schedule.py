@@ -12,7 +12,8 @@ from dts_tools.cli.commands.schedule_files import apply
 from dts_tools.cli.commands.schedule_import import import_crontab
 from dts_tools.cli.commands.schedule_storing import PAGE, all_schedules, calendar_options, warn_of_days
 from dts_tools.cli.errors import NotFound, Refused
-from dts_tools.cli.options import json_option, tasks_option
+from dts_tools.cli.groups import Group
+from dts_tools.cli.options import json_option, tasks_option, wait_option
 from dts_tools.output.console import on_terminal, print_details, print_json, print_line, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
 
@@ -23,7 +24,7 @@ BY = "cli"
 MOST = 1000
 
 
-@click.group(short_help="Run tasks at given times, like cron.")
+@click.group(cls=Group, short_help="Run tasks at given times, like cron.")
 def schedule() -> None:
     """Run tasks at given times, like cron. Each run starts once, even if a scheduler fails; missed runs are recorded.
 
@@ -33,7 +34,7 @@ def schedule() -> None:
       dts schedule add nightly --cron '30 2 * * *' /usr/local/bin/backup
       dts schedule apply nightly.yaml                             create or change, with all fields
       dts schedule list
-      dts schedule show nightly                                   its next times and last runs
+      dts schedule get nightly                                   its next times and last runs
 
     \b
     nightly.yaml:
@@ -123,7 +124,7 @@ def list_schedules(ctx: click.Context, as_json: bool, redis_url: str | None) -> 
         print_note("No schedules. `dts schedule --help` shows how to write one.")
 
 
-@schedule.command(short_help="Show a schedule, its next times and last runs.")
+@schedule.command("get", short_help="Show a schedule, its next times and last runs.")
 @click.argument("schedule_id", metavar="ID")
 @json_option
 @tasks_option
@@ -133,7 +134,7 @@ def show(ctx: click.Context, schedule_id: str, as_json: bool, redis_url: str | N
 
     \b
     Example:
-      dts schedule show nightly
+      dts schedule get nightly
 
     \b
     Exit codes: 0 shown · 3 there is no such schedule · 5 no server
@@ -201,17 +202,19 @@ def resume(ctx: click.Context, schedule_id: str, redis_url: str | None) -> None:
 
 @schedule.command(short_help="Start a run now.")
 @click.argument("schedule_id", metavar="ID")
+@wait_option
 @tasks_option
 @click.pass_context
-def run(ctx: click.Context, schedule_id: str, redis_url: str | None) -> None:
-    """Start an extra run now and print the id of its task.
+def run(ctx: click.Context, schedule_id: str, redis_url: str | None, wait: bool = False) -> None:
+    """Start an extra run now and print its id.
 
     \b
     Example:
-      dts logs -f "$(dts schedule run nightly)"
+      dts schedule run nightly --wait
 
     \b
-    Exit codes: 0 started or queued · 3 there is no such schedule · 4 the previous run has not ended · 5 no server
+    Exit codes: 0 started or queued (with --wait: it succeeded) · 1 it failed or was cancelled
+      3 there is no such schedule · 4 the previous run has not ended · 5 no server
     """
     from dts_tools.cli.connection import open_tasks
 
@@ -221,19 +224,22 @@ def run(ctx: click.Context, schedule_id: str, redis_url: str | None) -> None:
     if changed.answer is Answer.CONFLICT:
         raise Refused(f"nothing was started: the previous run has not ended, and {schedule_id} has `overlap: skip`")
     started = _require_schedule(changed.document, schedule_id)
-    print_line(started.get("taskId") or started["workflowId"])
     if started["waits"]:
         print_note(f"It waits: {trouble}." if trouble else "It waits for the previous run to end.")
+    _print_or_follow(ctx, [started.get("taskId") or started["workflowId"]], wait=wait)
 
 
 @schedule.command(short_help="Create the missing runs of a past period.")
 @click.argument("schedule_id", metavar="ID")
 @click.option("--from", "first", metavar="TIME", required=True, help="The first time, like 2027-01-07T06:00Z.")
 @click.option("--until", "last", metavar="TIME", required=True, help="The last time.")
+@wait_option
 @tasks_option
 @click.pass_context
-def backfill(ctx: click.Context, schedule_id: str, first: str, last: str, redis_url: str | None) -> None:
-    """Create the missing runs between two times, 1,000 at most, and print the ids of their tasks.
+def backfill(
+    ctx: click.Context, schedule_id: str, first: str, last: str, redis_url: str | None, wait: bool = False
+) -> None:
+    """Create the missing runs between two times, 1,000 at most, and print their ids.
 
     They run one after the other, or all at once if the schedule has `overlap: allow`.
 
@@ -243,7 +249,7 @@ def backfill(ctx: click.Context, schedule_id: str, first: str, last: str, redis_
 
     \b
     Exit codes: 0 done, even if none was missing · 2 too many, or an invalid time · 3 there is no such schedule ·
-    5 no server
+    5 no server · 1 with --wait: one failed or was cancelled
     """
     from common.domain.schedules.schedule import to_utc
     from dts_tools.cli.connection import open_tasks
@@ -252,22 +258,21 @@ def backfill(ctx: click.Context, schedule_id: str, first: str, last: str, redis_
         changed = place.tasks.backfill_schedule(schedule_id, to_utc(first), to_utc(last), BY)
     found = _require_schedule(changed.document, schedule_id)
     filled = found.get("taskIds") or found.get("workflowIds") or []
-    for task_id in filled:
-        print_line(task_id)
     if not filled:
         print_note("No runs were missing.")
+    _print_or_follow(ctx, filled, wait=wait)
 
 
-@schedule.command(short_help="Delete schedules.")
+@schedule.command("remove", short_help="Remove schedules.")
 @click.argument("schedule_ids", metavar="ID...", nargs=-1, required=True)
 @tasks_option
 @click.pass_context
 def delete(ctx: click.Context, schedule_ids: Sequence[str], redis_url: str | None) -> None:
-    """Delete schedules. The tasks that they created stay, and running ones continue.
+    """Remove schedules. The tasks that they created stay, and running ones continue.
 
     \b
     Example:
-      dts schedule delete nightly
+      dts schedule remove nightly
 
     \b
     Exit codes: 0 deleted · 3 one of the ids does not exist · 5 no server
@@ -279,6 +284,17 @@ def delete(ctx: click.Context, schedule_ids: Sequence[str], redis_url: str | Non
     words = {"OK": "deleted", "NOT_FOUND": "not found"}
     print_table(("schedule", "answer"), zip(schedule_ids, (words[answer] for answer in answers), strict=True))
     ctx.exit(ExitCode.NOT_FOUND if "NOT_FOUND" in answers else ExitCode.OK)
+
+
+def _print_or_follow(ctx: click.Context, run_ids: Sequence[str], *, wait: bool) -> None:
+    if wait:
+        from dts_tools.cli.connection import open_tasks
+        from dts_tools.cli.following import follow_run, once_created
+
+        with open_tasks(ctx, ctx.params["redis_url"]) as place:
+            ctx.exit(max((follow_run(place, once_created(place, run_id)) for run_id in run_ids), default=0))
+    for run_id in run_ids:
+        print_line(run_id)
 
 
 def _note_state(changed: "ChangeResult", schedule_id: str, done: str) -> None:

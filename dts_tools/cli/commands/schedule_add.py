@@ -80,7 +80,7 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
         if before is not None and not replace and (fields := changed_fields(schedule, before)):
             raise Refused(
                 f"the schedule {schedule_id!r} exists with other fields ({', '.join(fields)}); nothing was changed. "
-                f"`dts schedule show {schedule_id}` shows it; --replace changes it"
+                f"`dts schedule get {schedule_id}` shows it; --replace changes it"
             )
         warn_of_machines(place.tasks, schedule)
         uploads.send(place)

@@ -280,7 +280,7 @@ def _note_leftovers(plan: "ImportPlan", options: "ImportOptions") -> None:
     if plan.unsourced:
         print_note(
             f"Still running, from an earlier import of this or another crontab: {', '.join(plan.unsourced)}. "
-            "If their lines are gone, remove them with `dts schedule delete ID`."
+            "If their lines are gone, remove them with `dts schedule remove ID`."
         )
 
 

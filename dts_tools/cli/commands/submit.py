@@ -9,9 +9,9 @@ import click
 from common.domain.errors import DtsError
 from common.domain.status import Answer, Status
 from dts_tools.cli.errors import Refused
+from dts_tools.cli.groups import ManyOptions
 from dts_tools.cli.notify_options import notify_options
 from dts_tools.cli.options import RUN, SECONDS, TASK_ID, PairType, include_option, json_option, only_once, tasks_option
-from dts_tools.cli.run_names import takes_runs
 from dts_tools.output.console import print_json, print_line, print_note
 
 if TYPE_CHECKING:
@@ -20,7 +20,11 @@ if TYPE_CHECKING:
     from dts_tools.cli.connection import TaskConnection
 
 
-@click.command(short_help="Submit a task; --wait waits and prints its output.")
+@click.command(
+    cls=ManyOptions,
+    common=("wait", "follow", "name", "file", "include", "env", "timeout", "retries", "labels", "as_json"),
+    short_help="Submit a task; --wait waits and prints its output.",
+)
 @click.argument("content", nargs=-1)
 @click.option(
     "-f",
@@ -146,7 +150,6 @@ if TYPE_CHECKING:
 @click.option("--follow", is_flag=True, help="Print its output as it comes, until it has ended.")
 @json_option
 @tasks_option
-@takes_runs("needs")
 @click.pass_context
 def submit(ctx: click.Context, /, **options: Any) -> None:
     """Submit CONTENT as a task: a shell command, a script (--file), or standard input (-).
@@ -192,6 +195,12 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
 
     if options["follow"] and options["as_json"]:
         raise click.UsageError("--follow and --json can't be combined: use --wait with --json.")
+    if options["needs"]:
+        from dts_tools.cli.connection import open_tasks
+        from dts_tools.cli.run_names import id_of
+
+        with open_tasks(ctx, options["redis_url"]) as place:
+            options["needs"] = tuple(id_of(place, text) for text in options["needs"])
     own_id = IdGenerator(SystemClock()).new()
     fields = fields_of(options, own_id)
     if options["include"]:
@@ -255,7 +264,9 @@ def _print_id(place: "TaskConnection", submitted: "Submitted", *, as_json: bool)
         print_note(f"`dts logs -f {task_id}` follows it, `dts get {task_id}` shows it.")
 
 
-def watch_task(place: "TaskConnection", submitted: "Submitted", *, encoding: str, follow: bool, as_json: bool) -> int:
+def watch_task(
+    place: "TaskConnection", submitted: "Submitted", *, encoding: str, follow: bool, as_json: bool, attempt: int = 1
+) -> int:
     """Wait until the task has ended, print its output, or the task as JSON, and return the exit code."""
     from dts_tools.cli.api_task import json_of
     from dts_tools.cli.views.output import TaskOutput
@@ -275,7 +286,7 @@ def watch_task(place: "TaskConnection", submitted: "Submitted", *, encoding: str
         print_note(f"task {submitted.task_id}")
         output = TaskOutput(usual=encoding)
         if follow:
-            task, reached = follow_output(watcher, 1, output)
+            task, reached = follow_output(watcher, attempt, output)
         else:
             task = watcher.with_output(wait_for_end(watcher, place.clock))
             if as_json:

@@ -1,99 +1,21 @@
-"""`dts get`, `list`, `cancel`: show tasks or cancel them."""
+"""`dts list`: lists tasks."""
 
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 import click
 
-from common.domain.errors import DtsError, Unavailable
+from common.domain.errors import Unavailable
 from common.domain.status import Status
 from dts_tools.cli.commands.audit import MOMENT
-from dts_tools.cli.errors import NotFound
-from dts_tools.cli.options import RUN, STATUS, PairType, json_option, tasks_option
-from dts_tools.cli.run_names import WorkflowRun, takes_runs
-from dts_tools.cli.task_actions import BY, answer_each
-from dts_tools.output.console import on_terminal, print_details, print_json, print_line, print_note, print_table
+from dts_tools.cli.options import STATUS, PairType, json_option, tasks_option
+from dts_tools.output.console import on_terminal, print_json, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from common.domain.query import Query
-    from common.domain.status import Answer
     from dts_tools.cli.api_task import AnyTask
     from dts_tools.cli.connection import TaskConnection
-
-_CANCELLED = {
-    "OK": (ExitCode.OK, "cancelled"),
-    "REQUESTED": (ExitCode.OK, "requested: its agent is stopping it"),
-    "SAME": (ExitCode.OK, "requested before"),
-    "TERMINAL": (ExitCode.REFUSED, "refused: it has ended already"),
-    "NOT_FOUND": (ExitCode.NOT_FOUND, "not found"),
-}
-
-
-@click.command(short_help="Show a task's status, result and history.")
-@click.argument("task_id", metavar="ID", type=RUN)
-@click.option("--history", is_flag=True, help="Also show every change of its status.")
-@click.option("--explain", is_flag=True, help="Show why it runs on this agent, or why it waits.")
-@click.option("--tree", is_flag=True, help="ID is a workflow: show all its tasks.")
-@json_option
-@tasks_option
-@takes_runs("task_id")
-@click.pass_context
-def get(
-    ctx: click.Context,
-    task_id: str,
-    history: bool,
-    explain: bool,
-    tree: bool,
-    as_json: bool,
-    redis_url: str | None,
-) -> None:
-    """Show one task: its fields, status and result.
-
-    With --explain also the scheduler's last decision: the strategy, and the load of each possible agent (tasks/slots,
-    +N if it may hold N more), or why an agent could not take the task.
-
-    \b
-    Examples:
-      dts get 01JC5W3N8Q0000000000000000 --history
-      dts get nightly-backup --json | jq -r .status
-      dts get nightly-backup --explain
-      dts get nightly --tree                        a workflow
-      dts get release#42                            a run of a job
-
-    \b
-    Exit codes: 0 shown, whatever its status · 3 there is no such task · 5 no server
-    """
-    if tree or (isinstance(task_id, WorkflowRun) and not (history or explain)):
-        from dts_tools.cli.commands.workflow import show
-
-        _invoke(ctx, show, workflow_id=task_id, as_json=as_json)
-        return
-    from dts_tools.cli.api_task import json_of
-    from dts_tools.cli.connection import open_tasks
-    from dts_tools.cli.views.decision import decision_details
-    from dts_tools.cli.views.task import TIMELINE, history_rows, task_details
-
-    with open_tasks(ctx, redis_url) as place:
-        task = place.tasks.get(task_id)
-        if task is None and place.tasks.workflow(task_id):
-            raise NotFound(f"{task_id} is a workflow: `dts get {task_id} --tree` shows its tasks")
-        if task is None:
-            raise NotFound(f"there is no task {task_id}. `dts list` shows the existing ones")
-        changes = place.tasks.history(task_id) if history else []
-        decision = (place.tasks.explain(task_id) or {}) if explain else {}
-        if as_json:
-            shown = {"history": changes} if history else {}
-            print_json({**json_of(task), **shown, **({"decision": decision} if explain else {})})
-            return
-        print_details(task_details(task, place.clock.time()))
-        if explain:
-            print_line("")
-            print_details(decision_details(decision))
-        if history:
-            print_line("")
-            print_table(TIMELINE, history_rows(changes), elastic=["more"])
 
 
 @click.command("list", short_help="List tasks, newest first.")
@@ -207,57 +129,3 @@ def _list_page(
         cursor = page.next_cursor
         if not cursor or len(tasks) >= limit:
             return tasks, cursor, None
-
-
-@click.command(short_help="Cancel waiting or running tasks.")
-@click.argument("task_ids", metavar="ID...", nargs=-1, required=True, type=RUN)
-@json_option
-@tasks_option
-@takes_runs("task_ids")
-@click.pass_context
-def cancel(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url: str | None) -> None:
-    """Cancel tasks. A waiting task is cancelled at once; a running one is stopped by its agent shortly after.
-
-    The tasks that a task has submitted are cancelled with it, even if it has ended.
-
-    \b
-    Examples:
-      dts cancel 01JC5W3N8Q0000000000000000
-      dts cancel release#42
-      dts list --status PENDING | cut -f1 | xargs dts cancel
-
-    \b
-    Exit codes: 0 cancelled or requested · 3 not found · 4 it had ended already · 5 no server
-      With several ids, the highest code.
-    """
-    leave_to_workflow(ctx, task_ids, as_json=as_json)
-    reasons: dict[str, str] = {}
-
-    def ask(place: "TaskConnection") -> "Sequence[Answer]":
-        answers = place.tasks.cancel(task_ids, BY)
-        with suppress(DtsError):  # These reads only improve the texts.
-            for task_id, answer in zip(task_ids, answers, strict=True):
-                task = place.tasks.get(task_id) if answer == "REQUESTED" and not as_json else None
-                if task and task.status in ("SUCCESS", "FAILED") and not task.cancel_requested:
-                    reasons[task_id] = "requested: it has ended, and its descendants are being cancelled"
-        return answers
-
-    answer_each(ctx, redis_url, task_ids, ask, _CANCELLED, as_json=as_json, reasons=reasons)
-
-
-def leave_to_workflow(ctx: click.Context, ids: Sequence[str], *, as_json: bool) -> None:
-    """If a run like `release#42` is a workflow, run the command of this name in `dts workflow`, and exit. Internal."""
-    from dts_tools.cli.commands.workflow import workflow
-
-    if runs := [run for run in ids if isinstance(run, WorkflowRun)]:
-        if as_json or len(ids) > 1:
-            raise click.UsageError(f"nothing was changed: {runs[0]} is a workflow. Name it alone, and without --json.")
-        _invoke(ctx, workflow.commands[str(ctx.command.name)], workflow_id=runs[0])
-        ctx.exit()
-
-
-def _invoke(ctx: click.Context, command: click.Command, **values: object) -> None:
-    """Run another command on the same server. In a context of its own, a login would win over --redis-url."""
-    defaults = {str(option.name): False for option in command.params if getattr(option, "is_flag", False)}
-    if command.callback:
-        command.callback(**defaults | values, redis_url=ctx.params["redis_url"])

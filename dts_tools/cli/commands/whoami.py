@@ -9,8 +9,8 @@ from dts_tools.output.console import print_details, print_json
 
 
 @click.command(short_help="Show who you are for the server, and your role.")
-@api_option
 @json_option
+@api_option
 @click.pass_context
 def whoami(ctx: click.Context, as_json: bool) -> None:
     """Ask the server that the other commands use who you are: a person or a token, with the role. For a session of

@@ -107,7 +107,7 @@ def _print_next_commands(workflow_id: str, steps: Sequence[Mapping[str, Any]], o
     )
     if step is None:
         return
-    command = f"dts workflow show {workflow_id} --step {step['name']}"
+    command = f"dts get {workflow_id} --step {step['name']}"
     if not opened:
         print_note(f"All tasks of {step['name']}: {command}")
     elif step["page"] < step["pages"]:

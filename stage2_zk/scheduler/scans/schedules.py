@@ -92,7 +92,7 @@ class ScheduleScan(Service):
     def _decided(self, due: DueSchedule, now: float, project: str = "") -> ScheduleChange:
         schedule = self._known.get((due.schedule_id, due.revisions))
         if schedule is None:
-            problem = phrase("trouble.unreadable", "this scheduler can't read it: `dts schedule show` says why")
+            problem = phrase("trouble.unreadable", "this scheduler can't read it: `dts schedule get` says why")
             log.error("schedule %s does not run: %s", due.schedule_id, problem)
             return ScheduleChange(due.schedule_id, due.revisions, "skip", trouble=problem)
         decision = decide(schedule, due.schedule_id, due.state, now)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from dts_tools.cli.errors import NotFound
+from dts_tools.cli.groups import Group
 from dts_tools.cli.options import api_option, json_option
 from dts_tools.cli.sso import roles_text
 from dts_tools.output.console import on_terminal, print_json, print_note, print_table
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
 person_option = click.option("--person", metavar="NAME", help="A name like alice~3f9a1c0b2d4e5f60, or only alice.")
 
 
-@click.group(short_help="List and end the sessions of people.")
+@click.group(cls=Group, short_help="List and end the sessions of people.")
 def session() -> None:
     """Manage the sessions of people who have logged in with OpenID Connect. Admins have all, others their own.
 
@@ -30,8 +31,8 @@ def session() -> None:
 
 @session.command("list", short_help="List the sessions.")
 @person_option
-@api_option
 @json_option
+@api_option
 def list_sessions(person: str | None, as_json: bool) -> None:
     """List sessions, newest first. In a pipe the columns are: id, person, role, via, address, started, ends.
 
@@ -68,8 +69,8 @@ def list_sessions(person: str | None, as_json: bool) -> None:
 @session.command(short_help="End a session, or all of one person.")
 @click.argument("session_id", metavar="[ID]", required=False)
 @person_option
-@api_option
 @json_option
+@api_option
 def end(session_id: str | None, person: str | None, as_json: bool) -> None:
     """End the session with this ID, or all sessions of --person. All APIs refuse them within about a second.
 

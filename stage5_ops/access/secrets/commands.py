@@ -6,7 +6,8 @@ from typing import Any
 
 import click
 
-from dts_tools.cli.errors import NotFound
+from dts_tools.cli.errors import NotFound, Refused
+from dts_tools.cli.groups import Group
 from dts_tools.cli.options import PairType, json_option, tasks_option
 from dts_tools.output.console import print_json, print_line, print_note, print_table
 
@@ -25,26 +26,26 @@ def _access_options(command: Callable[..., Any]) -> Callable[..., Any]:
     return command
 
 
-@click.group(short_help="Store passwords and keys for tasks.")
+@click.group(cls=Group, short_help="Store passwords and keys for tasks.")
 def secret() -> None:
     """Store passwords and keys, encrypted. A task names them in `secrets` or `secretFiles`, and gets their values when
     it starts. No command shows a value. All but `list` and `new-key` need the role admin.
 
     \b
     Examples:
-      dts secret set reports-db --job 'report*'
+      dts secret add reports-db --job 'report*'
       dts secret list
     """
 
 
-@secret.command("set", short_help="Store a value, from a prompt or standard input.")
+@secret.command("set", short_help="Change the value of a secret, or add it.")
 @click.argument("name")
 @click.argument("more", nargs=-1, metavar="")
 @_access_options
 @click.option("--keep-newline", is_flag=True, help="Keep the newline at the end of a single line.")
 @click.option("--trim", is_flag=True, help="Remove blanks around the value; end each of several lines with LF.")
-@tasks_option
 @json_option
+@tasks_option
 def set_secret(
     name: str,
     more: tuple[str, ...],
@@ -58,16 +59,17 @@ def set_secret(
 
     A single line loses the newline at its end. A value of several lines, like a private key, is stored as it is.
     You get a warning about blanks and line endings that often make a value unusable; --trim corrects them.
-    Nothing may use a new secret without --job or --any-task. An existing one keeps what you don't give.
+    Nothing may use a new secret without --job or --any-task. `add` refuses a name that exists. `set` replaces its
+    value, and keeps what you don't give.
 
     \b
     Examples:
-      dts secret set reports-db --job 'report*' --label role=db
+      dts secret add reports-db --job 'report*' --label role=db
       dts secret set deploy-key --job release < id_ed25519
 
     \b
-    Exit codes: 0 stored · 2 the name or value is invalid, or the API has no TLS · 4 not allowed, or no key file ·
-    5 no server
+    Exit codes: 0 stored · 2 the name or value is invalid, or the API has no TLS · 4 not allowed, or no key file,
+    or it exists · 5 no server
     """
     from dts_client.secrets import check_confidential
     from stage5_ops.access.secrets.flaws import FINAL_NEWLINE
@@ -78,15 +80,20 @@ def set_secret(
     name, access = checked_name(name, more), _access(**options)
     with open_secrets(redis_url) as secrets:
         check_confidential(secrets.http)
+        if click.get_current_context().command is add and any(known["name"] == name for known in secrets.secrets()):
+            raise Refused(f"the secret {name} exists. `dts secret set {name}` replaces its value")
         stored = secrets.put_secret(name, read_value(name, keep_newline=keep_newline, trim=trim), **access)
     _print_stored(stored, as_json=as_json, intended=FINAL_NEWLINE if keep_newline else "")
+
+
+add = secret.add_copy(set_secret, "add", "Add a secret, from a prompt or standard input.")
 
 
 @secret.command(short_help="Change who may use a secret.")
 @click.argument("name")
 @_access_options
-@tasks_option
 @json_option
+@tasks_option
 def allow(name: str, redis_url: str | None, as_json: bool, **options: Any) -> None:
     """Change who may use the secret NAME. Its value stays. --job replaces the earlier jobs, and --label the earlier
     labels. The change applies to every task that has not started yet.
@@ -108,8 +115,8 @@ def allow(name: str, redis_url: str | None, as_json: bool, **options: Any) -> No
 
 
 @secret.command("list", short_help="List the secrets, without their values.")
-@tasks_option
 @json_option
+@tasks_option
 def list_secrets(redis_url: str | None, as_json: bool) -> None:
     """List the secrets. In a pipe the columns are: name, who may use it, agents, version, last used, changed, by.
 
@@ -146,8 +153,8 @@ def list_secrets(redis_url: str | None, as_json: bool) -> None:
 @secret.command(short_help="Remove a secret.")
 @click.argument("name")
 @click.option("--force", is_flag=True, help="Remove it even if jobs or schedules use it.")
-@tasks_option
 @json_option
+@tasks_option
 def remove(name: str, force: bool, redis_url: str | None, as_json: bool) -> None:
     """Remove the secret NAME for good. If jobs or schedules use it, they are named, and it stays without --force.
 
@@ -176,8 +183,8 @@ def remove(name: str, force: bool, redis_url: str | None, as_json: bool) -> None
 
 
 @secret.command("rotate-key", short_help="Encrypt all secrets with a new key.")
-@tasks_option
 @json_option
+@tasks_option
 def rotate_key(redis_url: str | None, as_json: bool) -> None:
     """Add a key to the task-managers' key file, and encrypt all secrets with it. The system keeps running.
 

@@ -1,9 +1,8 @@
-"""`dts token new`, `link`, `list`, `revoke`: manage access to the API, with tokens in the store or in a file."""
+"""`dts token add`, `link`, `list`, `revoke`: manage access to the API, with tokens in the store or in a file."""
 
 import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from copy import copy
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -13,6 +12,7 @@ from click.core import ParameterSource
 from common.domain.errors import NotAllowed, Unanswered
 from dts_tools.cli.context_keys import API_URL
 from dts_tools.cli.errors import NotFound, Refused, Unreachable
+from dts_tools.cli.groups import Group
 from dts_tools.cli.options import api_url_option, json_option, server_option, tasks_option
 from dts_tools.output.console import print_json, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
@@ -41,7 +41,7 @@ def _place_options(command: Callable[..., Any]) -> Callable[..., Any]:
     return file_option(tasks_option(data_option(command)))
 
 
-@click.group(short_help="Create, list and revoke tokens for the API.")
+@click.group(cls=Group, short_help="Create, list and revoke tokens for the API.")
 def token() -> None:
     """Manage the tokens that give access to the API and the console. Only their hashes are kept: in the store, or in
     the token file that --file or DTS_API_TOKENS names. A change applies within about a second.
@@ -51,14 +51,14 @@ def token() -> None:
 
     \b
     Examples:
-      dts token new ci --role operator --days 90
+      dts token add ci --role operator --days 90
       dts token list
       dts token revoke ci
-      dts token new ci --role operator --file tokens
+      dts token add ci --role operator --file tokens
     """
 
 
-@token.command(short_help="Create a token and print it once.")
+@token.command("add", short_help="Create a token and print it once.")
 @click.argument("name")
 @click.option(
     "--role",
@@ -77,11 +77,11 @@ def token() -> None:
     help="Give the role only there. Repeatable.",
 )
 @click.option("--days", type=click.IntRange(1, 36_500), help="Days until it expires.  [default: never]")
+@json_option
 @file_option
 @server_option
 @api_url_option
 @data_option
-@json_option
 def new(
     name: str,
     role: str,
@@ -99,10 +99,10 @@ def new(
 
     \b
     Examples:
-      dts token new ci --role operator --days 90
-      dts token new sales --role runner --job 'report*' --job export
-      dts token new billing-lead --role admin --project billing
-      export DTS_API_TOKEN="$(dts token new me --role admin --file tokens)"
+      dts token add ci --role operator --days 90
+      dts token add sales --role runner --job 'report*' --job export
+      dts token add billing-lead --role admin --project billing
+      export DTS_API_TOKEN="$(dts token add me --role admin --file tokens)"
 
     \b
     Exit codes: 0 created · 2 the name is invalid or taken, or the file can't be written · 4 not allowed ·
@@ -149,8 +149,8 @@ def new(
     show_envvar=True,
     help="Where people open the console.  [default: the address of the API]",
 )
-@_place_options
 @json_option
+@_place_options
 def link(name: str, url: str, as_json: bool, **where: Any) -> None:
     """Print a link that logs a browser in to the console with the stored token NAME. It works once, within 7 days, and
     replaces the token's earlier link. The session lasts 30 days, or until the token is revoked or expires.
@@ -167,7 +167,7 @@ def link(name: str, url: str, as_json: bool, **where: Any) -> None:
         raise click.UsageError("--url: write an address without a path, like https://dts.example.com")
     with _open(**where) as place:
         if not (created := place.link(name, url.rstrip("/"))):
-            raise NotFound(f"{place.title} has no valid token named {name!r}; create one with `dts token new`")
+            raise NotFound(f"{place.title} has no valid token named {name!r}; create one with `dts token add`")
     if as_json:
         print_json(created)
         return
@@ -179,8 +179,8 @@ def link(name: str, url: str, as_json: bool, **where: Any) -> None:
 
 @token.command("list", short_help="List the tokens.")
 @click.option("--links", is_flag=True, help="List unused login links, and the sessions of used ones.")
-@_place_options
 @json_option
+@_place_options
 def list_tokens(as_json: bool, links: bool, **where: Any) -> None:
     """List the tokens, without their secrets. In a pipe the columns are: name, role, until; for the store also: last
     used, created, created by. Jobs and projects follow if a token has some. The last use can be a minute behind.
@@ -218,8 +218,8 @@ def _link_rows(listed: Mapping[str, Any]) -> Iterator[list[str]]:
 
 @token.command(short_help="Revoke a token.")
 @click.argument("name")
-@_place_options
 @json_option
+@_place_options
 def revoke(name: str, as_json: bool, **where: Any) -> None:
     """Revoke the token of NAME. All APIs refuse it within about a second, and its sessions in the console end.
     The login links that were created with it end too, with their sessions.
@@ -241,9 +241,7 @@ def revoke(name: str, as_json: bool, **where: Any) -> None:
         click.echo(f"{name}\t{'removed' if click.get_current_context().command is remove else 'revoked'}")
 
 
-remove = copy(revoke)
-remove.name, remove.short_help = "remove", "The same as revoke."
-token.add_command(remove)
+remove = token.add_copy(revoke, "remove", "The same as revoke.")
 
 COMMANDS = [token]
 

@@ -103,7 +103,7 @@ class StoreTokens(Operations):
         projects: Sequence[str] = (),
     ) -> TokenCreation:
         if not NAME.fullmatch(name) or role not in list(Role) or not (days is None or 1 <= days <= MAX_DAYS):
-            raise Rejected("the name, role or days of the token are invalid; see `dts token new --help`")
+            raise Rejected("the name, role or days of the token are invalid; see `dts token add --help`")
         try:
             jobs = jobs_of_role(role, jobs)
         except ValueError as error:

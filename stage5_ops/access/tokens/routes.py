@@ -95,7 +95,7 @@ def create_token(context: Context, request: Request) -> Reply:
         raise Problem(
             OPEN_API,
             "this API requires no token, so a new one would not protect it. Use `dts server`; or run "
-            "`dts token new NAME --role admin --redis-url URL`, and start the API with DTS_API_REQUIRE_TOKEN=true",
+            "`dts token add NAME --role admin --redis-url URL`, and start the API with DTS_API_REQUIRE_TOKEN=true",
         )
     wanted: NewToken = request.body
     try:
@@ -135,7 +135,7 @@ def create_login_link(context: Context, request: Request) -> Reply:
     if not request.token:
         raise Problem(OPEN_API, "this API requires no token, so its console needs no login")
     if not (link := issue_link(context.service, name, request.by)):
-        raise Problem(NOT_FOUND, f"the store has no valid token named {name!r}; create one with `dts token new`")
+        raise Problem(NOT_FOUND, f"the store has no valid token named {name!r}; create one with `dts token add`")
     return Reply(link, 201, {"Cache-Control": "no-store"})
 
 

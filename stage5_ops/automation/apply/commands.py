@@ -39,8 +39,8 @@ def _print_schema(ctx: click.Context, _: click.Parameter, wanted: bool) -> None:
 @click.option(
     "--schema", is_flag=True, expose_value=False, callback=_print_schema, help="Print the JSON Schema for editors."
 )
-@api_option
 @json_option
+@api_option
 @click.pass_context
 def apply(ctx: click.Context, /, paths: Sequence[str], source: str | None, as_json: bool, **given: bool) -> None:
     """Make the server's jobs, schedules and calendars equal to those in YAML and JSON files.

@@ -4,8 +4,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from dts_tools.cli.options import api_option, json_option
-from dts_tools.cli.run_names import takes_runs
+from dts_tools.cli.options import RUN, api_option, json_option
 from dts_tools.output.console import print_json, print_note
 from stage5_ops.base.confirmation import confirm
 
@@ -17,19 +16,18 @@ _yes = click.option("-y", "--yes", is_flag=True, help="Don't ask.")
 
 
 @click.command(short_help="Approve a run that waits for it, or list those that wait.")
-@click.argument("run_id", metavar="[ID]", required=False)
+@click.argument("run_id", metavar="[RUN]", type=RUN, required=False)
 @_comment
 @_yes
 @click.option("--dry-run", is_flag=True, help="Only show what would be approved.")
 @json_option
 @api_option
-@takes_runs("run_id")
 @click.pass_context
 def approve(ctx: click.Context, /, run_id: str | None, **options: Any) -> None:
-    """Approve the task or workflow ID. It shows the job, its parameters and commands, and asks first.
+    """Approve RUN. It shows the job, its parameters and commands, and asks first.
 
-    Nobody can approve a run that they have started, scheduled or retried. Without ID, it lists all that wait. In a pipe
-    the columns are then: id, job, task, parameters, started by, expires, and whether you may decide.
+    Nobody can approve a run that they have started, scheduled or retried. Without RUN, it lists all that wait. In a
+    pipe the columns are then: id, job, task, parameters, started by, expires, and whether you may decide.
 
     \b
     Examples:
@@ -38,7 +36,7 @@ def approve(ctx: click.Context, /, run_id: str | None, **options: Any) -> None:
       dts approve --json | jq -r '.approvals[] | select(.refusal == null) | .taskId'
 
     \b
-    Exit codes: 0 approved, or listed · 2 not confirmed · 3 no such task · 5 no server
+    Exit codes: 0 approved, or listed · 2 not confirmed · 3 no such run · 5 no server
       4 refused: it is your own run, your role is too low, or it does not wait any more
     """
     from stage5_ops.automation.approvals.terminal import open_approvals, print_waiting
@@ -53,15 +51,14 @@ def approve(ctx: click.Context, /, run_id: str | None, **options: Any) -> None:
 
 
 @click.command(short_help="Reject a run that waits for approval.")
-@click.argument("run_id", metavar="ID")
+@click.argument("run_id", metavar="RUN", type=RUN)
 @_comment
 @_yes
 @json_option
 @api_option
-@takes_runs("run_id")
 @click.pass_context
 def reject(ctx: click.Context, /, run_id: str, **options: Any) -> None:
-    """Reject the task or workflow ID, which is then CANCELLED. It shows what would have run, and asks first.
+    """Reject RUN, which is then CANCELLED. It shows what would have run, and asks first.
 
     `dts approve` lists the runs that wait. To withdraw your own, use `dts cancel`.
 
@@ -70,7 +67,7 @@ def reject(ctx: click.Context, /, run_id: str, **options: Any) -> None:
       dts reject release#42 -m 'not before the backup has ended'
 
     \b
-    Exit codes: 0 rejected · 2 not confirmed · 3 no such task · 5 no server
+    Exit codes: 0 rejected · 2 not confirmed · 3 no such run · 5 no server
       4 refused: it is your own run, your role is too low, or it does not wait any more
     """
     from stage5_ops.automation.approvals.terminal import open_approvals
@@ -80,10 +77,14 @@ def reject(ctx: click.Context, /, run_id: str, **options: Any) -> None:
 
 
 def _decide(api: "ApprovalApi", verb: str, run_id: str, options: dict[str, Any]) -> None:
+    from dts_tools.cli.run_names import run_to_change, run_to_read, tasks_of
     from stage5_ops.automation.approvals.terminal import print_request
 
-    request = api.approval(run_id)
-    refusal, dry_run = request["refusal"], options.get("dry_run")
+    dry_run = options.get("dry_run")
+    run = (run_to_read if dry_run else run_to_change)(api.place, run_id)
+    tasks = tasks_of(api.place, run) if run.step else [{"taskId": run.id}]
+    request = api.approval(min(tasks, key=lambda task: task.get("approval") != "waiting")["taskId"])
+    refusal = request["refusal"]
     if not options["as_json"]:
         print_request(request, api.now())
     if not (refusal or dry_run or options["yes"]):

@@ -13,6 +13,7 @@ from common.domain.stage5.revisions import commit_text
 from dts_client.approvals import Approvals
 from dts_client.errors import NotAllowed
 from dts_client.http import Document, Http
+from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import Refused
 from dts_tools.cli.views.times import ago
 from dts_tools.output.console import Cell, print_details, print_json, print_line, print_note, print_table
@@ -28,8 +29,8 @@ _SETTINGS = ("dependencies", "args", "kwargs", "env", "cwd", "user", "labels", "
 class ApprovalApi(Approvals):
     """The client's requests for approvals, on the connection of a command."""
 
-    def __init__(self, api: Http) -> None:
-        self._http = api
+    def __init__(self, place: TaskConnection, api: Http) -> None:
+        self.place, self._http = place, api
 
     def decide(self, verb: str, request: Document, comment: str) -> Document:
         """Approve or reject exactly this request. One that will be refused is sent too, so that it is audited."""
@@ -52,8 +53,8 @@ class ApprovalApi(Approvals):
 @contextmanager
 def open_approvals(ctx: click.Context) -> Iterator[ApprovalApi]:
     """Yield the approvals of the API that this command uses. Raises a CommandError without an API, or if it refuses."""
-    with open_api(ctx, "only an API can tell who approves") as (_, api):
-        yield ApprovalApi(api)
+    with open_api(ctx, "only an API can tell who approves") as (place, api):
+        yield ApprovalApi(place, api)
 
 
 def print_waiting(requests: Sequence[Document], now: float, *, as_json: bool) -> None:
@@ -74,7 +75,7 @@ def print_request(request: Mapping[str, Any], now: float) -> None:
         print_line("")
         print_details(_output_details(output))
     if more := request.get("outputsNotShown"):
-        print_line(f"It needs {more:,} more tasks; `dts workflow show {request['workflowId']}` lists them.")
+        print_line(f"It needs {more:,} more tasks; `dts get {request['workflowId']}` lists them.")
     for task in request["tasks"]:
         print_line("")
         print_details(_task_details(with_short_values(task, _SHORTENED), request))

@@ -1,4 +1,4 @@
-"""`dts calendar list`, `show`, `set`, `import`, `delete`. Internal."""
+"""`dts calendar list`, `get`, `add`, `set`, `import`, `remove`. Internal."""
 
 from collections.abc import Callable, Sequence
 from datetime import date, datetime
@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from common.domain.errors import InvalidCalendar
+from dts_tools.cli.errors import Refused
+from dts_tools.cli.groups import Group
 from dts_tools.cli.options import api_option, json_option
 from dts_tools.output.console import many_lines, on_terminal, print_json, print_note, print_table
 
@@ -25,7 +27,7 @@ _OF_COUNTRIES, _OF_FILES = (
 )
 
 
-@click.group(short_help="Keep schedules to working days.")
+@click.group(cls=Group, short_help="Keep schedules to working days.")
 def calendar() -> None:
     """A calendar has holidays, and weekend days on which people work. A schedule with `calendar: NAME` runs only on
     its working days. `dts docs calendars` is the manual.
@@ -35,7 +37,7 @@ def calendar() -> None:
       dts calendar import cn --country CN
       dts schedule add sales --cron '0 9 * * *' --timezone Asia/Shanghai --calendar cn ./sales
       dts calendar set cn --holiday '2027-05-04=Company day'
-      dts calendar show cn
+      dts calendar get cn
     """
 
 
@@ -69,7 +71,7 @@ def list_calendars(ctx: click.Context, as_json: bool) -> None:
         print_note("No calendars. `dts calendar import NAME --country CODE` creates one.")
 
 
-@calendar.command(short_help="Show a calendar and its months.")
+@calendar.command("get", short_help="Show a calendar and its months.")
 @click.argument("name")
 @click.option("--month", type=click.DateTime(["%Y-%m"]), metavar="YYYY-MM", help="Show this month.")
 @click.option("--year", type=YEARS, metavar="YYYY", help="Show all months of this year.")
@@ -84,8 +86,8 @@ def show(ctx: click.Context, name: str, month: datetime | None, year: int | None
 
     \b
     Examples:
-      dts calendar show cn --year 2027
-      dts calendar show cn --yaml > jobs/cn.yaml
+      dts calendar get cn --year 2027
+      dts calendar get cn --yaml > jobs/cn.yaml
 
     \b
     Exit codes: 0 shown · 3 there is no such calendar · 4 not allowed · 5 no server
@@ -111,7 +113,7 @@ def show(ctx: click.Context, name: str, month: datetime | None, year: int | None
     print_warnings(found)
 
 
-@calendar.command("set", short_help="Create a calendar, or change single days.")
+@calendar.command("set", short_help="Change single days of a calendar, or add it.")
 @click.argument("name")
 @click.option("--holiday", help="A day off, or a range like 2027-10-01/2027-10-07 (repeatable).", **_DAY)
 @click.option("--workday", help="A working day, even on a weekend or instead of a holiday (repeatable).", **_DAY)
@@ -123,13 +125,14 @@ def show(ctx: click.Context, name: str, month: datetime | None, year: int | None
 @api_option
 @click.pass_context
 def set_days(ctx: click.Context, /, name: str, as_json: bool, weekend: str | None, **given: Any) -> None:
-    """Create the calendar NAME, or change what is given. Its schedules follow at once.
+    """Add the calendar NAME. If it exists, `set` changes what is given, and `add` refuses.
+    Its schedules follow at once.
 
     \b
     Examples:
-      dts calendar set office --holiday '2027-12-24/2027-12-31=Winter break' --valid-until 2027-12-31
+      dts calendar add office --holiday '2027-12-24/2027-12-31=Winter break' --valid-until 2027-12-31
       dts calendar set cn --workday 2027-10-09 --usual 2027-05-04
-      dts calendar set riyadh --weekend FRI,SAT
+      dts calendar add riyadh --weekend FRI,SAT
 
     \b
     Exit codes: 0 stored · 2 a day is invalid · 4 not allowed, or `dts apply` manages it · 5 no server
@@ -145,11 +148,16 @@ def set_days(ctx: click.Context, /, name: str, as_json: bool, weekend: str | Non
     fields["weekend"] = None if weekend is None else weekend.replace(",", " ").split()
     with open_calendars(ctx) as api:
         old = api.to_change(name)
+        if old and ctx.command is add:
+            raise Refused(f"the calendar {name} exists. `dts calendar set {name}` changes it")
         wanted = Calendar.of_document(old or {})
         wanted = changed(wanted, **{field: value for field, value in fields.items() if value is not None})
         for mark, days, label in marks:
             wanted = marked(wanted, days, mark, label)
         _print_stored(old, api.replace(name, wanted, old), as_json=as_json)
+
+
+add = calendar.add_copy(set_days, "add", "Add a calendar.")
 
 
 @calendar.command("import", short_help="Import a country, an exchange or an .ics file.")
@@ -209,17 +217,17 @@ def import_days(ctx: click.Context, /, name: str, replace: bool, dry_run: bool, 
         print_note(f"note: {note}")
 
 
-@calendar.command(short_help="Delete a calendar that no schedule uses.")
+@calendar.command("remove", short_help="Remove a calendar that no schedule uses.")
 @click.argument("name")
 @json_option
 @api_option
 @click.pass_context
 def delete(ctx: click.Context, name: str, as_json: bool) -> None:
-    """Delete a calendar. That is refused while schedules use it.
+    """Remove a calendar. That is refused while schedules use it.
 
     \b
     Example:
-      dts calendar delete cn
+      dts calendar remove cn
 
     \b
     Exit codes: 0 deleted · 3 there is no such calendar · 4 schedules use it, or not allowed · 5 no server

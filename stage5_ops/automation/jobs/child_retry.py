@@ -31,9 +31,7 @@ def why_not_alone(store: TaskStore, task_id: str) -> str:
         return phrase("nested.undone", english, own.machine)
     if not (own and run) or run is own:
         return ""
-    english = (
-        "{} is a child run, and its step has ended. Retry the outer run, which continues it: `dts workflow retry {}`"
-    )
+    english = "{} is a child run, and its step has ended. Retry the outer run, which continues it: `dts retry {}`"
     return phrase("nested.retry-outer", english, own.workflow_id, run.workflow_id)
 
 

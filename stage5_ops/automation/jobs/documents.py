@@ -78,7 +78,7 @@ class JobDocument(_Job, JobParameters):
     runs: list[RunDocument]
     lastSkip: NotRequired[SkippedStart]
     stuck: NotRequired[str]
-    """Why its run can't go on. Only `dts job show` adds it."""
+    """Why its run can't go on. Only `dts job get` adds it."""
 
 
 class JobList(TypedDict):

@@ -7,6 +7,7 @@ from typing import Any
 import click
 
 from common.domain.errors import Unavailable
+from dts_tools.cli.groups import Group
 from dts_tools.cli.notify_options import HEADER_HELP, header_lines
 from dts_tools.cli.options import json_option, tasks_option
 from dts_tools.output.console import Cell, on_terminal, print_json, print_note, print_table
@@ -20,7 +21,7 @@ PATIENCE = 20.0
 ROW = ("created", "event", "about", "to", "state", "tries", "error")
 
 
-@click.group(short_help="Test and list notifications.")
+@click.group(cls=Group, short_help="Test and list notifications.")
 def notify() -> None:
     """Test and list notifications. Tasks, workflows and schedules say in `notify` who is notified when they fail.
 

@@ -13,9 +13,9 @@ NAMED = 5
 """How many things of a kind one sentence names."""
 _REMOVING = {
     "job": "job remove",
-    "schedule": "schedule delete",
+    "schedule": "schedule remove",
     "secret": "secret remove",
-    "calendar": "calendar delete",
+    "calendar": "calendar remove",
 }
 
 

@@ -4,12 +4,13 @@ from pathlib import Path
 
 import click
 
-from dts_tools.cli.options import api_option, json_option
-from dts_tools.output.console import print_json
+from dts_tools.cli.groups import Group
+from dts_tools.cli.options import api_option, json_option, wait_option
+from dts_tools.output.console import print_json, print_note
 from stage5_ops.automation.jobs.cli.job import job_argument
 
 
-@click.group(short_help="Test the webhooks that start jobs.")
+@click.group(cls=Group, short_help="Test the webhooks that start jobs.")
 def hook() -> None:
     """A job with a `hook` starts when GitHub, GitLab or another service sends a signed request to
     /api/v1/hooks/JOB. `dts docs webhooks` is the manual.
@@ -72,6 +73,7 @@ def deliveries(ctx: click.Context, job_id: str, as_json: bool) -> None:
     help="Sign it as this sender does.",
 )
 @click.option("--event", default="", metavar="NAME", help="The event of GitHub or Bitbucket; by default a push.")
+@wait_option
 @json_option
 @api_option
 @click.pass_context
@@ -84,11 +86,12 @@ def send(
     sender: str,
     event: str,
     as_json: bool,
+    wait: bool = False,
 ) -> None:
     """Send a delivery to the hook of JOB. The secret's value comes from a prompt or standard input.
 
-    A delivery with a body is a real one: it can start the job. It needs no token, so --api-url can be a proxy that
-    passes on only the hooks.
+    A delivery with a body is a real one: it can start the job. Only --wait needs a token, so --api-url can be a
+    proxy that passes on only the hooks.
 
     \b
     Examples:
@@ -98,7 +101,7 @@ def send(
 
     \b
     Exit codes: 0 accepted, even if it started nothing · 2 wrong usage, or invalid values ·
-    4 the secret is wrong, or there is no such hook · 5 no server
+    4 the secret is wrong, or there is no such hook · 5 no server · 1 with --wait: the run failed
     """
     from stage5_ops.automation.jobs.cli.connection import open_jobs
     from stage5_ops.automation.webhooks.terminal import HookApi, print_answer, read_body, read_secret
@@ -114,6 +117,12 @@ def send(
     body = read_body(data, file)
     with open_jobs(ctx) as jobs:
         answer = HookApi(jobs.http).send(job_id, read_secret(job_id), body, sender, event)
+        if wait and (answer.get("taskId") or answer.get("workflowId")):
+            from dts_tools.cli.following import follow_run
+            from dts_tools.cli.run_names import FoundRun
+
+            print_note(answer["outcome"])
+            ctx.exit(follow_run(jobs.place, FoundRun.of(answer), as_json=as_json))
     if as_json:
         print_json(answer)
     else:

@@ -1,7 +1,7 @@
 # Work in a copy of this folder outside of the checkout, because your settings and secrets go into it:
 #   mkdir -m 700 ~/dts-kubernetes && cp stage5_ops/deploy/kubernetes/* ~/dts-kubernetes && cd ~/dts-kubernetes
 #   cp secrets.env.example secrets.env && cp archive.env.example archive.env
-#   dts token new admin --role admin --file tokens
+#   dts token add admin --role admin --file tokens
 #   dts secret new-key secret-keys
 # Set the values in secrets.env and archive.env, and your image below. Redis, ZooKeeper, Kafka, PostgreSQL and S3 are not
 # included. Run them with their operators or elsewhere, and set the addresses of the first three in settings.env. Then:

@@ -5,6 +5,7 @@ from pathlib import Path
 import click
 
 from dts_tools.cli.errors import Refused
+from dts_tools.cli.groups import Group
 from dts_tools.cli.options import json_option, server_option
 from dts_tools.output.console import print_json, print_note
 from stage5_ops.base.confirmation import confirm
@@ -16,7 +17,7 @@ EFFECT = (
 )
 
 
-@click.group(short_help="Switch the archive of ended tasks off.")
+@click.group(cls=Group, short_help="Switch the archive of ended tasks off.")
 def archive() -> None:
     """Manage the archive, which keeps ended tasks on disk. `dts docs archive` explains it.
 

@@ -4,12 +4,11 @@ from pathlib import Path
 
 import click
 
-from dts_tools.cli.options import json_option, tasks_option
-from dts_tools.cli.run_names import takes_runs
+from dts_tools.cli.options import RUN, json_option, tasks_option
 
 
-@click.command(short_help="List or download the files that a task has left.")
-@click.argument("task_id", metavar="ID")
+@click.command(short_help="List or download the files that a run has left.")
+@click.argument("task_id", metavar="RUN", type=RUN)
 @click.argument("paths", metavar="[PATH]...", nargs=-1)
 @click.option(
     "-o",
@@ -23,14 +22,13 @@ from dts_tools.cli.run_names import takes_runs
 @click.option("--overwrite", is_flag=True, help="Replace files in DIR that have other content.")
 @json_option
 @tasks_option
-@takes_runs("task_id")
 @click.pass_context
 def artifacts(ctx: click.Context, /, as_json: bool, redis_url: str | None, **given: object) -> None:
-    """List or download the files that a task has left in $TASK_ARTIFACTS.
+    """List or download the files that a run has left in $TASK_ARTIFACTS.
 
     With -o it waits until the agent has uploaded them, and checks each checksum. It writes nothing if DIR has a file
     of the same name with other content. PATH chooses files or folders, by name or by a pattern in which * also matches
-    slashes. Files that were not kept are listed with the reason. If ID is a workflow, each task is a folder.
+    slashes. Files that were not kept are listed with the reason. In a run with steps, each task is a folder.
 
     \b
     Examples:
@@ -41,7 +39,7 @@ def artifacts(ctx: click.Context, /, as_json: bool, redis_url: str | None, **giv
 
     \b
     Exit codes: 0 done · 1 files did not reach dts · 2 DIR can't be written, or has such a file
-      3 no such task, attempt or file · 4 not allowed, or the server has no archive · 5 no server
+      3 no such run, attempt or file · 4 not allowed, or the server has no archive · 5 no server
     """
     from dts_tools.cli.connection import open_tasks
     from stage5_ops.history.artifacts.terminal import Wanted, show_or_download

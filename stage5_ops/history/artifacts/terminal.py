@@ -14,6 +14,7 @@ from dts_client.artifacts import ArtifactApi, ArtifactSource, save_lists
 from dts_client.http import Document
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound, Refused
+from dts_tools.cli.run_names import FoundRun, run_to_read, tasks_of
 from dts_tools.output.console import on_terminal, one_line, print_json, print_line, print_note, print_table, waiting
 
 NOTES = {
@@ -41,31 +42,29 @@ def show_or_download(place: TaskConnection, wanted: Wanted, *, as_json: bool) ->
     if wanted.overwrite and not wanted.directory:
         raise click.UsageError("--overwrite needs -o DIR")
     source = ArtifactApi(place.api) if place.api else _Store(place)
-    lists = _lists(place, source, wanted)
+    run = run_to_read(place, wanted.task_id)
+    lists = _lists(place, source, run, wanted.attempt or 0)
     if wanted.directory:
         lists = {prefix: _uploaded(place, source, listed) for prefix, listed in lists.items()}
     lists = _chosen(lists, wanted)
     saved = _save(source, lists, wanted.directory, overwrite=wanted.overwrite) if wanted.directory else None
     if as_json:
         tasks = [{"name": prefix.removesuffix("/"), **listed} for prefix, listed in lists.items()]
-        document = lists.get("") or {"workflowId": wanted.task_id, "tasks": tasks}
+        document = lists.get("") or {"workflowId": run.workflow_id, "tasks": tasks}
         print_json(document if saved is None else document | {"saved": list(map(str, saved))})
     else:
         _print(lists, saved)
     return int(saved is not None and any(listed["state"] == "lost" for listed in lists.values()))
 
 
-def _lists(place: TaskConnection, source: ArtifactSource, wanted: Wanted) -> Lists:
-    try:
-        return {"": _list(source, wanted.task_id, wanted.attempt or 0)}
-    except NotFound:
-        workflow = place.tasks.workflow(wanted.task_id)
-        if workflow is None:
-            raise
-    if wanted.attempt:
-        raise click.UsageError(f"--attempt is for one task of the workflow, like {workflow['tasks'][0]['taskId']}")
+def _lists(place: TaskConnection, source: ArtifactSource, run: FoundRun, attempt: int) -> Lists:
+    if run.is_task:
+        return {"": _list(source, run.id, attempt)}
+    tasks = tasks_of(place, run)
+    if attempt:
+        raise click.UsageError(f"--attempt is for one task of the workflow, like {tasks[0]['taskId']}")
     # A task that was skipped after a retry still has the files of its earlier run.
-    started = [task for task in workflow["tasks"] if task["startedAt"] and not task["skipped"]]
+    started = [task for task in tasks if task["startedAt"] and not task["skipped"]]
     return {f"{task['name']}/": _list(source, task["taskId"], 0) for task in started}
 
 

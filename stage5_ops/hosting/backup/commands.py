@@ -172,8 +172,8 @@ def restore(
 
 
 @click.command(short_help="Let a restored system start its work.")
-@data_option
 @json_option
+@data_option
 @server_option
 @click.pass_context
 def resume(ctx: click.Context, data: Path | None, as_json: bool, redis_url: str | None) -> None:

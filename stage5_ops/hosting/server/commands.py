@@ -10,6 +10,7 @@ import click
 
 from common.domain.errors import BadSetting
 from dts_tools.cli.errors import NotFound
+from dts_tools.cli.groups import Group
 from dts_tools.cli.options import json_option
 from dts_tools.output.console import print_json
 from stage5_ops.base.data_option import data_option, default_path
@@ -21,7 +22,7 @@ from stage5_ops.hosting.server.member.commands import list_servers
 FILE = click.Path(dir_okay=False, readable=False, path_type=Path)
 
 
-@click.group(invoke_without_command=True, short_help="Run all of dts, and keep its data.")
+@click.group(cls=Group, invoke_without_command=True, short_help="Run all of dts, and keep its data.")
 @data_option
 @click.option("--listen", metavar="HOST:PORT", help="The address of console and API.  [default: 127.0.0.1:8080]")
 @click.option("--no-agent", is_flag=True, help="Run no tasks on this machine.")
@@ -134,8 +135,8 @@ def agent(data: Path | None, as_json: bool, untrusted: str | None = None) -> Non
 
 
 @server.command(short_help="Cut the damaged part off the store's file.")
-@data_option
 @json_option
+@data_option
 def repair(data: Path | None, as_json: bool) -> None:
     """Cut the store's file at its first damage, after making a copy. All later changes are lost.
 
@@ -161,8 +162,8 @@ def repair(data: Path | None, as_json: bool) -> None:
 
 @server.command(short_help="Stop missing a server that is gone for good.")
 @click.argument("name")
-@data_option
 @json_option
+@data_option
 def forget(name: str, data: Path | None, as_json: bool) -> None:
     """Stop reporting the server NAME as lost redundancy. It is expected again from its next start.
 
@@ -212,8 +213,8 @@ def keys() -> None:
 
 
 @keys.command(short_help="Print the keys of this server.")
-@data_option
 @json_option
+@data_option
 def export(data: Path | None, as_json: bool) -> None:
     """Print the keys as one line, for `dts server keys import`. Keep it as secret as an admin token.
 
@@ -237,8 +238,8 @@ def export(data: Path | None, as_json: bool) -> None:
 
 @keys.command("import", short_help="Take over the keys of another server.")
 @click.argument("file", type=click.File("rb"), default="-")
-@data_option
 @json_option
+@data_option
 def import_(file: BinaryIO, data: Path | None, as_json: bool) -> None:
     """Read the output of `dts server keys export` from FILE or standard input. Creates the data directory if needed.
 
@@ -269,8 +270,8 @@ def import_(file: BinaryIO, data: Path | None, as_json: bool) -> None:
 
 
 @keys.command(short_help="Let the store accept other keys.")
-@data_option
 @json_option
+@data_option
 def reset(data: Path | None, as_json: bool) -> None:
     """Make the store forget its keys. It then belongs to those of the next server that starts.
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from dts_tools.cli.errors import NotFound, Refused
+from dts_tools.cli.groups import Group
 from dts_tools.cli.options import json_option
 from dts_tools.output.console import print_json, print_note
 from stage5_ops.base.data_option import data_option
@@ -36,7 +37,7 @@ def _install_options(command: Callable[..., Any]) -> Callable[..., Any]:
     return command
 
 
-@click.group(short_help="Run the server or an agent under systemd.")
+@click.group(cls=Group, short_help="Run the server or an agent under systemd.")
 def service() -> None:
     """Run the server or an agent under systemd, which starts it at boot and after a crash.
 

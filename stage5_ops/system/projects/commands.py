@@ -1,10 +1,11 @@
-"""`dts project add`, `list`, `show`, `set`, `remove`. Internal."""
+"""`dts project add`, `list`, `get`, `set`, `remove`. Internal."""
 
 from collections.abc import Sequence
 from typing import Any
 
 import click
 
+from dts_tools.cli.groups import Group
 from dts_tools.cli.notify_options import notify_from, notify_options
 from dts_tools.cli.options import PROJECT_ID, F, api_url_option, json_option
 from dts_tools.output.console import print_json, print_note
@@ -23,7 +24,7 @@ def _settings_options(command: F) -> F:
     return notify_options(command)
 
 
-@click.group(short_help="Share one server between teams.")
+@click.group(cls=Group, short_help="Share one server between teams.")
 def project() -> None:
     """A project owns the jobs, schedules, secrets and calendars whose names begin with its id and a dash, and has its
     own machines and tokens. If you have several projects, choose one with --project ID or DTS_PROJECT in any other
@@ -32,7 +33,7 @@ def project() -> None:
     \b
     Examples:
       dts project add billing --notify secret:billing-chat
-      dts token new billing-lead --role admin --project billing
+      dts token add billing-lead --role admin --project billing
       dts list --project billing
     """
 
@@ -105,7 +106,7 @@ def list_projects(ctx: click.Context, as_json: bool) -> None:
         print_projects(found)
 
 
-@project.command(short_help="Show a project's receiver and quotas.")
+@project.command("get", short_help="Show a project's receiver and quotas.")
 @click.argument("name", metavar="ID", type=PROJECT_ID)
 @json_option
 @api_url_option
@@ -115,7 +116,7 @@ def show(ctx: click.Context, name: str, as_json: bool) -> None:
 
     \b
     Example:
-      dts project show billing
+      dts project get billing
 
     \b
     Exit codes: 0 shown · 3 there is no such project · 4 not allowed · 5 no server

@@ -141,7 +141,7 @@ def test_other_sites_are_allowed_only_if_the_settings_name_them(make_api: MakeAp
 
 @pytest.mark.parametrize("listen", ["0.0.0.0:8080", "[::]:8080", "192.0.2.7:80", "api.example:80"])
 def test_without_tokens_only_this_machine_is_served(listen: str) -> None:
-    with pytest.raises(BadSetting, match="dts token new"):
+    with pytest.raises(BadSetting, match="dts token add"):
         listen_address(Settings.load({}, api_listen=listen))
     listen_address(Settings.load({}, api_listen=listen, api_token="s3cret"))
 

@@ -19,7 +19,7 @@ MESSAGES = ("this is a test", "waits for approval", "dts logs 'release#2'", "#2 
 def follow(there: Site, machine: str, typed: DocumentedCommand) -> None:
     if code := next((code for words, code in EXIT_CODES.items() if words in typed.printed), 0):
         typed = DocumentedCommand(f"{typed.command}; test $? = {code}", typed.printed)
-    if typed.command.startswith(("dts status", "dts workflow show")):
+    if typed.command.startswith(("dts status", "dts get")):
         until(lambda: typed.fits(there.run(machine, f"{typed.command}; :")), within=120, every=2, what=typed.printed)
     there.type(machine, typed)
 

@@ -15,7 +15,7 @@ FILE = "{workflowId: wf, tasks: {a: {content: x}, b: {content: x, needs: a}}}"
 def test_a_retry_names_the_command_for_the_rest_of_the_workflow(dts: Dts) -> None:
     dts("workflow", "submit", "-", stdin=FILE)
     dts("workflow", "cancel", "wf")
-    assert "skipped in wf: b. `dts workflow retry wf`" in dts("retry", "wf.a").stderr
+    assert "skipped in wf: b. `dts retry wf`" in dts("retry", "wf.a").stderr
     assert dts("retry", "wf.b").stderr == ""
 
 
@@ -70,4 +70,4 @@ def test_a_retry_says_that_it_has_to_wait_for_the_clean_up(dts: Dts) -> None:
         refused = dts(*words)
         assert refused.exit_code == ExitCode.REFUSED
         assert "ready or running" in refused.output
-        assert "`dts workflow show wf`" in refused.output
+        assert "`dts get wf`" in refused.output

@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
+from itertools import dropwhile
 from pathlib import Path
 
 import click
@@ -24,7 +25,7 @@ from common.domain.errors import (
 )
 from common.process.plugins import plugin_modules
 from dts_tools.cli.interrupts import interrupt
-from dts_tools.cli.root import OWN, SECTIONS, RootGroup, root
+from dts_tools.cli.root import OWN, SECTIONS, RootGroup, help_command, root
 from dts_tools.output.exit_codes import ExitCode
 
 DTS = Path(sys.executable).with_name("dts")
@@ -81,10 +82,30 @@ def all_commands() -> Iterator[tuple[str, click.Command]]:
 COMMANDS = dict(all_commands())
 
 
-def test_help_shows_commands_in_sections_with_examples_and_exit_codes() -> None:
-    text = CliRunner().invoke(root, ["--help"], prog_name="dts").stdout
-    assert text.index("Tasks:") < text.index("submit") < text.index("cancel") < text.index("Examples:")
-    assert "Exit codes:" in text
+def test_the_first_help_fits_one_screen_and_says_how_to_see_all_commands() -> None:
+    first, whole = (CliRunner().invoke(root, word, prog_name="dts").stdout for word in ("--help", "help"))
+    assert len(first.splitlines()) < 24
+    assert max(map(len, first.splitlines())) <= 80
+    assert "`dts help` lists all" in first
+    named = {name for line in first.split("\n\n")[1].splitlines() for name in line[9:23].strip().split(", ")}
+    listed = set(re.findall(r"^  (\w+)  ", whole, re.MULTILINE))
+    assert {"demo", "replay", "verify", "simulate"} < named < listed == {path.split()[1] for path in COMMANDS}
+    assert "Exit codes:" in whole
+
+
+def test_submit_shows_its_common_options_first() -> None:
+    text = CliRunner().invoke(root, "help submit", prog_name="dts").stdout
+    assert "Common options:\n  -w, --wait" in text
+    assert text.index("\n  --timeout") < text.index("More options:") < text.index("\n  --backoff")
+
+
+def test_options_for_the_connection_come_last() -> None:
+    for path, command in COMMANDS.items():
+        options = [
+            option.opts[-1] for option in command.params if isinstance(option, click.Option) and not option.hidden
+        ]
+        last = dropwhile(lambda name: name not in ("--redis-url", "--api-url"), options)
+        assert set(last) <= {"--redis-url", "--api-url", "--data"}, path
 
 
 @pytest.mark.parametrize("path", COMMANDS)
@@ -97,7 +118,7 @@ def test_every_command_has_a_short_help_and_an_example(path: str) -> None:
     assert re.search(rf"^ +(?:\S.*)?{path}\b", shown, re.MULTILINE), f"no example in `{path} --help`:\n{shown}"
 
 
-@pytest.mark.parametrize(("command", "printed"), [("--help", "Tasks:"), ("ps", "nothing runs")])
+@pytest.mark.parametrize(("command", "printed"), [("help", "Runs:"), ("ps", "nothing runs")])
 def test_help_and_ps_import_no_heavy_library(command: str, printed: str, tmp_path: Path) -> None:
     code = (
         "import sys\n"
@@ -130,8 +151,8 @@ def test_an_unknown_command_is_answered_with_the_nearest_one() -> None:
 
 
 def test_commands_of_other_packages_are_in_their_own_section(run_with: Callable[..., Result]) -> None:
-    text = run_with({"get": raising(DtsError()), "other": raising(DtsError())}, "--help").stdout
-    assert text.index("Tasks:") < text.index("get") < text.index("More:") < text.index("other")
+    text = run_with({"get": raising(DtsError()), "other": raising(DtsError()), "help": help_command}, "help").stdout
+    assert text.index("Runs:") < text.index("get") < text.index("More:") < text.index("other")
     assert "Learn and look" not in text
     assert "Learn and look" in SECTIONS
 
@@ -140,7 +161,7 @@ def test_commands_of_other_packages_are_in_their_own_section(run_with: Callable[
 def test_a_command_that_can_not_be_loaded_does_not_affect_others(
     run_with: Callable[..., Result], loaded: object
 ) -> None:
-    helped = run_with({"get": raising(DtsError()), "other": loaded}, "--help")
+    helped = run_with({"get": raising(DtsError()), "other": loaded, "help": help_command}, "help")
     assert helped.exit_code == ExitCode.OK
     assert re.search(r"other +\(can't be loaded\)", helped.stdout)
     refused = run_with({"other": loaded}, "other", "--some", "thing")

@@ -100,7 +100,7 @@ def test_a_fan_out_is_one_row_for_people_and_all_rows_in_a_pipe(dts: Dts, monkey
         monkeypatch.setattr(f"dts_tools.cli.{module}.workflow.on_terminal", lambda: True)
     (row,) = dts("workflow", "show", "w").stdout.splitlines()
     assert row.endswith("1 cancelled, 51 waiting")
-    assert "Next: dts workflow show w --step sums --page 2" in dts("workflow", "show", "w", "--step", "sums").stderr
+    assert "Next: dts get w --step sums --page 2" in dts("workflow", "show", "w", "--step", "sums").stderr
 
 
 def test_a_reference_that_is_plain_data_is_stored_with_a_warning(dts: Dts) -> None:

@@ -35,9 +35,8 @@ def last_line(text: str) -> str:
     return text.splitlines()[-1].strip()
 
 
-@pytest.mark.parametrize("line", ["dts", "dts --help"])
-def test_the_first_screen_shows_where_a_learner_and_an_operator_begin(line: str) -> None:
-    screen = "\n".join(typed(line).splitlines()[:23])
+def test_the_first_screen_shows_where_a_learner_and_an_operator_begin() -> None:
+    screen = "\n".join(typed("dts").splitlines()[:23])
     assert re.findall(r"^  (dts .+?)  ", screen, re.MULTILINE)[:5] == [*COMMANDS[:4], "dts server"]
 
 

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from difflib import get_close_matches
 from itertools import islice
 from typing import cast
@@ -13,9 +13,12 @@ from common.domain.stage5.job_patterns import PATTERN
 from dts_client import errors, http
 from dts_client.http import Document, Http
 from dts_client.jobs import PAGE, PATH, Jobs
-from dts_client.resources import item_path, read_all, read_item
+from dts_client.resources import item_path, read_all
+from dts_client.run_names import RunName
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound
+from dts_tools.cli.groups import command_meant
+from dts_tools.cli.run_names import read_schedule
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.base.refusals import HOW_TO_GET_ONE, WrongInput, open_api
 from stage5_ops.base.runs import Run
@@ -81,22 +84,20 @@ class JobApi(Jobs):
                 raise
             raise self._not_found(job_id) from refused
 
-    def _is_schedule(self, name: str) -> bool:
-        """The console lists schedules, like imported cron lines, among the jobs."""
-        with suppress(errors.DtsError):
-            # A runner may not read schedules, and each try would be in the audit log.
-            if is_id(name) and self._http.ask("GET", "/api/v1/me").get("role") != "runner":
-                return read_item(self._http, "/api/v1/schedules", name) is not None
-        return False
-
     def _not_found(self, job_id: str) -> NotFound:
         known = {one["jobId"].lower(): one["jobId"] for one in islice(self.jobs(), COMPARED)}
-        if self._is_schedule(job_id):
-            verb = {"run": "run", "remove": "delete"}.get(self._command, "show")
+        # The console lists schedules, like imported cron lines, among the jobs.
+        if read_schedule(self.place, job_id):
+            verb = self._command if self._command in ("run", "remove") else "get"
             return NotFound(f"{job_id!r} is a schedule, not a job. Use `dts schedule {verb} {job_id}`")
         typed = job_id.lower()
         near = get_close_matches(typed, known, n=1) or [one for one in known if typed and typed in one]
         hint = f" Did you mean {known[near[0]]!r}?" if near else ""
+        if RunName.parse(job_id):
+            hint = f" It is a run: use `dts {'retry' if self._command == 'run' else 'get'} {job_id}`."
+        elif self._command == "run":
+            meant = command_meant(click.get_current_context(), [job_id])
+            hint = f" {meant}" if meant else hint or " `dts submit COMMAND` runs a command."
         return NotFound(f"there is no job {job_id!r}.{hint} `dts job list` shows the jobs that you may use")
 
 

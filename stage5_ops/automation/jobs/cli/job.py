@@ -1,4 +1,4 @@
-"""`dts job list`, `show`, `files`, `history`, `remove`. Internal."""
+"""`dts job list`, `get`, `files`, `history`, `remove`. Internal."""
 
 import json
 from collections.abc import Mapping
@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from dts_tools.cli.errors import NotFound, Refused
+from dts_tools.cli.groups import Group
 from dts_tools.cli.options import api_option, json_option
 from dts_tools.output.console import (
     many_lines,
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 job_argument = click.argument("job_id", metavar="JOB", shell_complete=job_ids)
 
 
-@click.group(short_help="List and show jobs and their runs.")
+@click.group(cls=Group, short_help="List and show jobs and their runs.")
 def job() -> None:
     """A job is a task or workflow with a name, parameters and revisions. `dts apply` creates and changes jobs, and
     `dts run` starts one. `dts docs jobs` is the manual.
@@ -34,7 +35,7 @@ def job() -> None:
     \b
     Examples:
       dts job list
-      dts job show report
+      dts job get report
       dts job history report
 
     \b
@@ -80,7 +81,7 @@ def list_jobs(ctx: click.Context, search: str, as_json: bool) -> None:
         print_note(f"No job matches {search!r}." if search else "No jobs. `dts job --help` shows how to write one.")
 
 
-@job.command(short_help="Show a job and its parameters.")
+@job.command("get", short_help="Show a job and its parameters.")
 @job_argument
 @click.option("-r", "--revision", type=click.IntRange(1), metavar="N", help="Show this revision instead of the latest.")
 @click.option("--yaml", "as_yaml", is_flag=True, help="Print it as a file for `dts apply`.")
@@ -94,9 +95,9 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
 
     \b
     Examples:
-      dts job show report
-      dts job show report --revision 2 --yaml > report.yaml
-      diff <(dts job show report -r 2 --yaml) <(dts job show report --yaml)
+      dts job get report
+      dts job get report --revision 2 --yaml > report.yaml
+      diff <(dts job get report -r 2 --yaml) <(dts job get report --yaml)
 
     \b
     Exit codes: 0 shown · 3 there is no such job or revision · 4 not allowed · 5 no server

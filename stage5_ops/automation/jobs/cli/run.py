@@ -12,9 +12,8 @@ import click
 
 from common.domain.errors import DtsError
 from common.domain.stage5.parameter_values import RELATIVE_DAYS, TYPES, Value, list_warnings, texts_by_name, typed_value
-from common.domain.status import Answer
-from dts_client.status import Submitted
-from dts_tools.cli.options import api_option, json_option, only_once
+from dts_tools.cli.groups import command_meant
+from dts_tools.cli.options import api_option, json_option, only_once, wait_option
 from dts_tools.output.console import print_json, print_line, print_note
 from stage5_ops.automation.jobs.cli.completion import job_ids, parameter_values
 
@@ -24,6 +23,8 @@ if TYPE_CHECKING:
     from stage5_ops.automation.jobs.cli.connection import JobApi
     from stage5_ops.automation.jobs.documents import JobDocument
     from stage5_ops.base.runs import Run
+
+SUBMIT = " To run a command instead of a job, use `dts submit COMMAND`."
 
 
 def _pairs(ctx: click.Context, _: click.Parameter, words: Sequence[str]) -> list[tuple[str, str]]:
@@ -49,7 +50,7 @@ def _pairs(ctx: click.Context, _: click.Parameter, words: Sequence[str]) -> list
     shell_complete=parameter_values,
     help="The value of a parameter; once for each, and for each item of a list.",
 )
-@click.option("-w", "--wait", is_flag=True, help="Print its output as it comes, and wait for its end.")
+@wait_option
 @click.option(
     "--request-id",
     metavar="ID",
@@ -61,7 +62,7 @@ def _pairs(ctx: click.Context, _: click.Parameter, words: Sequence[str]) -> list
 @api_option
 @click.pass_context
 def run(ctx: click.Context, /, **options: Any) -> None:
-    """Start a run of JOB, and print the id of its task or workflow. `dts job show JOB` lists its parameters.
+    """Start a run of JOB, and print its id. `dts job get JOB` lists its parameters.
 
     If a required parameter is missing, it asks on a terminal, and fails in a pipe. With --wait, each line of a
     workflow's output begins with the name of its task; with --json, the task or workflow is printed at its end instead.
@@ -80,9 +81,11 @@ def run(ctx: click.Context, /, **options: Any) -> None:
     from dts_tools.cli.resubmission import reporting_stored
     from stage5_ops.automation.jobs.cli.connection import open_jobs
 
+    if ctx.args and "=" not in ctx.args[0] and (meant := command_meant(ctx, [options["job_id"]])):
+        raise click.UsageError(f"`dts run` starts a job. {meant}")
     if ctx.args:
         example = ctx.args[0] if "=" in ctx.args[0] else "NAME=VALUE"
-        raise click.UsageError(f"{ctx.args[0]!r} is not an option. Write each parameter like -p {example!r}.")
+        raise click.UsageError(f"{ctx.args[0]!r} is not an option. Write each parameter like -p {example!r}.{SUBMIT}")
     if options["request_id"] == "":
         raise click.BadParameter("it is empty, so it could not prevent a second run.", param_hint="--request-id")
     with open_jobs(ctx) as api:
@@ -98,7 +101,11 @@ def run(ctx: click.Context, /, **options: Any) -> None:
             _note_dates(job, values, started)
             _note(api.place, started, waits=options["wait"])
             if options["wait"]:
-                ctx.exit(_wait(api.place, started, as_json=options["as_json"]))
+                from dts_tools.cli.following import follow_run
+                from dts_tools.cli.run_names import FoundRun
+
+                found = FoundRun(started.run_id, started.is_workflow)
+                ctx.exit(follow_run(api.place, found, as_json=options["as_json"], existed=started.existed))
             _print_id(started, as_json=options["as_json"])
 
 
@@ -188,21 +195,6 @@ def _note(place: "TaskConnection", started: "Started", *, waits: bool) -> None:
             print_note(f"Warning: this run {started.warning}.")
 
 
-def _wait(place: "TaskConnection", started: "Started", *, as_json: bool) -> int:
-    from dts_tools.cli.commands.submit import watch_task
-    from dts_tools.cli.commands.workflow import watch_workflow
-    from stage5_ops.automation.jobs.cli.following import follow_workflow
-
-    if started.is_workflow:
-        return (
-            watch_workflow(place, started.run_id, as_json=True) if as_json else follow_workflow(place, started.run_id)
-        )
-    task = place.tasks.get(started.run_id)
-    submitted = Submitted(started.run_id, Answer.SAME if started.existed else Answer.OK)
-    encoding = task.spec.output_encoding if task else ""
-    return watch_task(place, submitted, encoding=encoding, follow=not as_json, as_json=as_json)
-
-
 def _print_id(started: "Started", *, as_json: bool) -> None:
     if as_json:
         from stage5_ops.automation.jobs.cli.views import run_document
@@ -212,8 +204,7 @@ def _print_id(started: "Started", *, as_json: bool) -> None:
     print_line(started.run_id)
     if sys.stderr.isatty():
         name = _as_run(started).short_id
-        follows = "" if started.is_workflow else f"`dts logs -f {name}` follows it, "
-        print_note(f"{follows}`{replace(_as_run(started).ref, id=name).show_command}` shows it.")
+        print_note(f"`dts logs -f {name}` follows it, `dts get {name}` shows it.")
 
 
 def _as_run(started: "Started") -> "Run":

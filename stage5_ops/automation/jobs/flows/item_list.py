@@ -73,7 +73,7 @@ class ItemList:
         if step.stored.has_items and step.stored.items_digest != self._digest:
             english = (
                 "forEach: the list or a parameter has changed since the items were created. "
-                "Start a new run: dts workflow retry {} --all"
+                "Start a new run: dts retry {} --all"
             )
             raise InvalidWorkflow(phrase("items-changed", english, step.workflow_id))
         if shared := values.sharing.for_items(step, params, self._references, len(self._items), self._digest):

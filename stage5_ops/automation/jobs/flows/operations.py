@@ -61,7 +61,7 @@ class LeftOutMachines(Operations):
             english = "{} has not ended; try again when it has succeeded"
             raise InvalidWorkflow(phrase("later.unfinished", english, run.workflow_id))
         if status.final and status is not Status.SUCCESS:
-            english = "{0} has failed or was cancelled; retry it first: `dts workflow retry {0}`"
+            english = "{0} has failed or was cancelled; retry it first: `dts retry {0}`"
             raise InvalidWorkflow(phrase("later.failed", english, run.workflow_id))
 
     def _add(self, run: StoredWorkflow, machine: str, by: str) -> bool:

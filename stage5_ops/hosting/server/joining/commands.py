@@ -109,8 +109,8 @@ def _first_offer(urls: Sequence[str], text: str) -> tuple[str, "Offer"]:
     type=click.Path(dir_okay=False, path_type=Path),
     help="Gets the shared settings.  [default: ~/.config/dts/server.env; for root /etc/dts/server.env]",
 )
-@data_option
 @json_option
+@data_option
 def join(url: str, token: str, data: Path | None, env_file: Path | None, as_json: bool, **given: str | None) -> None:
     """Fetch the keys and the shared settings with a TOKEN from `dts server token`, and print the command that starts
     this server. `-` reads the token from standard input. After a failure, repeat it with the same token.

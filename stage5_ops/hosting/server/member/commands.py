@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
 
 @click.command("list", short_help="List the servers of a cluster.")
-@data_option
 @json_option
+@data_option
 def list_servers(data: Path | None, as_json: bool) -> None:
     """List the servers of a cluster with the state of their copies of the store, and say whether one may fail.
 
@@ -75,5 +75,5 @@ def _print_login(directory: "DataDirectory", urls: list[str]) -> None:
     if directory.admin_token.exists():
         login += ["--token-file", str(directory.admin_token)]
     else:
-        print_note(f"If you have no token: dts token new NAME --role admin --data {shlex.quote(str(directory.path))}")
+        print_note(f"If you have no token: dts token add NAME --role admin --data {shlex.quote(str(directory.path))}")
     print_note(f"To let commands use all servers: {shlex.join(login)}")

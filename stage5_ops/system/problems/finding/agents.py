@@ -15,7 +15,7 @@ from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.finding.fleet import LOSES_LEASE, QUARANTINED, Agent, Fleet, FleetReader, State
 from stage5_ops.system.problems.finding.survey import API_DOWN, Survey, in_project, listed, minute, sentences
-from stage5_ops.system.problems.finding.waiting import Waiting, WaitingReader, cancel_command, holding_up
+from stage5_ops.system.problems.finding.waiting import Waiting, WaitingReader, holding_up
 
 AT_FAULT = {State.LOST: Kind.AGENT_LOST, State.UNREADY: Kind.AGENT_UNREADY}
 
@@ -108,7 +108,7 @@ class AgentCheck:
             else:
                 summary = phrase("found.no-agent", "No agent is running.")
             advice = _add_agent(oldest)
-        cancel = phrase("found.cancel", "To give a run up: `{}`.", cancel_command(oldest.run))
+        cancel = phrase("found.cancel", "To give a run up: `{}`.", oldest.run.cancel_command)
         return Problem(Kind.NO_AGENT_FITS, subject, summary, sentences(advice, cancel), page=oldest.run.page)
 
 

@@ -32,7 +32,7 @@ def jump(survey: Survey) -> Iterator[Problem]:
         direction,
     )
     if direction == "ahead":
-        missed = phrase("clock.missed", "Schedules may have missed times; `dts schedule show ID` lists them.")
+        missed = phrase("clock.missed", "Schedules may have missed times; `dts schedule get ID` lists them.")
         advice = sentences(advice, missed)
     if deletion_waits:
         until = minute(from_seconds(found.keep_until))

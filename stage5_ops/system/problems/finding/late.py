@@ -36,7 +36,7 @@ def late_runs(survey: Survey) -> Iterator[Problem]:
         else:
             summary = phrase("found.late", "Late: {} should have ended by now.", ids)
         refs = [RunRef(run.kind, run.id) for run in runs if run.kind != "schedule"]
-        show = refs[0].show_command if refs else f"dts schedule show {runs[0].id}"
+        show = refs[0].show_command if refs else f"dts schedule get {runs[0].id}"
         yield Problem(
             ProblemKind.RUN_LATE,
             job,

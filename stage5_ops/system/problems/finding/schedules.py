@@ -19,7 +19,6 @@ from stage5_ops.system.problems.finding.agents import AgentCheck, nearest_of
 from stage5_ops.system.problems.finding.holders import Holders, stalled_limit
 from stage5_ops.system.problems.finding.store import SurveyStore, Suspect
 from stage5_ops.system.problems.finding.survey import DAY, Survey, listed, minute, sentences
-from stage5_ops.system.problems.finding.waiting import cancel_command
 
 OVERDUE = 120
 """After how many seconds the leader should have started or skipped a time."""
@@ -134,7 +133,7 @@ class ScheduleCheck:
                 held.setdefault(cause.id, (cause, {}))[1][name] = jobs
                 continue
             summary = phrase("found.broken", "The schedule {} can't start its runs: {}.", name, why)
-            text = "Fix that, and it goes on by itself. `dts schedule show {}` shows its definition."
+            text = "Fix that, and it goes on by itself. `dts schedule get {}` shows its definition."
             advice, page = phrase("found.broken-do", text, name), f"/schedules/{name}"
             yield Problem(Kind.SCHEDULE_BROKEN, name, summary, advice, page=page, schedules=(name,), jobs=jobs)
         for problem, schedules in held.values():
@@ -165,7 +164,7 @@ class ScheduleCheck:
 
 def _give_up(run: RunRef) -> str:
     text = "`{}` shows the run. To give it up, so that the schedule goes on: `{}`."
-    return phrase("found.stuck-do", text, run.show_command, cancel_command(run))
+    return phrase("found.stuck-do", text, run.show_command, run.cancel_command)
 
 
 def _at_own_limit(suspect: Suspect, run: RunRef) -> tuple[str, str]:
@@ -179,7 +178,7 @@ def _behind_limit(suspect: Suspect, holders: Holders) -> tuple[str, str]:
     text = "The schedule {} can't keep its times, because its run waits for {}."
     summary, oldest = phrase("found.behind-limit", text, suspect.id, holders.text), holders.tasks[0]
     text = "`dts logs {}` shows what the oldest does. If it hangs, end it with `{}`, and give it a shorter `timeout`."
-    return summary, phrase("found.behind-limit-do", text, oldest.task.task_id, cancel_command(oldest.run))
+    return summary, phrase("found.behind-limit-do", text, oldest.task.task_id, oldest.run.cancel_command)
 
 
 def _always_replaced(suspect: Suspect, run: RunRef) -> tuple[str, str]:

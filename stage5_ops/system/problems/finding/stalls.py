@@ -13,7 +13,7 @@ from stage5_ops.system.problems.finding.agents import AgentCheck
 from stage5_ops.system.problems.finding.holders import read_holders
 from stage5_ops.system.problems.finding.store import AgentLoad, SurveyStore
 from stage5_ops.system.problems.finding.survey import Survey, listed
-from stage5_ops.system.problems.finding.waiting import Waiting, cancel_command, holding_up
+from stage5_ops.system.problems.finding.waiting import Waiting, holding_up
 
 KINDS = (Kind.AGENT_FULL, Kind.QUEUE_STALLED)
 SHORTEST_IDLE = 30.0
@@ -90,7 +90,7 @@ def _full(
         "`dts logs {}` shows what the oldest does. If it hangs, end it with `{}`, and give such tasks a shorter "
         "`timeout`. Otherwise add an agent, or more slots (DTS_SLOTS)."
     )
-    advice = phrase("found.full-do", text, oldest.task.task_id, cancel_command(oldest.run))
+    advice = phrase("found.full-do", text, oldest.task.task_id, oldest.run.cancel_command)
     if oldest.schedule:
         text = "{} To keep its schedule from filling the slot again, first run `dts schedule pause {}`."
         advice = phrase("found.full-pause", text, advice, oldest.schedule)

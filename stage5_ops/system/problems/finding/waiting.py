@@ -91,8 +91,3 @@ def holding_up(survey: Survey, problem: Problem, tasks: Sequence[Waiting]) -> Pr
         schedules=tuple(schedules),
         jobs=tuple(sorted({job for _, job in oldest if job})),
     )
-
-
-def cancel_command(run: RunRef) -> str:
-    """Return the command that cancels a run."""
-    return f"dts cancel {run.id}" if run.kind == "task" else f"dts workflow cancel {run.id}"

@@ -29,7 +29,7 @@ def test_only_its_own_line_gets_the_password(own_site: Site, tmp_path: Path) -> 
         run = client.run_schedule("printenv")
         until(lambda: own_site.dts("logs", run).stdout == "***\n", within=60)
         assert own_site.request("GET", "/api/v1/schedules/printenv").json()["paused"]
-        assert "hunter2" not in shell.run("cat *.yaml; dts schedule list --json; dts job show printenv --json")
+        assert "hunter2" not in shell.run("cat *.yaml; dts schedule list --json; dts job get printenv --json")
         assert "is not for tasks outside of jobs" in shell.run("dts submit --secret A=cron-pgpassword true")
         assert "is now defined in" in shell.run("dts schedule import crontab --user --replace")
 

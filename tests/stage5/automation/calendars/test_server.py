@@ -58,7 +58,7 @@ def test_the_commands_of_the_manual_work_as_typed(site: Site, tmp_path: Path) ->
     with open_shell(tmp_path, site.server.env | {"COLUMNS": "200"}) as shell:
         (typed,) = commands_in(MANUAL)
         assert typed.fits(seen := shell.run(typed.command)), seen
-        picture = shell.run("dts calendar show office --month 2027-12")
+        picture = shell.run("dts calendar get office --month 2027-12")
     assert re.search(r"13  14  15  16  17  18\+ 19\.\s+20  21  22  23  24\* 25\*", picture), picture
 
 

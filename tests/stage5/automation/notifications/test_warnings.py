@@ -36,7 +36,7 @@ from tests.stage5.history.archive.moving.world import HASH_LEAVES, STUB_LEAVES
 OPS, TEAM = "https://example.com/ops", "https://example.com/team"
 DROPPED = success().warn(ARTIFACT_DROPPED, "<dump>.sql was not kept")
 LEFT_OUT = "deploy did not run on web2, because that agent was not connected"
-ADVISED = LEFT_OUT + ". When it is back, run `dts workflow retry {} --machine web2`"
+ADVISED = LEFT_OUT + ". When it is back, run `dts retry {} --machine web2`"
 IDS = IdGenerator(SystemClock())
 
 

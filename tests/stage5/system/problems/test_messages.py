@@ -325,7 +325,7 @@ def test_a_warning_says_what_was_lost() -> None:
     assert message_lines(webhook_body("workflow", "warning", "", data)) == [
         "dts: workflow release succeeded with warnings",
         "warning: web-2 was left out",
-        "next: dts workflow show release",
+        "next: dts get release",
     ]
 
 

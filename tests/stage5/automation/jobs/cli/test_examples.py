@@ -122,7 +122,7 @@ def test_a_runner_gets_the_report_and_sees_no_other_job(examples: Examples, monk
     (run,) = json.loads(examples.type("dts list --job sales-report --json").stdout)["tasks"]
     assert examples.type(f"dts artifacts {run['taskId']} -o {examples.home}/saved").returncode == 0
     assert (examples.home / "saved/sales-us-2027-01-03.csv").read_text().endswith("tea,2,12\ncake,1,3\n")
-    shown = examples.type("dts job show sales-report").stdout
+    shown = examples.type("dts job get sales-report").stdout
     assert ("param\tday" in shown, "psql" in shown) == (True, False)
     foreign = examples.type("dts run db-dump")
     assert (foreign.returncode, "Did you mean" in foreign.stderr) == (3, False)

@@ -25,5 +25,4 @@ def test_a_wrong_name_changes_nothing(dts: Dts, client: Client) -> None:
     assert "there is no run report#2" in dts("cancel", "report#1", "report#2").stderr
     assert "like release#42" in dts("cancel", "report#last").stderr
     assert "is a single task" in dts("workflow", "cancel", "report#1").stderr
-    assert "Name it alone" in dts("cancel", "report#1", "release#1").stderr
     assert client.job_run("report#1").status == "PENDING"

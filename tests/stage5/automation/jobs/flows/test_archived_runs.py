@@ -59,7 +59,7 @@ def test_a_retry_goes_on_in_an_archived_child_run_and_followers_start_once(offic
     assert not office.store.redis.hexists(f"workflow:{child}", "spec")
     assert "子运行" in office.browser("ann").get(f"/tasks/{run}.go.0?cell=", **{"Accept-Language": "zh"}).text
 
-    assert f"dts workflow retry {run}" in office.refused("ann", "POST", f"workflows/{child}/retry")
+    assert f"dts retry {run}" in office.refused("ann", "POST", f"workflows/{child}/retry")
     office.post("ann", f"workflows/{run}/retry")
     assert [office.now(f"{child}.b")[name] for name in ("status", "env")] == [
         "PENDING",

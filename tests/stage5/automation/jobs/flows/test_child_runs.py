@@ -48,9 +48,9 @@ def test_a_retry_goes_on_in_the_same_child_runs(office: Nesting) -> None:
     office.finish(f"{child}.a")
     for _ in range(2):
         office.finish(f"{child}.b", ok=False)
-        assert f"dts workflow show {office.runs_of('inner')[0]}" in office.now("w.go")["error"]
+        assert f"dts get {office.runs_of('inner')[0]}" in office.now("w.go")["error"]
         for path in (f"workflows/{child}/retry", f"tasks/{child}.b/retry"):
-            assert "`dts workflow retry w`" in office.refused("ann", "POST", path)
+            assert "`dts retry w`" in office.refused("ann", "POST", path)
         assert office.store.retry([f"{child}.b"], "ann") == [Answer.STALE_STATE]
         office.post("ann", "workflows/w/retry")
     office.finish(f"{child}.b")

@@ -83,7 +83,7 @@ def test_a_release_stops_at_the_first_failure_and_goes_on_after_a_retry(shop: Sh
         assert (shop.started(), client.task(f"{run}.announce").status) == (HOSTS[:3], "CANCELLED")
 
         shop.finish("web3")
-        shop.type(f"dts workflow retry {run}")
+        shop.type(f"dts retry {run}")
         assert client.wait_for_run(run, 60).status == "SUCCESS"
     assert shop.started() == sorted([*HOSTS, "web3"])
     assert max(accumulate(1 if event == "start" else -1 for event, _, _ in shop.installs())) == 2

@@ -166,7 +166,7 @@ def test_two_lists_are_never_mixed(flows: Flows, second: list[str], ready: list[
     flows.finish("w.pages", second)
     assert flows.ready() == ready
     if not ready:
-        assert "dts workflow retry w --all" in flows.error("w.check")
+        assert "dts retry w --all" in flows.error("w.check")
         assert flows.store.workflow_status("w") is Status.FAILED
 
 

@@ -69,7 +69,7 @@ def add(flows: Flows, run: str, machine: str = "web2", by: str = ANN) -> dict[st
 
 def warned_of(flows: Flows, run: str) -> list[str]:
     warnings = flows.store.run_states([run])[run].warnings
-    return [warning.message.partition(f"`dts workflow retry {run} --machine ")[2][:-1] for warning in warnings]
+    return [warning.message.partition(f"`dts retry {run} --machine ")[2][:-1] for warning in warnings]
 
 
 def test_each_machine_gets_the_old_steps_in_order_and_only_once(flows: Flows) -> None:

@@ -39,7 +39,7 @@ def test_another_change_of_the_job_loses_no_time_that_is_due(system: System) -> 
 
 def test_it_never_takes_over_or_removes_another_schedule(system: System) -> None:
     system.put_schedule("report", task={"content": "other"})
-    with pytest.raises(InvalidJob, match="dts schedule delete report"):
+    with pytest.raises(InvalidJob, match="dts schedule remove report"):
         system.put_job(schedule=OWN)
     # The script refuses it, too.
     with pytest.raises(InvalidJob, match="another schedule"):

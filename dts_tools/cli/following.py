@@ -1,16 +1,20 @@
-"""Follows a run that is a workflow: prints the output of its tasks as it comes, each line with a name. Internal."""
+"""Prints the output of a run as it comes. In a workflow, each line begins with the name of its task. Internal."""
 
+import threading
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache, partial
-from typing import Any
+from typing import Any, NamedTuple
 
-from common.domain.status import Status
+from common.domain.status import Answer, Status
 from common.domain.timestamps import seconds_between
 from common.domain.workflows.steps import PAGE, Entry, counts_text, label, listed_tasks, steps_of
+from dts_client.status import Submitted
 from dts_tools.cli.api_task import AnyTask
 from dts_tools.cli.approval_notes import ApprovalNotes
-from dts_tools.cli.commands.workflow import noting_workflow_continues, require_workflow
+from dts_tools.cli.commands.submit import watch_task
+from dts_tools.cli.commands.workflow import noting_workflow_continues, require_workflow, watch_workflow
 from dts_tools.cli.connection import TaskConnection
+from dts_tools.cli.run_names import FoundRun, NotCreated, run_to_read, tasks_of
 from dts_tools.cli.steps import LARGE, read_steps, rest_if_large
 from dts_tools.cli.views.output import TaskOutput
 from dts_tools.cli.views.times import format_duration
@@ -27,15 +31,24 @@ COUNTS_EVERY = 5.0
 EVER = "1970-01-01T00:00:00.000Z"
 
 
+class Shown(NamedTuple):
+    """Which output is printed, and how; see TaskOutput."""
+
+    skipped: Mapping[str, int] = {}
+    """How many attempts of each task are left out."""
+    raw: bool = False
+    encoding: str = ""
+
+
 class _TaskFollower:
     """Prints whole lines of one task, so that they don't mix with those of the others."""
 
-    def __init__(self, place: TaskConnection, task_id: str, read_model: Callable[[], AnyTask]) -> None:
+    def __init__(self, place: TaskConnection, task_id: str, read_model: Callable[[], AnyTask], shown: Shown) -> None:
         """`read_model` returns any task of its step: they all have the same encoding and limit of output."""
-        self._read_model = read_model
+        self._read_model, self._shown = read_model, shown
         self._watcher = TaskWatcher(place.tasks, place.clock, task_id)
         self._prefix, self._child = b"", ""
-        self._attempt, self._offset, self._unfinished = 1, 0, b""
+        self._attempt, self._offset, self._unfinished = shown.skipped.get(task_id, 0) + 1, 0, b""
         self._read = LogPosition(0)
         self._output: TaskOutput | None = None
         self._limit = 0
@@ -49,7 +62,7 @@ class _TaskFollower:
         self._prefix = prefix.encode()
         if task.get("child", self._child) != self._child:
             self._child = task["child"]
-            print_note(*filter(None, (_name(task), _for(task))), f"started a run: dts workflow show {self._child}")
+            print_note(*filter(None, (_name(task), _for(task))), f"started a run: dts logs {self._child}")
         last_with_output = 0 if self._child else task["attempt"] - (1 if task.get("silent") else 0)
         while self._attempt <= last_with_output:
             over = final or self._attempt < task["attempt"]
@@ -57,7 +70,7 @@ class _TaskFollower:
             self._offset = reached.offset
             if not over:
                 break
-            self._end_line()
+            self.end_line()
             self._attempt, self._offset, self._read = self._attempt + 1, 0, self._read + reached
             if self._attempt <= task["attempt"]:
                 print_note(f"{_name(task)} attempt {self._attempt}")
@@ -73,16 +86,18 @@ class _TaskFollower:
     def _write(self, data: bytes) -> None:
         if self._output is None:
             spec = self._read_model().spec
-            self._output, self._limit = TaskOutput(usual=spec.output_encoding), spec.output_limit
+            self._output = TaskOutput(raw=self._shown.raw, encoding=self._shown.encoding, usual=spec.output_encoding)
+            self._limit = spec.output_limit
         *lines, self._unfinished = (self._unfinished + data).split(b"\n")
         self._output.write(b"".join(self._prefix + line + b"\n" for line in lines))
         if len(self._unfinished) > LONGEST_LINE:
-            self._end_line()
+            self.end_line()
         if on_terminal():
             # Its colours must not reach the lines of other tasks.
             self._output.end()
 
-    def _end_line(self) -> None:
+    def end_line(self) -> None:
+        """Print the last line, which has no line end."""
         if self._unfinished:
             self._write(b"\n")
 
@@ -90,8 +105,8 @@ class _TaskFollower:
 class _StepsFollower:
     """Prints the output of the tasks that the steps list, and the counts of fan-outs."""
 
-    def __init__(self, place: TaskConnection) -> None:
-        self._place = place
+    def __init__(self, place: TaskConnection, shown: Shown) -> None:
+        self._place, self._shown = place, shown
         self.tasks: dict[str, _TaskFollower] = {}
         self.succeeded = 0
         """How many tasks of fan-outs were followed to their success."""
@@ -123,7 +138,7 @@ class _StepsFollower:
     def _follower(self, step: str, task_id: str) -> _TaskFollower:
         if step not in self._models:
             self._models[step] = cache(TaskWatcher(self._place.tasks, self._place.clock, task_id).task)
-        return _TaskFollower(self._place, task_id, self._models[step])
+        return _TaskFollower(self._place, task_id, self._models[step], self._shown)
 
     def _print_counts(self, step: Entry, *, meanwhile: bool) -> None:
         name, now, text = step["name"], self._place.clock.monotonic(), counts_text(step)
@@ -136,10 +151,67 @@ class _StepsFollower:
             print_note(f"{name}: {text}")
 
 
-def follow_workflow(place: TaskConnection, workflow_id: str) -> int:
+def follow_run(
+    place: TaskConnection,
+    run: FoundRun,
+    *,
+    as_json: bool = False,
+    skipped: Mapping[str, int] = {},
+    existed: bool = False,
+) -> int:
+    """Do what --wait asks for: print the run's output, or at its end its JSON. Returns the exit code."""
+    if run.is_workflow:
+        return (
+            watch_workflow(place, run.id, as_json=True) if as_json else follow_workflow(place, run.id, Shown(skipped))
+        )
+    encoding = TaskWatcher(place.tasks, place.clock, run.id).task().spec.output_encoding
+    submitted, attempt = Submitted(run.id, Answer.SAME if existed else Answer.OK), skipped.get(run.id, 0) + 1
+    return watch_task(place, submitted, encoding=encoding, follow=not as_json, as_json=as_json, attempt=attempt)
+
+
+def once_created(place: TaskConnection, name: str) -> FoundRun:
+    """Like `run_to_read`, but wait for a run that its schedule has not created yet."""
+    note, watcher = cache(print_note), TaskWatcher(place.tasks, place.clock, name)
+    find = partial(run_to_read, place, name)
+    ask: Callable[[], FoundRun] = find
+    while True:
+        try:
+            return ask()
+        except NotCreated as error:
+            note(f"{error.message}.")
+        place.clock.wait(threading.Event(), 1)
+        ask = partial(watcher.request, find)
+
+
+def attempts_so_far(place: TaskConnection, runs: Sequence[FoundRun]) -> dict[str, int]:
+    """Return how many attempts each task of these runs has had."""
+    attempts: dict[str, int] = {}
+    for run in runs:
+        if not run.is_task:
+            tasks = tasks_of(place, run)
+            attempts |= {task["taskId"]: task["attempt"] for task in tasks if Status(task["status"]).final}
+        elif task := place.tasks.get(run.id):
+            attempts[run.id] = task.attempt
+    return attempts
+
+
+def print_workflow_output(place: TaskConnection, workflow_id: str, shown: Shown) -> int:
+    """Print the output that the latest attempts of all tasks have so far, and return the exit code."""
+    workflow = require_workflow(place, workflow_id)
+    earlier = {task["taskId"]: max(task["attempt"] - 1, 0) for task in workflow["tasks"]}
+    follower = _StepsFollower(place, shown._replace(skipped=earlier))
+    follower.advance(steps_of(workflow["tasks"]))
+    for task in follower.tasks.values():
+        task.end_line()
+    if not Status(workflow["status"]).final:
+        print_note(f"The run is {workflow['status']}; `dts logs -f {workflow_id}` follows it.")
+    return max(task.exit_code for task in follower.tasks.values())
+
+
+def follow_workflow(place: TaskConnection, workflow_id: str, shown: Shown) -> int:
     """Print the output of all tasks until the workflow has ended, and return the exit code."""
     watcher = TaskWatcher(place.tasks, place.clock, workflow_id)
-    follower, approvals = _StepsFollower(place), ApprovalNotes(place)
+    follower, approvals = _StepsFollower(place, shown), ApprovalNotes(place)
     since = last_end = EVER
     print_note(f"workflow {workflow_id}")
     with noting_workflow_continues(workflow_id):

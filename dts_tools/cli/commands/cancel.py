@@ -1,0 +1,82 @@
+"""`dts cancel`: ends runs."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+import click
+
+from common.domain.errors import DtsError
+from common.domain.status import Answer, Status
+from dts_tools.cli.options import RUN, json_option, tasks_option
+from dts_tools.cli.task_actions import BY, Outcome, change_runs, outcomes_of, print_outcomes
+from dts_tools.output.exit_codes import ExitCode
+
+if TYPE_CHECKING:
+    from dts_tools.cli.connection import TaskConnection
+
+_CANCELLED = {
+    "OK": (ExitCode.OK, "cancelled"),
+    "REQUESTED": (ExitCode.OK, "requested: its agent is stopping it"),
+    "SAME": (ExitCode.OK, "requested before"),
+    "TERMINAL": (ExitCode.REFUSED, "refused: it has ended already"),
+    "NOT_FOUND": (ExitCode.NOT_FOUND, "not found"),
+}
+
+
+@click.command(short_help="Cancel runs that wait or are running.")
+@click.argument("task_ids", metavar="RUN...", nargs=-1, required=True, type=RUN)
+@click.option("--always", is_flag=True, help="Also cancel the steps with `when: always`.")
+@json_option
+@tasks_option
+@click.pass_context
+def cancel(ctx: click.Context, task_ids: Sequence[str], always: bool, as_json: bool, redis_url: str | None) -> None:
+    """Cancel runs. A waiting task is cancelled at once; a running one is stopped by its agent shortly after.
+
+    Steps with `when: always`, like a clean-up, still run; cancelling again ends those too. The tasks that a task has
+    submitted are cancelled with it, even if it has ended.
+
+    \b
+    Examples:
+      dts cancel 01JC5W3N8Q0000000000000000
+      dts cancel release#42
+      dts list --status PENDING | cut -f1 | xargs dts cancel
+
+    \b
+    Exit codes: 0 cancelled or requested · 3 not found · 4 it had ended already · 5 no server
+      With several runs, the highest code.
+    """
+    from dts_tools.cli.connection import open_tasks
+
+    with open_tasks(ctx, redis_url) as place:
+        tasks, workflow = (
+            partial(_cancel_tasks, place, as_json=as_json),
+            partial(_cancel_workflow, place, always=always),
+        )
+        ctx.exit(print_outcomes(list(change_runs(place, task_ids, tasks, workflow)), as_json=as_json))
+
+
+def _cancel_tasks(place: "TaskConnection", task_ids: Sequence[str], *, as_json: bool) -> list[Outcome]:
+    answers, reasons = place.tasks.cancel(task_ids, BY), {}
+    with suppress(DtsError):  # These reads only improve the texts.
+        for task_id, answer in zip(task_ids, answers, strict=True):
+            task = place.tasks.get(task_id) if answer == "REQUESTED" and not as_json else None
+            if task and task.status in ("SUCCESS", "FAILED") and not task.cancel_requested:
+                reasons[task_id] = "requested: it has ended, and its descendants are being cancelled"
+    return outcomes_of(task_ids, answers, _CANCELLED, reasons)
+
+
+def _cancel_workflow(place: "TaskConnection", workflow_id: str, *, always: bool) -> Outcome:
+    from dts_tools.cli.steps import read_steps
+
+    found = read_steps(place, workflow_id)
+    if not Status(found["status"]).final:
+        answer = place.tasks.cancel_workflow(workflow_id, BY, "" if always or found["cancelled"] else "always")
+        text = "is cancelled." + (" Running tasks are stopped by their agents." if answer is Answer.REQUESTED else "")
+    elif found.get("inFamily"):
+        place.tasks.cancel_workflow(workflow_id, BY, "")
+        answer, text = Answer.REQUESTED, "has ended. Any unfinished descendants of its tasks are being cancelled."
+    else:
+        answer, text = Answer.TERMINAL, f"has ended already: {found['status']}"
+    return Outcome.of_workflow(workflow_id, answer, f"{workflow_id} {text}")

@@ -1,0 +1,153 @@
+"""`dts get` and `dts wait`: show a run, now or at its end."""
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from dts_tools.cli.options import RUN, json_option, tasks_option
+from dts_tools.output.console import print_details, print_json, print_line, print_note, print_table
+
+if TYPE_CHECKING:
+    from dts_tools.cli.api_task import AnyTask
+    from dts_tools.cli.connection import TaskConnection
+    from dts_tools.cli.run_names import FoundRun
+
+
+@click.command(short_help="Show a run's status, result and history.")
+@click.argument("task_id", metavar="RUN", type=RUN)
+@click.option("--history", is_flag=True, help="Also show every change of its status.")
+@click.option("--explain", is_flag=True, help="Show why it runs on this agent, or why it waits.")
+@click.option("--step", metavar="NAME", default="", help="Show only this step, with its machines or items.")
+@click.option("--page", type=click.IntRange(1, 1_000_000), metavar="N", help="A page of that step; each has 50 tasks.")
+@click.option("--tree", is_flag=True, hidden=True)
+@json_option
+@tasks_option
+@click.pass_context
+def get(ctx: click.Context, /, task_id: str, **options: Any) -> None:
+    """Show a run: its fields, status and result, or its steps.
+
+    RUN is an id, a number like release#42, or a step like release#42.build. The name of a job, schedule or task stands
+    for its newest run.
+
+    For a run with steps, a pipe gets a row for every task: name, status, attempt, agent, run time in seconds, needs,
+    message. --explain shows the load of each possible agent as tasks/slots, with +N if it may hold N more.
+
+    \b
+    Examples:
+      dts get 01JC5W3N8Q0000000000000000 --history
+      dts get nightly-backup --json | jq -r .status
+      dts get nightly-backup --explain
+      dts get release#42 --step install
+
+    \b
+    Exit codes: 0 shown, whatever its status · 3 there is no such run, step or page · 5 no server
+    """
+    from dts_tools.cli.connection import open_tasks
+    from dts_tools.cli.run_names import run_to_read
+    from dts_tools.cli.watcher import TaskWatcher
+
+    if options["page"] and not options["step"]:
+        raise click.UsageError("--page turns the pages of one step; name it with --step.")
+    with open_tasks(ctx, options["redis_url"]) as place:
+        run = run_to_read(place, task_id)
+        if run.is_task:
+            _show_task(place, TaskWatcher(place.tasks, place.clock, run.id).task(), options)
+        else:
+            _show_steps(place, run.workflow_id, run.step or options["step"], options)
+
+
+@click.command(short_help="Wait for the end of a run, then show it.")
+@click.argument("names", metavar="RUN...", nargs=-1, required=True, type=RUN)
+@json_option
+@tasks_option
+@click.pass_context
+def wait(ctx: click.Context, names: Sequence[str], as_json: bool, redis_url: str | None) -> None:
+    """Wait until each run has ended, then show it as `dts get` does. `dts logs -f` prints its output meanwhile.
+
+    \b
+    Examples:
+      dts wait release#42 && ./announce
+      dts wait "$(dts submit 'make test')" "$(dts submit 'make docs')"
+      timeout 10m dts wait nightly          the newest run of this job or schedule
+
+    \b
+    Exit codes: 0 all succeeded · 1 one failed or was cancelled · 3 there is no such run · 5 no server
+    """
+    from dts_tools.cli.connection import open_tasks
+    from dts_tools.cli.following import once_created
+
+    if as_json and len(names) > 1:
+        raise click.UsageError("--json prints one run; name only one.")
+    with open_tasks(ctx, redis_url) as place:
+        runs = [once_created(place, name) for name in names]
+        ctx.exit(max(_wait(place, run, as_json=as_json) for run in runs))
+
+
+def _wait(place: "TaskConnection", run: "FoundRun", *, as_json: bool) -> int:
+    from dts_tools.cli.approval_notes import ApprovalNotes
+    from dts_tools.cli.commands.workflow import watch_workflow
+    from dts_tools.cli.waiting import noting_task_continues, print_outcome, wait_for_end
+    from dts_tools.cli.watcher import TaskWatcher
+
+    if not run.is_task:
+        return watch_workflow(place, run.workflow_id, as_json=as_json, step=run.step)
+    watcher = TaskWatcher(place.tasks, place.clock, run.id)
+    ApprovalNotes(place).of_task(run.id)
+    with noting_task_continues(run.id):
+        task = watcher.with_output(wait_for_end(watcher, place.clock))
+    _show_task(place, task, {"as_json": as_json})
+    return print_outcome(task)
+
+
+def _show_task(place: "TaskConnection", task: "AnyTask", options: Mapping[str, Any]) -> None:
+    from dts_tools.cli.api_task import json_of
+    from dts_tools.cli.views.task import task_details
+
+    reasons = _reasons(place, task.task_id, options)
+    if options["as_json"]:
+        print_json({**json_of(task), **reasons})
+    else:
+        print_details(task_details(task, place.clock.time()))
+        _print_reasons(reasons)
+
+
+def _show_steps(place: "TaskConnection", workflow_id: str, step: str, options: Mapping[str, Any]) -> None:
+    from common.domain.workflows.steps import PAGE, listed_tasks
+    from dts_tools.cli.approval_notes import ApprovalNotes
+    from dts_tools.cli.commands.workflow import print_workflow, read_to_show
+
+    as_json = options["as_json"]
+    found = read_to_show(place, workflow_id, step, options["page"], as_json=as_json)
+    tasks = listed_tasks(found.get("steps") or found["tasks"]) if options["history"] or options["explain"] else []
+    for task in tasks[:PAGE]:
+        task.update(_reasons(place, task["taskId"], options))
+    print_workflow(place, found, step, as_json=as_json)
+    if not as_json:
+        for task in tasks[:PAGE]:
+            print_line("")
+            print_line(f"{task['name']}:")
+            _print_reasons(task)
+        ApprovalNotes(place).of_child_runs(found)
+    if len(tasks) > PAGE:
+        print_note(f"Only the first {PAGE} tasks are explained. Choose others with --step and --page.")
+
+
+def _reasons(place: "TaskConnection", task_id: str, options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return what --history and --explain ask for."""
+    return {
+        **({"history": place.tasks.history(task_id)} if options.get("history") else {}),
+        **({"decision": place.tasks.explain(task_id) or {}} if options.get("explain") else {}),
+    }
+
+
+def _print_reasons(reasons: Mapping[str, Any]) -> None:
+    from dts_tools.cli.views.decision import decision_details
+    from dts_tools.cli.views.task import TIMELINE, history_rows
+
+    if "decision" in reasons:
+        print_line("")
+        print_details(decision_details(reasons["decision"]))
+    if "history" in reasons:
+        print_line("")
+        print_table(TIMELINE, history_rows(reasons["history"]), elastic=["more"])
