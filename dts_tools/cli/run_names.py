@@ -217,7 +217,9 @@ def _unknown(place: TaskConnection, text: str, kind: str) -> click.ClickExceptio
     if similar := [run for _, run in _tasks(place, Query()) if text.lower() in run.id.lower()]:
         return NotFound(f"there is no run {text}. These ids contain it:{_listed(similar)}")
     meant = command_meant(click.get_current_context(), [text])
-    return NotFound(f"there is no run {text}. {meant or '`dts list` shows the existing ones'}")
+    return NotFound(
+        f"there is no task {text}, and no other run has that name. {meant or '`dts list` shows the existing ones'}"
+    )
 
 
 def _listed(runs: Sequence[FoundRun]) -> str:

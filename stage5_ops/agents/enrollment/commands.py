@@ -34,7 +34,7 @@ _WARNINGS = {
 
 def place_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Add --json, and the options for `open_place`."""
-    return tasks_option(data_option(json_option(command)))
+    return json_option(tasks_option(data_option(command)))
 
 
 def _url(ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:

@@ -121,7 +121,7 @@ def test_json_prints_one_document_with_stack_traces(dts: Dts, log: Callable[...,
 def test_an_unknown_task_is_not_found(dts: Dts, log: Callable[..., str]) -> None:
     result = dts("trace", "t1", "--log", log("m", log_line(1, "other", task_id="t2")))
     assert result.exit_code == ExitCode.NOT_FOUND
-    assert "there is no task t1, and none of 1 logs mentions it" in result.stderr
+    assert "there is no task t1" in result.stderr
     assert "no logs were read" in dts("trace", "t1").stderr
 
 

@@ -52,7 +52,7 @@ def test_a_workflow_is_shown_cancelled_and_run_again(dts: Dts) -> None:
     assert [line.split("\t")[0] for line in shown.splitlines()] == ["extract", "load", "alarm"]
     assert "needs extract" in shown
     assert dts("get", "nightly", "--tree").stdout == shown
-    assert "nightly is a workflow" in dts("get", "nightly").stderr
+    assert dts("get", "nightly").stdout == shown
     assert dts("workflow", "retry", "nightly").exit_code == ExitCode.REFUSED
     assert "is cancelled" in dts("workflow", "cancel", "nightly").stderr
     assert json.loads(dts("workflow", "show", "nightly", "--json").stdout)["status"] == "CANCELLED"

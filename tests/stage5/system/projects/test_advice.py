@@ -13,7 +13,7 @@ from tests.stage5.system.projects.conftest import Server, apply, job, refusal
 
 IMPORT = "schedule import - --user --source db1 --replace --prune"
 WITHOUT_PROJECT = {
-    "they use no API": "tiny,read,diff,simulate,replay,docs,secret new-key,service,infra,completion,launcher",
+    "they use no API": "tiny,read,diff,simulate,replay,docs,help,secret new-key,service,infra,completion,launcher",
     "they work on the store": "verify,look,dlq,server,doctor,backup,restore,archive,redis",
     "they run or watch a whole system": "demo,learn,up,ps,env,fault,down,bench,monitor",
     "the token says which projects it has": "login,logout,agent join,agent run",
