@@ -102,11 +102,15 @@ class DayReader:
         schedules = self._schedules()
         owners = {owner for owner in (*schedules, *failed, *running) if owner.kind != "name"}
         ordered = sorted(owners, key=lambda owner: (owner not in failed, owner not in running, owner))
-        recovered = recovered_owners(store, failed)
-        groups = sorted(failed.values(), key=lambda group: group[0].owner in recovered)
+        # A failed step stands for the failures of its child run.
+        task_ids = {task.task_id for task in tasks}
+        outermost = [task for task in tasks if task.parent not in task_ids]
+        listed = by_owner(outermost)
+        recovered = recovered_owners(store, listed)
+        groups = sorted(listed.values(), key=lambda group: group[0].owner in recovered)
         return Day(
             failures=list(failures(store, groups[:FAILURES_SHOWN], recovered)),
-            failedRuns=len({task.run for task in tasks}) if complete else None,
+            failedRuns=len({task.run for task in outermost}) if complete else None,
             rows=[
                 self._row(owner, schedules.get(owner, ()), failed.get(owner, ()), running.get(owner, ()))
                 for owner in ordered[(page - 1) * ROWS : page * ROWS]

@@ -73,11 +73,13 @@ class RunReader:
     def failing(self, job_ids: Sequence[str], stuck: Collection[str]) -> list[str]:
         """Return those jobs whose newest ended run failed, whose newest is stuck, or whose schedule started none.
 
-        `stuck` has the jobs that a problem holds up.
+        `stuck` has the jobs that a problem holds up. A failure inside the failed run of another of these jobs counts
+        only for that outer job.
         """
         pages = self._of_jobs(self._suspects(job_ids), RunQuery("ended", RUNS_SHOWN)).items()
-        failed = {job for job, page in pages if page.trouble or any(run.status is Status.FAILED for run in page.runs)}
-        failed.update(job for job, page in pages if page.still_missed)
+        job_of = {run.ref: job for job, page in pages for run in page.runs if run.status is Status.FAILED}
+        failed = {job_of[ref] for ref in self._outermost(job_of)}
+        failed.update(job for job, page in pages if page.trouble or page.still_missed)
         if held_up := list(set(job_ids).intersection(stuck)):
             newest = zip(held_up, self.newest(held_up, whole=False), strict=True)
             failed.update(job for job, runs in newest if runs and not runs[0].finished_at)
@@ -173,6 +175,16 @@ class RunReader:
         workflow_id = run.workflow_id if isinstance(run, StoredTask) else ""
         outer = self.jobs_of(RunRef("workflow", workflow_id)) if workflow_id else []
         return [run.job_id, *outer] if run.job_id else outer
+
+    def _outermost(self, refs: Collection[RunRef]) -> list[RunRef]:
+        """Leave out each run that is a step of another of these runs, or the child run of such a step."""
+        workflow_ids = [ref.id for ref in refs if ref.kind == "workflow"]
+        step_ids = {ref: ref.id for ref in refs if ref.kind == "task"}
+        with suppress(ArchiveUnavailable):
+            workflows = self._store.workflows(workflow_ids) if len(workflow_ids) > 1 else []
+            step_ids |= {RunRef("workflow", run.workflow_id): run.parent for run in workflows if run and run.parent}
+        prefixes = tuple(task_id_of(workflow_id, "") for workflow_id in workflow_ids)
+        return [ref for ref in refs if not step_ids.get(ref, "").startswith(prefixes)]
 
     def _suspects(self, job_ids: Sequence[str]) -> list[str]:
         """Leave out jobs that have no run, or whose newest succeeded, unless their schedule has a problem."""

@@ -162,12 +162,9 @@ def recovered_owners(store: TaskStore, failed: Mapping[Owner, Sequence[RecentTas
     hashes = [stored.fields if stored else {} for stored in store.schedules([owner.id for owner in owners])]
     with suppress(ArchiveUnavailable):
         results |= {owner: last.state for owner, last in zip(owners, store.last_results(hashes), strict=True) if last}
-    tasks = {task.task_id: task for group in failed.values() for task in group}
 
     def has_recovered(task: RecentTask) -> bool:
         # The next child run may be that of another machine, so the outer run decides.
-        if task.parent in tasks:
-            return has_recovered(tasks[task.parent])
         if task.parent:
             # After a rollback, a retry gives the step a new child run, and this one stays FAILED.
             with suppress(ArchiveUnavailable, CorruptTask):
