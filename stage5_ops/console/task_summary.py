@@ -59,9 +59,15 @@ def reason(said: Mapping[str, Any], words: Catalogue) -> str:
     return words.get(f"reason.{name}", str(name))
 
 
-def detail(task: Mapping[str, Any]) -> str:
-    """Return the error message of a task, unless it only repeats the exit code or a warning."""
-    error = task["error"] or ""
+def detail(task: Mapping[str, Any], quoted: str = "") -> str:
+    """Return the error message of a task, unless it only repeats the exit code or a warning.
+
+    `quoted` is the line of its output that the page's headline shows. If that line is the exception of a function, only
+    the advice at the end of the message is returned.
+    """
+    error: str = task["error"] or ""
+    if task.get("exception") and quoted.startswith(task["exception"]["type"]):
+        return error.rpartition("; the output has the traceback")[2].removeprefix(". ")
     repeated = [f"exit code {task['exitCode']}", *(f"warning: {one['message']}" for one in task.get("warnings", ()))]
     return "" if error in repeated else error
 

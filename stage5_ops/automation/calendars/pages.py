@@ -19,7 +19,7 @@ from stage5_ops.automation.calendars.model import Calendar, check_name
 from stage5_ops.automation.calendars.operations import StoreCalendars, still_used
 from stage5_ops.automation.calendars.routes import unknown
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
-from stage5_ops.console.sources import refuse_if_from_git
+from stage5_ops.console.sources import refuse_if_applied
 
 YEARS = range(1970, 2200)
 FORM = ("first", "last", "mark", "name", "validUntil", "revision")
@@ -53,7 +53,7 @@ def show(visit: PageRequest) -> Response:
 def change(visit: PageRequest) -> Response:
     """Mark a day or a range, or move validUntil."""
     found, year = _found(visit), _year(visit)
-    refuse_if_from_git(visit, found)
+    refuse_if_applied(visit, found)
     name, given = found["calendarId"], {field: trimmed(request.form.get(field, "")) for field in FORM}
     try:
         wanted = changed(Calendar.of_document(found), validUntil=given["validUntil"] or None)
@@ -75,7 +75,7 @@ def change(visit: PageRequest) -> Response:
 def delete(visit: PageRequest) -> Response:
     """Delete a calendar that no schedule uses."""
     found = _found(visit)
-    refuse_if_from_git(visit, found)
+    refuse_if_applied(visit, found)
     name = found["calendarId"]
     done = retry_once(lambda: StoreCalendars.on(visit.context.service).delete_calendar(name, visit.by))
     if done.answer is Answer.FENCED:

@@ -59,10 +59,19 @@ def layout_graph(tasks: Sequence[Mapping[str, Any]]) -> GraphLayout | None:
     nodes = {name: Node(by_name[name], (WIDTH + GAP) * depths[name] + 1, ROW * rows[name] + 1) for name in by_name}
     edges = [_edge(nodes[need], nodes[name]) for name in by_name for need in needs[name]]
     width = len(columns) * (WIDTH + GAP) - GAP + 2
-    return GraphLayout(width, ROW * max(map(len, columns)) - (ROW - HEIGHT) + 2, list(nodes.values()), edges)
+    return GraphLayout(width, ROW * max(map(len, columns)) - (ROW - HEIGHT) // 2 + 2, list(nodes.values()), edges)
 
 
 def _edge(start: Node, end: Node) -> str:
     x1, y1, x2, y2 = start.x + WIDTH, start.y + HEIGHT // 2, end.x, end.y + HEIGHT // 2
-    middle = x2 - GAP // 2
-    return f"M{x1} {y1} L{x2 - GAP} {y1} C{middle} {y1} {middle} {y2} {x2} {y2}"
+    if x2 - x1 == GAP:
+        return f"M{x1} {y1} {_curve(x1, y1, y2)} H{x2}"
+    # An arrow that passed behind a box would seem to start there, so it runs between two rows.
+    between = y1 + ROW // 2
+    return f"M{x1} {y1} {_curve(x1, y1, between)} H{x2 - GAP} {_curve(x2 - GAP, between, y2)} H{x2}"
+
+
+def _curve(x: int, y1: int, y2: int) -> str:
+    """Return a curve across the gap that begins at `x`. It leaves room for the head of an arrow."""
+    width = GAP - 10
+    return f"C{x + width // 2} {y1} {x + width // 2} {y2} {x + width} {y2}"

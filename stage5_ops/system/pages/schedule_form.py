@@ -20,7 +20,7 @@ from common.service.store_service import StoreService
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.calendars.operations import StoreCalendars
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
-from stage5_ops.console.sources import refuse_if_from_git
+from stage5_ops.console.sources import refuse_if_applied
 from stage5_ops.system.pages.fields import BY_NAME
 from stage5_ops.system.pages.schedules import id_of, unknown
 
@@ -40,7 +40,7 @@ def edit(visit: PageRequest) -> Response:
     found = visit.context.service.schedule(schedule_id)
     if found is None:
         raise unknown(schedule_id)
-    refuse_if_from_git(visit, found)
+    refuse_if_applied(visit, found)
     spec = schedule_from_document(found).document()
     cron, task = spec.get("cron", ""), spec.get("task", {})
     given = {name: str(spec.get(name, "")) for name in (*TIMES, *CHOICES)}
@@ -62,7 +62,7 @@ def save(visit: PageRequest) -> Response:
         found = visit.context.service.schedule(schedule_id)
         if found and not given["revision"]:
             raise InvalidSchedule(phrase("document.exists", "a schedule {} already exists", repr(schedule_id)))
-        refuse_if_from_git(visit, found)
+        refuse_if_applied(visit, found)
         schedule = _schedule(given, schedule_from_document(found).document() if found else {})
         put = visit.context.service.put_schedule
         changed = retry_once(lambda: put(schedule_id, schedule, visit.by, given["revision"]))

@@ -18,7 +18,7 @@ from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
-from stage5_ops.console.sources import refuse_if_from_git
+from stage5_ops.console.sources import refuse_if_applied
 from stage5_ops.console.translation import translated
 
 
@@ -79,7 +79,7 @@ def backfill(visit: PageRequest) -> Response:
 def delete(visit: PageRequest) -> Response:
     """Delete a schedule. Its tasks stay."""
     schedule_id = id_of(visit)
-    refuse_if_from_git(visit, visit.context.service.schedule(schedule_id))
+    refuse_if_applied(visit, visit.context.service.schedule(schedule_id))
     if retry_once(lambda: visit.context.service.delete_schedule(schedule_id, visit.by)) is Answer.NOT_FOUND:
         raise unknown(schedule_id)
     return visit.then("/jobs", FlashMessage("delete.OK", values={"id": schedule_id}))

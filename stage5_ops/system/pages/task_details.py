@@ -40,7 +40,7 @@ def task_details(visit: PageRequest, task: Mapping[str, Any]) -> dict[str, Any]:
         "rows": bars(task, attempts, visit.context.clock.time()),
         "why": service.explain(task_id) or {},
         "headline": headline(task, attempts, visit.context.clock.time(), visit.words),
-        "detail": detail(task),
+        "detail": detail,
         "settings": settings_of(task, visit.words),
         "event": event,
         "attempt": attempt,

@@ -59,6 +59,7 @@ for (const body of document.querySelectorAll("tbody")) {
 """
 """Stops the page's updates. Of a table's rows with the same elements and classes, it keeps two."""
 CONTRAST = "color-contrast"
+EXTRA_RULES = {"label-content-name-mismatch": {"enabled": True}, "link-in-text-block": {"enabled": True}}
 
 WATCH = """
 const actions = "a[href], button, input, select, textarea, summary, [tabindex='0']";
@@ -124,7 +125,7 @@ def test_the_pages_have_no_barriers(chrome: Chrome, make_api: MakeApi, language:
         assert page.run("return document.querySelector('main .code')") is None, f"{path} shows an error"
         page.run(PREPARE)
         page.run(script)
-        found += _violations(chrome, path, {"rules": {CONTRAST: {"enabled": everything}}})
+        found += _violations(chrome, path, {"rules": {CONTRAST: {"enabled": everything}, **EXTRA_RULES}})
         if everything:
             # Only colours differ in the dark.
             _show(chrome, "dark")

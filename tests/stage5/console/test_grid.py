@@ -65,8 +65,14 @@ def fail_on_web2(flows: Flows) -> None:
     flows.settle()
 
 
+def failing(flows: Flows, patterns: list[str] | None = None) -> list[str]:
+    return [job["jobId"] for job in flows.jobs.jobs(10, failing=True, patterns=patterns)["jobs"]]
+
+
 def links(page: str) -> dict[str, str]:
-    return {label: path for path, label in re.findall(r'href="([^"]*)#grid" aria-label="([^"]*)"', page)}
+    """Return the table's links by their labels, without durations."""
+    found = re.findall(r'href="([^"]*)#grid" aria-label="([^"]*)"', page)
+    return {re.sub(r", [\d.]+ m?s", "", label): path for path, label in found}
 
 
 @pytest.mark.parametrize("archived", [False, True])
@@ -82,6 +88,7 @@ def test_the_failure_comes_first_and_each_cell_opens_its_output(
     page = browser.get(f"/workflows/{run}").text
     assert list(links(page)) == FAILED_FIRST
     assert "no space" in page
+    assert re.search(r'aria-label="web1 install: Success, ([^"]+)".*?<small>\1</small>', page)
     assert re.search(r"web3</span></a>\s*</th>\s*<td[^>]*><small[^>]*>skipped", page)
     assert re.findall(r'href="/agents/(\w+)"', page) == ["spare"]
     assert f'action="/tasks/{run}.deploy.1/retry"' in page
@@ -93,6 +100,9 @@ def test_the_failure_comes_first_and_each_cell_opens_its_output(
         assert text in inner
     assert "Run again" not in inner
     assert "release #1 deploy / install on web2" in card(browser.get("/").text, "failures")
+    assert "one #2" not in card(browser.get("/").text, "failures")
+    assert re.findall(r'id="count-(?:failing|FAILED)">(\d+)', browser.get("/").text) == ["1", "1"]
+    assert (failing(flows), failing(flows, ["one"])) == (["release"], ["one"])
     assert ">web2, web1<" in browser.get("/runs").text
     assert browser.post(f"/tasks/{run}.deploy.1/retry").status == 303
     assert flows.ready() == [f"{child}.install"]
@@ -133,11 +143,20 @@ def test_rows_show_their_rollback_and_cells_another_machine(
     if archived:
         Mover(flows.store, local_archive, "m1", STUB_LEAVES).settle()
     assert list(links(browser.get(f"/workflows/{run}").text)) == [
-        *("web2: rollback failed", "web2 drain on lb: Success", "web2 install: Failed"),
-        *("web1: rolled back", "web1 drain on lb: Success", "web1 install: Success"),
+        *("web2: rollback failed", "web2 drain: Success on lb", "web2 install: Failed"),
+        *("web1: rolled back", "web1 drain: Success on lb", "web1 install: Success"),
     ]
     browser.post(f"/workflows/{run}/retry")
     assert "rolled back" not in browser.get(f"/workflows/{run}").text
+
+
+def test_a_job_that_fails_as_a_step_counts_only_once_it_fails_alone(flows: Flows) -> None:
+    flows.put_job({"jobId": "one", "task": {"content": "x"}})
+    flows.put_flow("release", {"deploy": {"job": "one"}})
+    flows.finish(flows.run("release") + ".deploy", ok=False)
+    assert failing(flows) == ["release"]
+    flows.finish(flows.run("one"), ok=False)
+    assert failing(flows) == ["one", "release"]
 
 
 def test_of_200_machines_one_page_is_read_in_one_batch(flows: Flows, browser: Browser) -> None:
@@ -162,7 +181,7 @@ def test_the_table_and_the_output_follow_the_run(flows: Flows, make_api: MakeApi
     fail_on_web2(flows)
     page.shows("#log", "no space")
     page.shows(".run-grid tbody th", "web2")
-    page.click('[aria-label="web1 check: Success"]')
+    page.click('[aria-label^="web1 check: Success"]')
     page.shows("#log", "healthy")
     assert re.fullmatch(r"\d\d:\d\d \(\d+ \w+ ago\)|now", page.text(".run-of time"))
     assert page.complaints() == []

@@ -1,10 +1,14 @@
 """Workflows in the console: a picture of the tasks, and what can be done with them."""
 
+from dataclasses import replace
+
 import pytest
 
 from common.domain.result import exit_result
 from common.domain.workflows.workflow import Workflow
-from stage5_ops.system.pages.graph import MOST, layout_graph
+from dts_client.outcomes import raised
+from dts_client.status import Raised
+from stage5_ops.system.pages.graph import HEIGHT, MOST, ROW, layout_graph
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
 TASKS = {
@@ -26,7 +30,8 @@ def nightly(backend: ConsoleBackend) -> ConsoleBackend:
 def test_a_workflow_is_shown_as_a_picture(browser: Browser) -> None:
     assert 'href="/workflows/nightly"' in browser.get("/workflows").text
     response = browser.get("/workflows/nightly").text
-    assert response.count("<path d=") >= 2
+    assert response.count('marker-end="url(#arrow)"') == 2
+    assert response.index('<marker id="arrow"') < response.index('id="steps"')
     assert all(f'href="/tasks/nightly.{name}#step"' in response for name in ("extract", "check", "load"))
     assert "needs check" in response
     assert browser.get("/workflows/none").status == 404
@@ -74,3 +79,25 @@ def test_the_first_failure_is_open_until_another_step_is_chosen(browser: Browser
     assert ["the disk is full" in opened, "17 rows" in opened, "17 rows" in chosen] == [True, False, True]
     assert 'href="/tasks/nightly.extract#step" aria-current' in chosen
     assert "check failed" in chosen
+
+
+def test_an_arrow_passes_other_columns_between_their_boxes() -> None:
+    drawn = layout_graph(
+        [{"name": name, "needs": list(needs)} for name, needs in {"a": "", "b": "a", "c": "ba"}.items()]
+    )
+    assert drawn
+    y = int(drawn.edges[-1].partition(" H")[0].split()[-1])
+    assert drawn.nodes[1].y + HEIGHT < y < min(ROW, drawn.height)
+
+
+@pytest.mark.parametrize("retry_on", [[], ["OSError"]])
+def test_an_exception_is_only_in_the_headline_and_the_traceback(
+    browser: Browser, nightly: ConsoleBackend, retry_on: list[str]
+) -> None:
+    outcome = raised("app:check", ValueError("no such customer"), retry_on)
+    output = outcome["exception"]["traceback"]
+    result = replace(exit_result(1), error=outcome["error"], exception=Raised(**outcome["exception"]), output=output)
+    nightly.ends(nightly.run("nightly.check"), result, output)
+    page = browser.get("/workflows/nightly").text
+    assert page.partition("<summary>JSON")[0].count("no such customer") == 2
+    assert (">The task is not retried" in page) == bool(retry_on)

@@ -21,7 +21,7 @@ from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.errors import NeedsAdmin
 from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest
-from stage5_ops.console.sources import refuse_if_from_git
+from stage5_ops.console.sources import refuse_if_applied
 from stage5_ops.console.text_diff import changes
 from stage5_ops.console.translation import translated
 
@@ -50,7 +50,7 @@ def new(visit: PageRequest) -> Response:
 def edit(visit: PageRequest) -> Response:
     """Show a job in the form or, if that would lose something, in YAML."""
     job = find_job(visit)
-    refuse_if_from_git(visit, job)
+    refuse_if_applied(visit, job)
     form = filled_form(job, visit.words)
     if isinstance(form, JobForm):
         return _previewed(visit, form)
@@ -80,7 +80,7 @@ def _store(visit: PageRequest, sent: Draft | JobForm, draft: Draft) -> Response:
     try:
         job_id, job = draft.parse(visit.words)
         if draft.job_id:
-            refuse_if_from_git(visit, jobs.job(job_id))
+            refuse_if_applied(visit, jobs.job(job_id))
         saved = retry_once(lambda: jobs.put_job(job_id, job, visit.by, draft.revision, None, visit.may("admin")))
     except (Rejected, Unavailable) as error:
         status = 403 if isinstance(error, NeedsAdmin) else 422 if isinstance(error, Rejected) else 503
@@ -108,7 +108,7 @@ def _store(visit: PageRequest, sent: Draft | JobForm, draft: Draft) -> Response:
 def delete(visit: PageRequest) -> Response:
     """Delete the job, unless somebody else has changed it. Its runs stay."""
     job = find_job(visit)
-    refuse_if_from_git(visit, job)
+    refuse_if_applied(visit, job)
     job_id, revision = job["jobId"], _sent_revision()
     try:
         answer = retry_once(lambda: jobs_of(visit).delete_job(job_id, visit.by, revision, visit.may("admin")))

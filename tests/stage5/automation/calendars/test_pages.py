@@ -51,7 +51,7 @@ def test_a_calendar_is_created_changed_and_deleted(browser: Browser, backend: Co
     assert "/calendars/sa" not in browser.followed(browser.post("/calendars/sa/delete")).text
 
 
-def test_the_console_does_not_change_a_calendar_from_git(browser: Browser, backend: ConsoleBackend) -> None:
+def test_the_console_does_not_change_a_calendar_from_a_file(browser: Browser, backend: ConsoleBackend) -> None:
     CalendarStore(backend.store).put("cn", Calendar.of(DAYS), "ann", source="ops")
     assert "Change days" not in browser.get("/calendars/cn").text
     assert [browser.post(path).status for path in ("/calendars/cn", "/calendars/cn/delete")] == [403, 403]
@@ -65,7 +65,7 @@ def test_the_form_of_a_schedule_previews_stores_and_keeps_the_calendar(
     assert "holiday: <b>New Year</b>" in html.unescape(browser.get(path).text)
     assert "不是当月第 1 个工作日" in browser.get(path, **{"Accept-Language": "zh-CN"}).text
     saved = browser.followed(browser.post("/schedules/new", scheduleId="s", content="x", workday="-1", **FORM))
-    assert ("last working day of the month" in saved.text, stored(backend)["schedules"]) == (True, ["s"])
+    assert ("Last working day of the month" in saved.text, stored(backend)["schedules"]) == (True, ["s"])
     form = browser.get("/schedules/s/edit").text
     assert ('<option value="cn" selected>' in form, 'name="workday" value="-1"' in form) == (True, True)
     assert "these schedules use it: s" in browser.post("/calendars/cn/delete").text
@@ -95,3 +95,19 @@ def test_an_expired_calendar_has_a_banner_with_its_runbook(browser: Browser, bac
     until(lambda: "The calendar cn expired after 2020-01-01" in browser.get("/calendars").text)
     assert "/troubleshooting/calendar-expires" in browser.get("/calendars").text
     assert browser.get("/runbooks/calendarexpires").status == 200
+
+
+@pytest.mark.parametrize(
+    ("workday", "language", "words"),
+    [
+        ("-1", "en", "Last working day of the month"),
+        ("3", "en", "Working day 3 of the month"),
+        ("-2", "zh-CN", "每月倒数第 2 个工作日"),
+    ],
+)
+def test_the_list_of_jobs_has_the_working_day_in_words(
+    browser: Browser, workday: str, language: str, words: str
+) -> None:
+    browser.post("/schedules/new", scheduleId="s", content="x", workday=workday, **FORM)
+    page = browser.get("/jobs", **{"Accept-Language": language}).text
+    assert (words in page, "cn #" in page) == (True, False)

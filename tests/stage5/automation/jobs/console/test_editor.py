@@ -1,4 +1,4 @@
-"""Operators write jobs in the console, except those that come from git."""
+"""Operators write jobs in the console, except those that come from files."""
 
 import html
 import re
@@ -125,11 +125,11 @@ def test_an_operator_cannot_write_a_job_with_secrets(
     assert (refused.status, text_of(refused.text), stored(backend, "dump")) == (403, text, {})
 
 
-def test_a_job_from_git_is_marked_and_stays_as_it_is(browser: Browser, backend: ConsoleBackend) -> None:
+def test_a_job_from_a_file_is_marked_and_stays_as_it_is(browser: Browser, backend: ConsoleBackend) -> None:
     put(backend, "tidy", PLAIN, source="ops")
     for path in ("/jobs", "/jobs/tidy", "/jobs/tidy/definition"):
         page = browser.get(path).text
-        assert ("From git: ops" in page, "/edit" in page, "/delete" in page) == (True, False, False)
+        assert ("From a file: ops" in page, "/edit" in page, "/delete" in page) == (True, False, False)
     assert browser.get("/jobs/tidy/edit").status == 403
     text = "jobId: tidy\ntask: {content: mine}"
     answers = [browser.post(path, text=text, revision="1") for path in ("/jobs/tidy/edit", "/jobs/tidy/delete")]
@@ -138,13 +138,13 @@ def test_a_job_from_git_is_marked_and_stays_as_it_is(browser: Browser, backend: 
     assert stored(backend, "tidy")["revision"] == 1
 
 
-def test_a_schedule_from_git_can_only_be_paused_and_run(browser: Browser, backend: ConsoleBackend) -> None:
+def test_a_schedule_from_a_file_can_only_be_paused_and_run(browser: Browser, backend: ConsoleBackend) -> None:
     backend.service.put_schedule("nightly", Schedule.of({"cron": "@daily"} | PLAIN), "tester")
     backend.redis.hset(backend.keys.schedule("nightly"), "source", "ops")
     before = backend.service.schedule("nightly") or {}
     for path in ("/schedules", "/schedules/nightly"):
         page = browser.get(path).text
-        assert ("From git: ops" in page, "/edit" in page, "/delete" in page) == (True, False, False)
+        assert ("From a file: ops" in page, "/edit" in page, "/delete" in page) == (True, False, False)
     form = {"scheduleId": "nightly", "revision": before["revision"], "cron": "@hourly", "content": "mine"}
     assert browser.get("/schedules/nightly/edit").status == 403
     assert [browser.post(path, **form).status for path in ("/schedules/new", "/schedules/nightly/delete")] == [403] * 2

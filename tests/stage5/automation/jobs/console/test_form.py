@@ -155,3 +155,11 @@ def test_a_list_is_sent_back_unchanged_and_typed_commas_get_a_warning(
     assert "one item" not in browser.followed(send(browser, {"revision": "2", "param-t": unescape(shown)})).text
     assert params_of_runs(backend) == [{"t": default}]
     assert "is read as one item" in browser.followed(send(browser, {"revision": "2", "param-t": "x,y"})).text
+
+
+def test_a_description_and_a_range_have_a_line_each(browser: Browser, backend: ConsoleBackend) -> None:
+    put(backend, "report", REPORT | {"params": {"rows": {"type": "integer", "min": 1, "description": "Rows per page"}}})
+    assert re.findall('<span class="below">(.*?)<', browser.get("/jobs/report").text) == [
+        "Rows per page",
+        "At least 1.",
+    ]
