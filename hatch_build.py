@@ -17,7 +17,7 @@ ALLOWED = "stage5_ops/deploy/Dockerfile.dockerignore"
 TEMPLATES = ("stage5_ops/deploy/*", "stage5_ops/monitoring/*.yml", "stage5_ops/monitoring/*.yaml")
 """Files into which operators may have written secrets. They are packed as they were at the last `git add`."""
 CLIENT_ONLY = {"dts_client/pyproject.toml", "dts_client/README.md"}
-MANUAL = re.compile(r"docs/(reference/)?(?!dts_client)[^/]+\.md|README\.zh-CN\.md")
+MANUAL = re.compile(r"docs/(reference/)?(?!dts_client)[^/]+\.md|README\.zh-CN\.md|CHANGELOG\.md")
 """The pages of `dts docs`. They are packed into dts_tools/manual."""
 
 

@@ -23,7 +23,7 @@ from dts_client.fields import Composed, TaskLike, with_options
 from dts_client.http import Document, Http, repeat_with, rest_of
 from dts_client.jobs import Jobs
 from dts_client.late_runs import LateRuns
-from dts_client.login import Login, with_saved_login
+from dts_client.login import Login, client_login
 from dts_client.names import call_of, called_function, options_of
 from dts_client.notifications import Notifications
 from dts_client.problems import Problems
@@ -314,7 +314,7 @@ class Client(
         clock: Clock | None = None,
         project: str | None = None,
     ) -> None:
-        login = with_saved_login(Login(url or api_url(), token or api_token(), os.fspath(ca) or api_ca()))
+        login = client_login(Login(url or api_url(), token or api_token(), os.fspath(ca) or api_ca()))
         super().__init__(
             Http(login.url, login.token, clock or SystemClock(), login.ca, chosen_project(project)), task_of
         )

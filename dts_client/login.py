@@ -3,12 +3,13 @@
 import json
 import os
 import tempfile
+import warnings
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from dts_client.attempt import CA, URL
-from dts_client.environment import in_task
+from dts_client.environment import api_token, in_task
 from dts_client.errors import BadSetting
 
 PORTS = {"http": 80, "https": 443}
@@ -46,6 +47,23 @@ def with_saved_login(given: Login) -> Login:
     if saved is None or not saved.covers(given.url):
         return given
     return Login(given.url or saved.url, given.token or saved.token, given.ca or saved.ca)
+
+
+def client_login(given: Login) -> Login:
+    """Like `with_saved_login`, but warns if the saved token takes the place of an empty setting."""
+    login = with_saved_login(given)
+    if login.token != given.token and (warning := empty_token_warning()):
+        warnings.warn(warning, stacklevel=3)
+    return login
+
+
+def empty_token_warning(used: str = "your saved login") -> str:
+    """Return a warning if the token is set but empty, or else ''. The token that is used may have more rights."""
+    names = [name for name in ("DTS_API_TOKEN", "DTS_API_TOKEN_FILE") if name in os.environ]
+    if not names or api_token():
+        return ""
+    empty = "the file in DTS_API_TOKEN_FILE" if os.environ.get("DTS_API_TOKEN_FILE") else names[0]
+    return f"{empty} is empty, so the token of {used} is used"
 
 
 def attempt_login() -> Login | None:

@@ -154,6 +154,10 @@ def limit_message(detail: ErrorDetails) -> str:
     kind, context = detail["type"], detail.get("ctx", {})
     if kind not in _BOUNDS and kind not in _LENGTHS:
         return ""
+    if kind == "greater_than" and detail["loc"][-1:] == ("timeout",):
+        return phrase(
+            "field.timeout", "must be more than 0: every task has a time limit, 1h by default and 30d at most"
+        )
     units = _SECONDS if SIZES.isdisjoint(detail["loc"]) else _BYTES
     limit = next(value for name, value in context.items() if name not in ("field_type", "actual_length"))
     shown = _with_unit(limit, units) if kind in _BOUNDS else _plain(limit)

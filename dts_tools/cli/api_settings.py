@@ -8,6 +8,8 @@ import os
 import shlex
 from pathlib import Path
 
+import click
+
 from common.domain.text import trimmed
 from common.process.environment import (
     FILE,
@@ -20,7 +22,7 @@ from common.process.environment import (
     scheme_in_lower_case,
     variable_warnings,
 )
-from dts_client.login import Login, attempt_login, with_saved_login
+from dts_client.login import Login, attempt_login, empty_token_warning, with_saved_login
 from dts_tools.output.console import print_note
 
 ENV_FILE = Path("cluster.run", "env")
@@ -39,12 +41,17 @@ def api_login(api_url: str | None, redis_url: str | None) -> Login | None:
 
         Settings.load(api_url=api_url)
     url, token = _text("api_url") if api_url is None else trimmed(api_url), _text("api_token")
+    found: dict[str, str] = {}
     if not (url or redis_url or _text("redis_url")):
         found = {} if attempt_login() else local_cluster_env(home_directory(os.environ))
         url = found.get("DTS_API_URL", "") if found else with_saved_login(Login()).url
-        token = found.get("DTS_API_TOKEN") or token
     ca = read_variable(os.environ, "DTS_API_CA") or ""
-    return with_saved_login(Login(scheme_in_lower_case(url), token, ca)) if url else None
+    if not url:
+        return None
+    login = with_saved_login(Login(scheme_in_lower_case(url), found.get("DTS_API_TOKEN") or token, ca))
+    if login.token and not token:
+        _warn_once(empty_token_warning("`dts up`") if found else empty_token_warning())
+    return login
 
 
 def warn_of_settings() -> None:
@@ -72,6 +79,13 @@ def local_cluster_env(home: Path) -> dict[str, str]:
     variables = dict(word.split("=", 1) for word in words if "=" in word)
     refuse_foreign_code(home / ENV_FILE, variables)
     return variables
+
+
+def _warn_once(warning: str) -> None:
+    ctx = click.get_current_context(silent=True)
+    if warning and ctx and warning not in ctx.meta:
+        ctx.meta[warning] = True
+        print_note(f"warning: {warning}.")
 
 
 def _has_other_settings() -> bool:

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from common.domain.stage5 import projects
-from common.domain.status import Status
 from common.domain.task_limits import TASK_ID_PATTERN
 from common.domain.text import trimmed
 from dts_client.run_names import RunName
@@ -20,8 +19,6 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
 
-STATUS = click.Choice([str(status) for status in Status], case_sensitive=False)
-
 
 class TaskIdType(click.ParamType):  # type: ignore[type-arg]  # generic only since click 8.4
     """A task id, which is validated before any request is sent."""
@@ -31,7 +28,9 @@ class TaskIdType(click.ParamType):  # type: ignore[type-arg]  # generic only sin
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> str:
         task_id = trimmed(str(value))
         if not re.fullmatch(TASK_ID_PATTERN, task_id):
-            self.fail(f"{value!r} is not a valid task id.", param, ctx)
+            from common.domain.names import WORDS
+
+            self.fail(f"{value!r} is not a valid task id: it {WORDS[TASK_ID_PATTERN]}.", param, ctx)
         return task_id
 
     def shell_complete(self, ctx: click.Context, param: click.Parameter, incomplete: str) -> "list[CompletionItem]":

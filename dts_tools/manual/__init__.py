@@ -18,8 +18,14 @@ class Page:
 
     @property
     def name(self) -> str:
-        """The name for `dts docs`, which has the pages in docs/ and docs/reference/, and the Chinese README."""
-        return self.path.removeprefix("../").removeprefix("reference/").removesuffix(".md")
+        """The name for `dts docs`."""
+        return page_name(self.path)
+
+
+def page_name(path: str) -> str:
+    """Return the name of a page in docs/ or docs/reference/, of the changelog or of the Chinese README."""
+    name = path.removeprefix("../").removeprefix("docs/").removeprefix("reference/").removesuffix(".md")
+    return name.lower() if name == "CHANGELOG" else name
 
 
 def groups() -> dict[str, list[Page]]:
@@ -43,11 +49,12 @@ def text_of(name: str) -> str:
 
 def _files() -> dict[str, Path]:
     if (FOLDER / "index.md").exists():
-        return {file.stem: file for file in FOLDER.glob("*.md")}
+        return {page_name(file.name): file for file in FOLDER.glob("*.md")}
     # hatch_build.py copies the same files. The reference of dts_client gets its text only when the site is built.
     checkout = FOLDER.parents[1]
-    files = [*checkout.glob("docs/*.md"), *checkout.glob("docs/reference/*.md"), checkout / "README.zh-CN.md"]
-    return {file.stem: file for file in files if file.stem != "dts_client"}
+    files = [*checkout.glob("docs/*.md"), *checkout.glob("docs/reference/*.md")]
+    files += [checkout / "README.zh-CN.md", checkout / "CHANGELOG.md"]
+    return {page_name(file.name): file for file in files if file.stem != "dts_client"}
 
 
 def sections(text: str) -> dict[str, str]:

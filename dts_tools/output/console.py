@@ -7,6 +7,7 @@ because that takes time.
 
 import json
 import os
+import re
 import sys
 import textwrap
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -35,8 +36,12 @@ STATUS_STYLES: Mapping[str, str] = {
 """The colour of each status, as a rich style."""
 WIDEST = 100
 """The longest line of `page_console`, in columns."""
-LONG_TABLE = 100
-"""From how many rows on a table is laid out without rich, which takes over a millisecond for each."""
+_GAP = 2
+_READABLE, _SHORTEST = 24, 12
+"""How wide a table keeps a text before it drops other columns, and when it has none left to drop."""
+_NAME = re.compile(r"[\w.:#@-]+", re.ASCII)
+_COMMAND = re.compile(": (dts |--)")
+"""Finds a command or option at the end of a message. A line break in it would be copied with it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +92,8 @@ def print_note(*parts: Cell | str) -> None:
     elif all(isinstance(part, str) and part.isascii() for part in parts):
         # Without styles and wide characters, `dts submit` need not load rich for its one note.
         text = " ".join(map(_plain, parts))
-        click.echo(textwrap.fill(text, _columns(sys.stderr), break_on_hyphens=False), err=True)
+        wrapped = textwrap.fill(text, _columns(sys.stderr), break_long_words=False, break_on_hyphens=False)
+        click.echo(text if _COMMAND.search(text) else wrapped, err=True)
     else:
         terminal(sys.stderr).print(_joined(parts))
 
@@ -109,14 +115,20 @@ def print_json(value: Any) -> None:
     click.echo(UNSAFE.sub(lambda match: match[0] if match[0] == "\n" else _json_escape(match[0]), text))
 
 
-def print_table(columns: Sequence[str], rows: Iterable[Sequence[Cell | str]], *, elastic: Sequence[str] = ()) -> None:
-    """Print a table. On a terminal it has headings, and long values in `elastic` columns are cut.
+def print_table(
+    columns: Sequence[str],
+    rows: Iterable[Sequence[Cell | str]],
+    *,
+    elastic: Sequence[str] = (),
+    optional: Sequence[str] = (),
+) -> None:
+    """Print a table. On a terminal it has headings, and those `optional` columns that fit; name the most useful first.
 
+    Only texts in `elastic` columns are cut, and never an id or name. Other long values continue on the next line.
     In a pipe, print tab-separated rows without headings, for `cut`, `awk` and `while read`.
     """
     if on_terminal():
-        rows = list(rows)
-        (_draw_table if len(rows) < LONG_TABLE else _draw_long_table)(columns, rows, elastic)
+        _draw_table(columns, rows, elastic, optional)
         return
     for row in rows:
         click.echo("\t".join(_plain(cell) for cell in row))
@@ -194,42 +206,78 @@ def _joined(parts: Iterable[Cell | str]) -> "Text":
     return Text(" ").join(_text(part) for part in parts)
 
 
-def _draw_table(columns: Sequence[str], rows: Iterable[Sequence[Cell | str]], elastic: Sequence[str]) -> None:
-    from rich.table import Table
-
-    grid = Table(box=None, pad_edge=False, header_style="bold", padding=(0, 2, 0, 0))
-    for column in columns:
-        grid.add_column(column.upper(), no_wrap=column not in elastic)
-    for row in rows:
-        texts = [_text(cell) for cell in row]
-        for text in texts:
-            # Not set for the column, because rich shrinks only columns that may wrap.
-            text.no_wrap, text.overflow = True, "ellipsis"
-        grid.add_row(*texts)
-    terminal().print(grid)
-
-
-def _draw_long_table(columns: Sequence[str], rows: Iterable[Sequence[Cell | str]], elastic: Sequence[str]) -> None:
-    from rich.cells import cell_len, set_cell_size
+def _draw_table(
+    columns: Sequence[str], rows: Iterable[Sequence[Cell | str]], elastic: Sequence[str], optional: Sequence[str]
+) -> None:
+    # rich's Table can't drop columns, and takes over a millisecond for each row.
+    from rich.cells import cell_len
     from rich.segment import Segment, Segments
-    from rich.style import Style
 
-    console = terminal()
+    console, segments = terminal(), []
     cells = [[Cell(column.upper(), "bold") for column in columns]]
     cells += [[cell if isinstance(cell, Cell) else Cell(cell) for cell in row] for row in rows]
-    texts = [[one_line(cell.text) for cell in row] for row in cells]
-    widths = [min(console.width, max(map(cell_len, column))) for column in zip_longest(*texts, fillvalue="")]
-    for _ in range(sum(widths) + 2 * (len(widths) - 1) - console.width):
-        # Elastic columns are cut first, and the widest of them.
-        widest = max(range(len(widths)), key=lambda at: (columns[at] in elastic and widths[at] > 1, widths[at]))
-        widths[widest] = max(1, widths[widest] - 1)
-    segments = []
-    for row, line in zip(cells, texts, strict=True):
-        for cell, text, width in zip(row, line, widths, strict=False):
-            shown = set_cell_size(text, width) if cell_len(text) <= width else set_cell_size(text, width - 1) + "…"
-            segments += [Segment(shown, Style.parse(cell.style) if cell.style else None), Segment("  ")]
-        segments[-1] = Segment.line()
+    texts = list(zip_longest(*([one_line(cell.text) for cell in row] for row in cells), fillvalue=""))
+    cut, room = [at for at, column in enumerate(columns) if column in elastic], console.width
+    widths = _column_widths(texts, cut, [columns.index(name) for name in optional if name in columns], room)
+    for number, row in enumerate(cells):
+        start = end = 0
+        for at, width in widths.items():
+            for text in _cell_lines(texts[at][number], width, elastic=at in cut):
+                left = start if start + cell_len(text) <= room else min(start, 2 * _GAP)
+                space = "\n" + " " * left if end and end >= left else " " * (left - end)
+                segments += [Segment(space), Segment(text, console.get_style(row[at].style or "none"))]
+                end = left + cell_len(text)
+            start += width + _GAP
+        segments.append(Segment.line())
     console.print(Segments(segments), crop=False)
+
+
+def _cell_lines(text: str, width: int, *, elastic: bool) -> list[str]:
+    """Cut or wrap a long text. Names and commands stay in one piece, so that they can be copied."""
+    from rich.cells import cell_len, set_cell_size
+
+    if cell_len(text) <= width or _NAME.fullmatch(text):
+        return [text] if text else []
+    if elastic:
+        return [set_cell_size(text, width - 1) + "…"]
+    if width < _READABLE or "`" in text or _COMMAND.search(text) or any(len(word) > width for word in text.split()):
+        return [text]
+    return textwrap.wrap(text, width, break_long_words=False, break_on_hyphens=False)
+
+
+def _column_widths(texts: Sequence[Sequence[str]], cut: list[int], optional: list[int], room: int) -> dict[int, int]:
+    """Return the widths of the columns to show, by position. `texts` has each column's heading and values."""
+    from rich.cells import cell_len
+
+    def needed(at: int, for_text: int) -> int:
+        # Messages come last. A long one takes the next line, so it need not displace other columns.
+        if at in cut or (at == len(texts) - 1 and at not in optional):
+            return min(full[at], max([for_text, *map(len, filter(_NAME.fullmatch, texts[at]))]))
+        return full[at]
+
+    full = {at: max(map(cell_len, column)) for at, column in enumerate(texts)}
+    if _spare(full, room) >= 0:
+        return full
+    filled = [at for at, (_, *values) in enumerate(texts) if any(values) or not values]
+    widths = {at: needed(at, _READABLE) for at in filled if at not in optional}
+    for at in optional:
+        if at in filled and (width := needed(at, _READABLE)) + _GAP <= _spare(widths, room):
+            widths[at] = width
+    if _spare(widths, room) < 0:
+        widths = {at: needed(at, _SHORTEST) for at in widths}
+    return _resized(dict(sorted(widths.items())), full, room)
+
+
+def _resized(widths: dict[int, int], full: dict[int, int], room: int) -> dict[int, int]:
+    while _spare(widths, room) < 0 and max(widths.values()) > 1:
+        widths[max(widths, key=widths.__getitem__)] -= 1
+    while _spare(widths, room) > 0 and (short := [at for at in widths if widths[at] < full[at]]):
+        widths[min(short, key=widths.__getitem__)] += 1
+    return widths
+
+
+def _spare(widths: dict[int, int], room: int) -> int:
+    return room + _GAP - sum(width + _GAP for width in widths.values())
 
 
 def _draw_details(pairs: Iterable[tuple[str, Cell | str]]) -> None:

@@ -4,7 +4,7 @@
 FROM python:3.12-slim AS build
 WORKDIR /src
 RUN pip install --no-cache-dir "uv>=0.9,<1"
-COPY pyproject.toml uv.lock README.md README.zh-CN.md LICENSE ./
+COPY pyproject.toml uv.lock README.md README.zh-CN.md CHANGELOG.md LICENSE ./
 # Install the versions in uv.lock, with which dts was tested.
 RUN uv export --frozen --no-dev --no-emit-project --extra oidc --extra postgres --extra s3 --extra uv \
         --output-file requirements.txt \

@@ -93,7 +93,7 @@ def tracked(tmp_path_factory: pytest.TempPathFactory) -> list[str]:
 
 @pytest.fixture
 def expected(tracked: list[str]) -> set[str]:
-    pages = {f"dts_tools/manual/{name}.md" for name in manual.names()}
+    pages = {f"dts_tools/manual/{name}.md".replace("changelog", "CHANGELOG") for name in manual.names()}
     return {name for name in tracked if name.startswith(PACKAGES)} - CLIENT_ONLY | pages
 
 

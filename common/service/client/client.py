@@ -26,7 +26,7 @@ from dts_client.fields import Composed, Selection, TaskLike, with_options
 from dts_client.http import Document, Http
 from dts_client.jobs import Jobs
 from dts_client.late_runs import LateRuns
-from dts_client.login import Login, with_saved_login
+from dts_client.login import Login, client_login
 from dts_client.notifications import Notifications
 from dts_client.problems import Problems
 from dts_client.secrets import Secrets
@@ -84,7 +84,7 @@ class Client(
         project: str | None = None,
     ) -> None:
         known = Settings.load(api_url=url or None, api_token=token or None)
-        login = with_saved_login(Login(known.api_url, known.api_token, os.fspath(ca or known.api_ca or "")))
+        login = client_login(Login(known.api_url, known.api_token, os.fspath(ca or known.api_ca or "")))
         super().__init__(Http(login.url, login.token, clock or SystemClock(), login.ca, chosen_project(project)))
 
     @property

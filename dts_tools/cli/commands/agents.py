@@ -83,7 +83,11 @@ def list_agents(ctx: click.Context, as_json: bool, redis_url: str | None) -> Non
         names = (*COLUMNS, "untrusted") if on_terminal() else COLUMNS
         if on_terminal() and len({one.get("project") for one in found}) > 1:
             names = (*names, "project")
-        print_table(names, (["" if one.get(name) is None else str(one[name]) for name in names] for one in found))
+        print_table(
+            names,
+            (["" if one.get(name) is None else str(one[name]) for name in names] for one in found),
+            optional=["project", "holds", "slots", "version", "untrusted", "host", "pid", "boot"],
+        )
         for one in found:
             if one.get("unready"):
                 print_note(f"{one['agent']} is unready: {one['unready']}")

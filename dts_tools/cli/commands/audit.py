@@ -99,7 +99,7 @@ def audit(
     if as_json:
         print_json({"entries": found})
     elif found or not on_terminal():
-        print_table(COLUMNS, map(audit_row, found), elastic=["ids", "refused"])
+        print_table(COLUMNS, map(audit_row, found), optional=["times", "address", "request"])
     else:
         print_note("No entries.")
 

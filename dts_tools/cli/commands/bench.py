@@ -138,7 +138,7 @@ def _show(sheet: "BenchmarkReport") -> None:
         if on_terminal():
             click.echo()
             print_note(Cell(title, "bold"))
-        print_table(columns, map(_row, figures), elastic=("what",))
+        print_table(columns, map(_row, figures), elastic=("what",), optional=["range", "of floor", "floor", "others"])
     if sheet.in_memory:
         print_note(Cell(IN_MEMORY, "yellow"))
     if sheet.noisy:

@@ -158,10 +158,12 @@ def ps(as_json: bool) -> None:
             else:
                 show(home)
                 _advise_after_a_crash(home)
-        except NotUp as nothing:
+        except NotUp:
             if as_json:
                 print_json([])
-            print_note(f"{nothing}.")
+            print_note(f"No stage of `dts up` runs in {_home()}; `dts up 1 -d` starts one.")
+            print_note("A `dts server` is not listed here: see `dts status` for its state.")
+            print_note("`dts list --status running` shows the tasks that run.")
 
 
 @click.command(short_help="Print the servers' addresses, for your shell.")

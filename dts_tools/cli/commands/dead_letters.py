@@ -56,7 +56,9 @@ def list_letters(ctx: click.Context, limit: int, as_json: bool, redis_url: str |
             (str(number), Cell(ago(letter.at, now), plain=letter.at), letter.queue, letter.reason, _body(letter))
             for number, letter in enumerate(letters, 1)
         )
-        print_table(("no", "when", "sent to", "reason", "body"), rows, elastic=["reason", "body"])
+        print_table(
+            ("no", "when", "sent to", "reason", "body"), rows, elastic=["reason", "body"], optional=["when", "sent to"]
+        )
     else:
         print_note("No dead letters.")
 

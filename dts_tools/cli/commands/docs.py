@@ -20,7 +20,7 @@ def docs(page: str, as_json: bool) -> None:
     Examples:
       dts docs
       dts docs runbooks#noleader
-      dts docs settings | less
+      dts docs changelog | less
 
     \b
     Exit codes: 0 shown · 3 there is no such page or section
@@ -31,8 +31,8 @@ def docs(page: str, as_json: bool) -> None:
     if not page:
         _list_pages(as_json)
         return
-    name, _, section = page.removeprefix("docs/").removeprefix("reference/").partition("#")
-    name, section = current_place(name.removesuffix(".md"), section.lower())
+    name, _, section = page.partition("#")
+    name, section = current_place(manual.page_name(name), section.lower())
     if name not in manual.names():
         raise NotFound(f"there is no page {name!r}; there are {', '.join(manual.names())}")
     text = manual.text_of(name)

@@ -1,7 +1,6 @@
 """`dts list --grep`: lists the tasks that have a text in their output."""
 
 from collections.abc import Callable, Sequence
-from functools import partial
 from typing import Any
 
 import click
@@ -12,6 +11,7 @@ from dts_client.api import search_page
 from dts_client.search import unreadable_message
 from dts_tools.cli.api_task import ApiTask
 from dts_tools.cli.connection import TaskConnection
+from dts_tools.cli.status_filter import has_status
 from dts_tools.cli.views.task import ROW, task_row
 from dts_tools.output.console import on_terminal, one_line, print_json, print_note, print_table, status_cell, terminal
 
@@ -23,7 +23,13 @@ SECONDS = 10.0
 
 def list_matches(place: TaskConnection, text: str, query: Query, options: Document) -> bool:
     """Print one page of matches. `options` are those of `dts list`. Returns whether all its logs could be read."""
-    request = partial(_request, place, text, query, quick=options["quick"])
+
+    def request(limit: int, cursor: str) -> Document:
+        page = _request(place, text, query, limit, cursor, quick=options["quick"])
+        return page | {
+            "matches": [match for match in page["matches"] if has_status(match["task"], options["statuses"])]
+        }
+
     page = _search(request, place.clock, options["limit"], options["cursor"])
     if options["as_json"]:
         print_json(page)
@@ -86,7 +92,9 @@ def _draw(matches: Sequence[Document]) -> None:
         about += f"  attempt {one['attempt']}" if task["attempt"] > 1 else ""
         cell = status_cell(task["status"], task.get("warnings"))
         status = (cell.text, cell.style)
-        screen.print(Text.assemble(task["taskId"], "  ", status, "  ", one_line(task["name"]), (about, "dim")))
+        screen.print(
+            Text.assemble(task["taskId"], "  ", status, "  ", one_line(task["name"]), (about, "dim")), soft_wrap=True
+        )
         parts = line[: one["start"]], line[one["start"] : one["end"]], line[one["end"] :]
         before, found, after = (one_line(part.replace("\t", " ")) for part in parts)
         screen.print(Text.assemble("    ", before, (found, "bold reverse"), after), soft_wrap=True)

@@ -154,7 +154,7 @@ def show(ctx: click.Context, schedule_id: str, as_json: bool, redis_url: str | N
         if on_terminal():
             print_line("")
         columns = ("time", "outcome", "status", "task or reason")
-        print_table(columns, map(run_of, found["runs"]), elastic=["task or reason"])
+        print_table(columns, map(run_of, found["runs"]))
     print_warnings(found)
 
 

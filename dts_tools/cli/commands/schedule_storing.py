@@ -189,7 +189,7 @@ def show(done: Iterable[Done], *, as_json: bool) -> None:
         rows = [{"scheduleId": name, "answer": word, "next": now.get("next")} for name, word, now in done]
         print_json({"schedules": rows})
     elif cells := [(name, word, next_of(now)) for name, word, now in done]:
-        print_table(("schedule", "answer", "next"), cells, elastic=["answer"])
+        print_table(("schedule", "answer", "next"), cells)
     for name, _, now in done:
         print_warnings(now, f"{name}: ")
 

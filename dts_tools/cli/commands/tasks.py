@@ -1,14 +1,14 @@
 """`dts list`: lists tasks."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import click
 
 from common.domain.errors import Unavailable
-from common.domain.status import Status
 from dts_tools.cli.commands.audit import MOMENT
-from dts_tools.cli.options import STATUS, PairType, json_option, tasks_option
+from dts_tools.cli.options import PairType, json_option, tasks_option
+from dts_tools.cli.status_filter import ShownStatus, has_status, status_option, stored_statuses
 from dts_tools.output.console import on_terminal, print_json, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
 
@@ -17,13 +17,15 @@ if TYPE_CHECKING:
     from dts_tools.cli.api_task import AnyTask
     from dts_tools.cli.connection import TaskConnection
 
+_FILTERED_PAGE = 200
+
 
 @click.command("list", short_help="List tasks, newest first.")
-@click.option(
-    "-s", "--status", "statuses", type=STATUS, multiple=True, help="Only tasks with this status (repeatable)."
-)
+@status_option
 @click.option("-t", "--type", "types", metavar="TYPE", multiple=True, help="Only tasks of this type (repeatable).")
-@click.option("-n", "--name", metavar="BEGINNING", default="", help="Only tasks whose name begins with this.")
+@click.option(
+    "-n", "--name", metavar="BEGINNING", default="", help="Only tasks whose name or function begins with this."
+)
 @click.option("-a", "--agent", "agents", metavar="ID", multiple=True, help="Only tasks on this agent (repeatable).")
 @click.option(
     "--tag", "tags", type=PairType(), multiple=True, help="Only tasks with this tag (repeatable: with all of them)."
@@ -75,14 +77,18 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
             if not list_matches(place, options["grep"], _query(options), options):
                 ctx.exit(ExitCode.INCOMPLETE)
             return
-        tasks, cursor, error = _list_page(place, _query(options), options["limit"], options["cursor"])
+        tasks, cursor, error = _list_page(
+            place, _query(options), options["statuses"], options["limit"], options["cursor"]
+        )
         now = place.clock.time()
         if options["as_json"]:
             print_json({"tasks": [json_of(task) for task in tasks], "nextCursor": cursor or None})
         elif tasks or not on_terminal():
-            print_table(*task_table(tasks, now), elastic=["name", "agent"])
+            repeated = ["name"] if all(task.spec.name in task.task_id for task in tasks) else []
+            optional = [*repeated, "project", "created", "agent", "took", "attempt", "type"]
+            print_table(*task_table(tasks, now), elastic=["name"], optional=optional)
         else:
-            print_note("No tasks. `dts submit 'echo hello'` makes one.")
+            print_note("No task matches." if options["statuses"] else "No tasks. `dts submit 'echo hello'` makes one.")
         if cursor and not options["as_json"]:
             print_note(f"There are more: --cursor {cursor}")
         if error:
@@ -98,7 +104,7 @@ def _query(options: Mapping[str, Any]) -> "Query":
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--job") from None
     return Query(
-        statuses=tuple(map(Status, options["statuses"])),
+        statuses=stored_statuses(options["statuses"]),
         types=tuple(type_.upper() for type_ in options["types"]),
         name=options["name"],
         agents=tuple(options["agents"]),
@@ -111,21 +117,32 @@ def _query(options: Mapping[str, Any]) -> "Query":
 
 
 def _list_page(
-    place: "TaskConnection", query: "Query", limit: int, cursor: str
+    place: "TaskConnection", query: "Query", statuses: Sequence[ShownStatus], limit: int, cursor: str
 ) -> "tuple[list[AnyTask], str, Unavailable | None]":
     """Return a full page and the next cursor, even if many tasks have to be read. Only the last page may be shorter.
 
     If older tasks can't be read, as while the archive is away, return the newer ones and the error.
     """
+    from dts_tools.cli.api_task import json_of
+
     tasks: list[AnyTask] = []
+    filtered = any(status.conditions for status in statuses)
+    size = _FILTERED_PAGE if filtered else limit
     while True:
         try:
-            page = place.tasks.find(query, limit - len(tasks), cursor)
+            page = place.tasks.find(query, size, cursor)
         except Unavailable as error:
             if not tasks:
                 raise
             return tasks, cursor, error
-        tasks += page.tasks
+        read: Sequence[AnyTask] = page.tasks
+        matches = [at for at, task in enumerate(read) if not filtered or has_status(json_of(task), statuses)]
+        if filtered and len(matches) > limit - len(tasks):
+            # Read a shorter page, so that its cursor skips no match.
+            size = matches[limit - len(tasks)]
+            continue
+        tasks += [read[at] for at in matches]
+        size = _FILTERED_PAGE if filtered else limit - len(tasks)
         cursor = page.next_cursor
         if not cursor or len(tasks) >= limit:
             return tasks, cursor, None

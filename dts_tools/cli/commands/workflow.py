@@ -11,6 +11,7 @@ from common.domain.status import Answer, Status
 from dts_tools.cli.errors import NotFound, Refused
 from dts_tools.cli.groups import Group
 from dts_tools.cli.options import json_option, tasks_option
+from dts_tools.cli.status_filter import ShownStatus, has_status, status_option
 from dts_tools.output.console import on_terminal, print_json, print_line, print_note, print_table, status_cell, waiting
 from dts_tools.output.exit_codes import ExitCode
 
@@ -119,16 +120,19 @@ def submit(
 
 
 @workflow.command("list", short_help="List workflows, newest first.")
+@status_option
 @click.option("-l", "--limit", type=click.IntRange(1, 10_000), default=50, show_default=True, help="At most so many.")
 @json_option
 @tasks_option
 @click.pass_context
-def list_workflows(ctx: click.Context, limit: int, as_json: bool, redis_url: str | None) -> None:
+def list_workflows(
+    ctx: click.Context, statuses: tuple[ShownStatus, ...], limit: int, as_json: bool, redis_url: str | None
+) -> None:
     """List workflows, newest first. In a pipe the columns are: id, status, tasks ended, tasks, created, run time in s.
 
     \b
     Example:
-      dts workflow list --json | jq -r '.workflows[] | select(.status == "FAILED").workflowId'
+      dts workflow list --status failed
 
     \b
     Exit codes: 0 listed, even if there is none · 5 no server
@@ -140,15 +144,17 @@ def list_workflows(ctx: click.Context, limit: int, as_json: bool, redis_url: str
     cursor = ""
     with open_tasks(ctx, redis_url) as place:
         while len(found) < limit:
-            page, cursor = place.tasks.workflows(min(MOST, limit - len(found)), cursor)
-            found += page
+            page, cursor = place.tasks.workflows(MOST if statuses else min(MOST, limit - len(found)), cursor)
+            found += [run for run in page if has_status(run, statuses)][: limit - len(found)]
             if not cursor:
                 break
         now = place.clock.time()
     if as_json:
         print_json({"workflows": found})
     elif found or not on_terminal():
-        print_table(ROW, (workflow_row(one, now) for one in found))
+        print_table(ROW, (workflow_row(one, now) for one in found), optional=["created", "took", "tasks", "ended"])
+    elif statuses:
+        print_note("No workflow has this status.")
     else:
         print_note("No workflows. `dts workflow --help` shows how to write one.")
 

@@ -73,7 +73,7 @@ def _show_checks(checks: Sequence[CheckResult]) -> None:
         print_details([("not checked", ", ".join(checked.name for checked in checks)), ("why", checks[0].seen)])
         return
     rows = [(checked.name, Cell(checked.verdict, _STYLES[checked.verdict]), checked.seen) for checked in checks]
-    print_table(("check", "verdict", "found"), rows, elastic=["found"])
+    print_table(("check", "verdict", "found"), rows)
 
 
 def _show_findings(findings: Sequence[Finding]) -> None:
@@ -88,7 +88,7 @@ def _show_findings(findings: Sequence[Finding]) -> None:
         )
         for finding in findings[:SHOWN]
     ]
-    print_table(("check", "verdict", "subject", "found or done"), rows, elastic=["subject", "found or done"])
+    print_table(("check", "verdict", "subject", "found or done"), rows)
     if len(findings) > SHOWN:
         print_line(f"… and {len(findings) - SHOWN} more: --json lists them")
     print_line("")

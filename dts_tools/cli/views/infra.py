@@ -128,7 +128,7 @@ def show(records: Sequence[Mapping[str, Any]]) -> None:
         )
         for one in records
     ]
-    print_table(("name", "pid", "state", "address", "answers", "log"), rows, elastic=("log",))
+    print_table(("name", "pid", "state", "address", "answers", "log"), rows)
 
 
 def _megabytes(size: int) -> str:

@@ -62,7 +62,12 @@ def print_schedules(schedules: Iterable[Mapping[str, Any]]) -> None:
     """Print the table of `dts schedule list`."""
     if on_terminal():
         shown = ([one["scheduleId"], result_of(one), next_of(one), when_of(one), command_of(one)] for one in schedules)
-        print_table(("schedule", "last result", "next", "when", "command"), shown, elastic=["when", "command"])
+        print_table(
+            ("schedule", "last result", "next", "when", "command"),
+            shown,
+            elastic=["when", "command"],
+            optional=["when", "command"],
+        )
         return
     # New columns come last, because scripts select them by number.
     rows = (

@@ -25,6 +25,8 @@ def state_cell(run: Mapping[str, Any]) -> Cell:
     """Return the state of a run, task or workflow for people. A pipe gets its status."""
     if waits_for_approval(run):
         return Cell("WAITING for approval", "yellow", plain=run["status"])
+    if run.get("reason") == "SKIPPED":
+        return Cell("SKIPPED", "dim", plain=run["status"])
     return status_cell(run["status"], run.get("warnings"))
 
 

@@ -66,7 +66,8 @@ def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> 
     rows = _step_rows(steps, opened, now)
     # The tree shows what each task needs; the message has the reason why it did not run.
     shown = [at for at, column in enumerate(TREE) if column != "needs"]
-    print_table([TREE[at] for at in shown], ([row[at] for at in shown] for row in rows), elastic=["message"])
+    cells = ([row[at] for at in shown] for row in rows)
+    print_table([TREE[at] for at in shown], cells, optional=["took", "agent", "attempt"])
     name = RunName(job["jobId"], job["number"]) if job and job.get("number") else workflow["workflowId"]
     _print_next_commands(str(name), steps, opened)
     print_log_command(str(name), steps)

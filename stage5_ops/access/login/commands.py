@@ -61,7 +61,11 @@ def list_sessions(person: str | None, as_json: bool) -> None:
             ]
             for one in found["sessions"]
         ]
-        print_table(("id", "person", "role", "via", "address", "started", "ends"), rows)
+        print_table(
+            ("id", "person", "role", "via", "address", "started", "ends"),
+            rows,
+            optional=["role", "ends", "via", "started", "address"],
+        )
         if found["more"]:
             print_note("There are more sessions. Use --person to see those of one person.")
 

@@ -141,7 +141,11 @@ def list_secrets(redis_url: str | None, as_json: bool) -> None:
         (one["name"], users(one), agents(one), str(one["version"]), one["lastUsedAt"] or "never", *_changed(one))
         for one in found
     )
-    print_table(("name", "for", "agents", "version", "last used", "changed", "by"), rows, elastic=["for"])
+    print_table(
+        ("name", "for", "agents", "version", "last used", "changed", "by"),
+        rows,
+        optional=["agents", "last used", "version", "changed", "by"],
+    )
     if locked := [one for one in found if one["keyMissingOn"]]:
         managers = ", ".join(sorted({manager for one in locked for manager in one["keyMissingOn"]}))
         print_note(

@@ -204,7 +204,8 @@ def list_tokens(as_json: bool, links: bool, **where: Any) -> None:
         lists = [field for field in ("jobs", "projects") if any(one.get(field) for one in tokens)]
         columns = {**place.columns, **{field: field for field in lists}}
         rows = [{**one, **{field: ",".join(one.get(field) or ()) for field in lists}} for one in tokens]
-        print_table(tuple(columns.values()), ([one[field] or "" for field in columns] for one in rows))
+        cells = ([one[field] or "" for field in columns] for one in rows)
+        print_table(tuple(columns.values()), cells, optional=list(place.columns.values())[2:])
     for complaint in complaints:
         print_note(complaint)
     click.get_current_context().exit(ExitCode.USAGE if complaints else ExitCode.OK)

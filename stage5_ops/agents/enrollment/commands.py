@@ -138,7 +138,11 @@ def tokens(as_json: bool, **where: Any) -> None:
     if as_json:
         print_json({"joinTokens": found})
     else:
-        print_table(("id", "state", "used", "expires", "labels", "reuses", "by"), map(_row, found))
+        print_table(
+            ("id", "state", "used", "expires", "labels", "reuses", "by"),
+            map(_row, found),
+            optional=["expires", "labels", "reuses", "by"],
+        )
 
 
 def _pairs(labels: Mapping[str, str]) -> str:

@@ -88,7 +88,12 @@ def _print_tasks(found: Mapping[str, Any]) -> None:
         print_note(f"No task waits for {found['agent']}; nothing was changed.")
         return
     rows = ([one[name] or "" for name in ("taskId", "name", "unreachableSince", "waitUntil")] for one in found["tasks"])
-    print_table(("task id", "name", "unreachable since", "waits until"), rows)
+    print_table(
+        ("task id", "name", "unreachable since", "waits until"),
+        rows,
+        elastic=["name"],
+        optional=["name", "unreachable since"],
+    )
 
 
 SUBCOMMANDS = {"agent": [lost]}

@@ -62,7 +62,12 @@ def print_waiting(requests: Sequence[Document], now: float, *, as_json: bool) ->
     if as_json:
         print_json({"approvals": requests})
     elif requests:
-        print_table(COLUMNS, (_row(one, now) for one in requests), elastic=["parameters"])
+        print_table(
+            COLUMNS,
+            (_row(one, now) for one in requests),
+            elastic=["parameters"],
+            optional=["yours to decide", "parameters", "started by", "expires", "task"],
+        )
         print_note("`dts approve ID` shows one, and asks before it approves.")
     else:
         print_note("Nothing waits for approval.")

@@ -64,7 +64,12 @@ def print_calendars(calendars: Sequence[Mapping[str, Any]]) -> None:
         (one["calendarId"], _valid_until(one), str(len(one["schedules"])), one["source"] or "-", one["description"])
         for one in calendars
     )
-    print_table(("calendar", "valid until", "schedules", "source", "description"), rows, elastic=["description"])
+    print_table(
+        ("calendar", "valid until", "schedules", "source", "description"),
+        rows,
+        elastic=["description"],
+        optional=["description", "schedules", "source"],
+    )
 
 
 def print_warnings(document: Mapping[str, Any]) -> None:

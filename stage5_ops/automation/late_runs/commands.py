@@ -52,7 +52,7 @@ def late(ctx: click.Context, /, as_json: bool, redis_url: str | None, **asked: A
     if as_json:
         print_json(found)
     elif found["runs"] or not on_terminal():
-        print_table(COLUMNS, (_row(run, now) for run in found["runs"]), elastic=["state"])
+        print_table(COLUMNS, (_row(run, now) for run in found["runs"]), optional=["late since", "job", "kind", "due"])
         if found["open"] > len(found["runs"]):
             print_note(f"{found['open']:,} runs are late; --limit shows more.")
     else:

@@ -118,7 +118,7 @@ def list_notifications(ctx: click.Context, limit: int, failed: bool, as_json: bo
     if as_json:
         print_json({"notifications": found})
     elif found or not on_terminal():
-        print_table(ROW, (_row(one, now) for one in found), elastic=["error"])
+        print_table(ROW, (_row(one, now) for one in found), optional=["created", "to", "tries"])
     else:
         print_note("No notifications. `dts notify --help` shows how to get some.")
 

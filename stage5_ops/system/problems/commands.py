@@ -183,7 +183,8 @@ def _open(ctx: click.Context, redis_url: str | None, data: Path | None) -> Itera
     except Refused as refused:
         if refused.code != "NOT_FOUND" or isinstance(refused, Misdirected):
             raise
-        raise WrongInput("this API can't list problems: upgrade it to a `dts server` newer than 0.5.0") from None
+        advice = "on stage 4, use `dts doctor`; otherwise upgrade it to a `dts server` newer than 0.5.0"
+        raise WrongInput(f"this API can't list problems: {advice}") from None
 
 
 @contextmanager

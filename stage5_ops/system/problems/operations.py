@@ -96,6 +96,9 @@ class StoreProblems(Operations):
         summary = phrase("scan.none", "No task-manager checks for problems, so this list may be out of date.")
         text = "Start or restart `dts server`, or a task-manager of stage 5 that is newer than 0.5.0."
         advice = phrase("scan.none-do", text)
+        if not last.at:
+            text = "On stages 1 to 4, use `dts doctor` instead. On stage 5, start a task-manager newer than 0.5.0."
+            advice = phrase("scan.never-do", text)
         unchecked = Problem(ProblemKind.CHECK_FAILING, "", summary, advice, since=listed.checked_at, page="/system")
         return replace(listed, problems=[unchecked, *listed.problems])
 

@@ -6,6 +6,7 @@ import json
 import sys
 from collections.abc import Callable
 
+import click
 import pytest
 
 from dts_tools.output import console
@@ -81,18 +82,33 @@ def test_no_control_sequence_of_a_task_reaches_a_terminal(monkeypatch: pytest.Mo
     assert not {*"\x1b\x07\u202e\x9b\r"} & set(shown)
 
 
-def test_only_elastic_columns_are_cut_on_a_narrow_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("COLUMNS", "40")
-    row = on_a_terminal(
-        lambda: console.print_table(("id", "name"), [("0" * 26, "n" * 100)], elastic=["name"])
-    ).splitlines()[1]
-    assert "0" * 26 in row
-    assert "n…" in row
+def table(rows: list[tuple[str, ...]], **layout: list[str]) -> list[str]:
+    shown = on_a_terminal(lambda: console.print_table(("id", "type", "took", "text"), rows, **layout))
+    return click.unstyle(shown).splitlines()
 
 
-def test_a_long_table_is_cut_coloured_and_escaped_like_a_short_one(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_least_useful_column_is_dropped_before_a_name_is_cut() -> None:
+    _, row = table([("i" * 40, "SHELL", "3s", "n" * 30)], elastic=["text"], optional=["took", "type"])
+    assert row.split() == ["i" * 40, "3s", "n" * 30]
+
+
+@pytest.mark.parametrize("width", [1, 40, 80, 120])
+def test_ids_and_commands_stay_in_one_piece(width: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", str(width))
+    command = f"dts approve {'a' * 60}"
+    shown = "\n".join(table([("i" * 128, "SHELL", "3s", f"waits for approval: {command}")]))
+    assert "i" * 128 in shown.split()
+    assert command in shown
+
+
+def test_a_long_message_is_wrapped_in_its_column() -> None:
+    _, first, second = table([("t1", "SHELL", "3s", "word " * 20)], optional=["took"])
+    assert (first.index("word"), (first + second).count("word")) == (second.index("word"), 20)
+
+
+def test_wide_and_escaped_characters_are_cut_by_their_width(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "50")
-    rows = console.LONG_TABLE * [("0" * 26, console.status_cell("FAILED"), "\x07" + "任务" * 50)]
+    rows = 2 * [("0" * 26, console.status_cell("FAILED"), "\x07" + "任务" * 50)]
     shown = on_a_terminal(lambda: console.print_table(("id", "status", "name"), rows, elastic=["name"]))
     heading, *lines = shown.splitlines()
     assert "STATUS" in heading

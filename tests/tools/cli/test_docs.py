@@ -21,9 +21,14 @@ def dts(*words: str) -> Result:
 
 
 def test_every_page_of_the_documentation_is_shown() -> None:
-    pages = [*ROOT.glob("docs/*.md"), *ROOT.glob("docs/reference/*.md"), ROOT / "README.zh-CN.md"]
+    pages = [
+        *ROOT.glob("docs/*.md"),
+        *ROOT.glob("docs/reference/*.md"),
+        ROOT / "README.zh-CN.md",
+        ROOT / "CHANGELOG.md",
+    ]
     pages.remove(ROOT / "docs/reference/dts_client.md")
-    assert dts().stdout.split() == sorted(path.stem for path in pages)
+    assert dts().stdout.split() == sorted(path.stem.replace("CHANGELOG", "changelog") for path in pages)
     for path in pages:
         assert dts(path.stem).stdout == path.read_text()
 

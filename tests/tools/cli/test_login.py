@@ -327,3 +327,16 @@ def test_a_login_and_later_commands_go_through_the_proxy(serve: Serve, monkeypat
             done = CliRunner().invoke(root, command, input=TOKEN)
             assert done.exit_code == 0, done.output
     assert {host for host, _ in proxy.seen} == {"dts.test:443"}
+
+
+@pytest.mark.parametrize(("name", "value"), [("DTS_API_TOKEN", ""), ("DTS_API_TOKEN_FILE", os.devnull)])
+def test_an_empty_token_does_not_silently_become_the_saved_one(
+    serve: Serve, monkeypatch: pytest.MonkeyPatch, name: str, value: str
+) -> None:
+    save_login(Login(serve("").url, TOKEN))
+    assert dts("list").stderr == ""
+    monkeypatch.setenv(name, value)
+    listed = dts("list")
+    assert (listed.exit_code, listed.stderr.count(f"{name} is empty")) == (0, 1)
+    with pytest.warns(UserWarning, match="the token of your saved login"):
+        Client().close()

@@ -118,7 +118,7 @@ def test_every_command_has_a_short_help_and_an_example(path: str) -> None:
     assert re.search(rf"^ +(?:\S.*)?{path}\b", shown, re.MULTILINE), f"no example in `{path} --help`:\n{shown}"
 
 
-@pytest.mark.parametrize(("command", "printed"), [("help", "Runs:"), ("ps", "nothing runs")])
+@pytest.mark.parametrize(("command", "printed"), [("help", "Runs:"), ("ps", "`dts status`")])
 def test_help_and_ps_import_no_heavy_library(command: str, printed: str, tmp_path: Path) -> None:
     code = (
         "import sys\n"

@@ -184,7 +184,8 @@ WRONG = [
     (["x", "--processes", "0"], "processes: must be at least 1"),
     (["x", "--env", "NAME"], "not NAME=VALUE"),
     (["x", "--env", "1A=x"], "env"),
-    (["x", "--task-id", "a b"], "is not a valid task id"),
+    (["x", "--task-id", "a b"], "is not a valid task id: it must begin with a letter"),
+    (["x", "--timeout", "0"], "every task has a time limit, 1h by default and 30d at most"),
     (["x", "--name", "a\x1bb"], "name: must not contain control characters"),
     (["x", "--follow", "--json"], "use --wait with --json"),
 ]

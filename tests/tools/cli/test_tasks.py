@@ -252,3 +252,12 @@ def test_every_status_has_a_colour() -> None:
     from dts_tools.output.console import STATUS_STYLES
 
     assert set(STATUS_STYLES) == set(Status)
+
+
+def test_pages_of_late_tasks_leave_none_out(dts: Dts) -> None:
+    submit(dts, "a", "a-in-time", "b", "b-in-time", "c")
+    for task_id in "abc":
+        dts.place.redis.hset(dts.place.store.keys.task(task_id), "late", "1")
+    page = json.loads(dts("list", "-s", "Late", "--limit", "2", "--json").stdout)
+    rest = json.loads(dts("list", "-s", "Late", "--cursor", page["nextCursor"], "--json").stdout)
+    assert [[task["taskId"] for task in part["tasks"]] for part in (page, rest)] == [["c", "b"], ["a"]]

@@ -10,6 +10,7 @@ import click
 from dts_tools.cli.errors import NotFound, Refused
 from dts_tools.cli.groups import Group
 from dts_tools.cli.options import api_option, json_option
+from dts_tools.cli.status_filter import ShownStatus, has_status, status_option
 from dts_tools.output.console import (
     many_lines,
     on_terminal,
@@ -36,7 +37,7 @@ def job() -> None:
     Examples:
       dts job list
       dts job get report
-      dts job history report
+      dts job history report --status failed
 
     \b
     report.yaml, for `dts apply report.yaml`:
@@ -75,7 +76,8 @@ def list_jobs(ctx: click.Context, search: str, as_json: bool) -> None:
     if as_json:
         print_json({"jobs": found})
     elif found or not on_terminal():
-        print_table(JOB_COLUMNS, (job_row(one, now) for one in found), elastic=["source", "description"])
+        optional = ["when", "next", "description", "revision", "source"]
+        print_table(JOB_COLUMNS, (job_row(one, now) for one in found), elastic=["description"], optional=optional)
         note_stuck(found)
     else:
         print_note(f"No job matches {search!r}." if search else "No jobs. `dts job --help` shows how to write one.")
@@ -166,12 +168,15 @@ def files(ctx: click.Context, /, job_id: str, path: str | None, as_json: bool, *
 
 @job.command(short_help="List the runs or the revisions of a job.")
 @job_argument
+@status_option
 @click.option("--revisions", is_flag=True, help="List who changed the job and when; not for runners.")
 @click.option("-l", "--limit", type=click.IntRange(1, 10_000), default=50, show_default=True, help="At most so many.")
 @json_option
 @api_option
 @click.pass_context
-def history(ctx: click.Context, job_id: str, revisions: bool, limit: int, as_json: bool) -> None:
+def history(
+    ctx: click.Context, job_id: str, *, statuses: tuple[ShownStatus, ...], revisions: bool, limit: int, as_json: bool
+) -> None:
     """List the runs of a job, newest first, also after the job was removed.
 
     In a pipe the columns are: id, status, created, run time in seconds, started by, revision, parameters as JSON.
@@ -190,9 +195,12 @@ def history(ctx: click.Context, job_id: str, revisions: bool, limit: int, as_jso
     from stage5_ops.automation.jobs.cli import views
     from stage5_ops.automation.jobs.cli.connection import open_jobs
 
+    if revisions and statuses:
+        raise click.UsageError("--status and --revisions can't be combined: only runs have a status.")
     with open_jobs(ctx) as api, api.suggesting(job_id):
         now = api.place.clock.time()
-        found: list[Any] = list(islice(api.job_revisions(job_id) if revisions else api.runs(job_id), limit + 1))
+        runs = (run for run in api.runs(job_id) if has_status(run.document(), statuses))
+        found: list[Any] = list(islice(api.job_revisions(job_id) if revisions else runs, limit + 1))
     shown = found[:limit]
     if as_json:
         console.print_json({"revisions": shown} if revisions else {"runs": list(map(views.run_document, shown))})
@@ -201,7 +209,7 @@ def history(ctx: click.Context, job_id: str, revisions: bool, limit: int, as_jso
     elif shown or not console.on_terminal():
         views.print_runs(shown, now)
     else:
-        console.print_note(f"No runs. `dts run {job_id}` starts one.")
+        console.print_note("No run has this status." if statuses else f"No runs. `dts run {job_id}` starts one.")
     if len(found) > limit and console.on_terminal():
         console.print_note("There are more; raise --limit.")
 

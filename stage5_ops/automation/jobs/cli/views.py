@@ -2,7 +2,6 @@
 
 import json
 import shlex
-import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -10,7 +9,7 @@ from common.domain.stage5.parameter_values import as_text
 from common.domain.stage5.revisions import commit_text
 from dts_tools.cli.views.task import state_cell
 from dts_tools.cli.views.times import ago, format_duration
-from dts_tools.output.console import Cell, on_terminal, print_table
+from dts_tools.output.console import Cell, print_table
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.base.runs import Run
 
@@ -20,9 +19,6 @@ if TYPE_CHECKING:
 Row = Sequence[Cell | str]
 JOB_COLUMNS = ("job", "last run", "when", "next", "revision", "source", "description")
 RUN_COLUMNS = ("run", "status", "created", "took", "by", "revision", "parameters")
-NARROW_RUN_COLUMNS = ("run", "status", "created", "parameters")
-WIDE = 110
-"""A narrower terminal has no room for the parameters beside all other columns."""
 REVISION_COLUMNS = ("revision", "when", "by", "commit")
 
 
@@ -91,9 +87,8 @@ def takes(parameter: "Parameter") -> str:
 
 def print_runs(runs: Sequence[Run], now: float) -> None:
     """Print runs as a table."""
-    columns = NARROW_RUN_COLUMNS if on_terminal() and shutil.get_terminal_size().columns < WIDE else RUN_COLUMNS
-    rows = (dict(zip(RUN_COLUMNS, _run_row(run, now), strict=True)) for run in runs)
-    print_table(columns, ([row[name] for name in columns] for row in rows), elastic=["parameters"])
+    rows = (_run_row(run, now) for run in runs)
+    print_table(RUN_COLUMNS, rows, elastic=["parameters"], optional=["created", "took", "by", "revision"])
 
 
 def _run_row(run: Run, now: float) -> Row:

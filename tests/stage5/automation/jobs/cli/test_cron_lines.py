@@ -12,7 +12,7 @@ def test_an_imported_line_runs_as_advised_and_can_become_a_job(site: Site, tmp_p
     (tmp_path / "crontab").write_text("# dts-id: cron-line\n@yearly echo from cron\n")
     importing = ("schedule", "import", str(tmp_path / "crontab"), "--user", "--timezone", "UTC")
     assert "--dry-run --jobs" in site.dts(*importing).stderr
-    for command, verb in {"run": "run", "job show": "show", "job history": "show", "job remove": "delete"}.items():
+    for command, verb in {"run": "run", "job show": "get", "job history": "get", "job remove": "remove"}.items():
         refused = site.dts(*command.split(), "cron-line")
         assert (refused.returncode, f"`dts schedule {verb} cron-line`" in refused.stderr) == (3, True), command
     assert site.dts("schedule", "run", "cron-line").returncode == 0

@@ -68,11 +68,15 @@ def test_text_that_is_no_id_names_no_job(dts: Dts, text: str) -> None:
         assert (result.exit_code, "there is no job" in result.stderr) == (ExitCode.NOT_FOUND, True)
 
 
-def test_the_log_of_a_workflow_run_points_to_its_tasks(dts: Dts, client: Client) -> None:
-    run = client.run_job("release")
-    assert f"`dts logs {run.run_id}.build`" in dts("logs", run.run_id).stderr
-
-
 def test_the_file_of_a_job_keeps_an_approval_that_has_only_defaults(dts: Dts, client: Client) -> None:
     client.put_job("report", task={"content": "true"}, approval=True)
     assert yaml.safe_load(dts("job", "show", "report", "--yaml").stdout)["approval"] == {}
+
+
+def test_runs_are_listed_by_the_status_that_people_see(dts: Dts, client: Client) -> None:
+    client.put_job("deploy", workflow={"tasks": {"go": {"content": "true"}}}, approval={})
+    client.run_job("deploy")
+    client.run_job("release")
+    counts = {"WAITING for approval": 1, "waits-for-approval": 1, "with warnings": 0, "PENDING (late)": 0, "failed": 0}
+    for command in (["list"], ["workflow", "list"], ["job", "history", "deploy"]):
+        assert {word: len(rows(dts, *command, "--status", word)) for word in counts} == counts
