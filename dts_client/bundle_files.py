@@ -5,6 +5,7 @@ import hashlib
 import os
 import re
 import stat
+import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
@@ -167,10 +168,16 @@ class _Search:
             if len(self._files) > MAX_FILES:
                 raise InvalidBundle(f"{name!r}: a bundle has at most {MAX_FILES:,} files; name fewer")
         if not matched:
-            raise InvalidBundle(
-                f"{name!r} matches no file in {self._root}; correct or remove it. "
-                "Folders and patterns leave out ignored files and exclusions"
-            )
+            raise InvalidBundle(f"{name!r} matches no file in {self._root}; {self._advice_for_missing(name)}")
+
+    def _advice_for_missing(self, name: str) -> str:
+        # `python src/main.py` imports from src, but paths begin in the current directory.
+        folder = Path(sys.path[0])
+        is_script_below = sys.argv[0].endswith(".py") and self._root in folder.parents
+        if is_script_below and glob.glob(name, root_dir=folder):  # noqa: PTH207
+            root = Path(os.path.relpath(folder)).as_posix()
+            return f'it is in {root}/, so write files={{"root": "{root}", "include": ["{name}"]}}'
+        return "correct or remove it. Folders and patterns leave out ignored files and exclusions"
 
     def entries(self) -> list[Entry]:
         entries = sorted(map(self._without_hash, self._files))

@@ -5,6 +5,7 @@ import os
 import threading
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar
 
@@ -18,9 +19,10 @@ from dts_client.calendars import Calendars
 from dts_client.clock import Clock, SystemClock
 from dts_client.encoding import decode_result
 from dts_client.environment import api_ca, api_token, api_url, chosen_project
-from dts_client.errors import InvalidTask, Rejected, TaskFailed, Unanswered, Unavailable
+from dts_client.errors import DtsError, InvalidTask, Rejected, TaskFailed, Unanswered, Unavailable
 from dts_client.fields import Composed, TaskLike, with_options
 from dts_client.http import Document, Http, repeat_with, rest_of
+from dts_client.interception import hooks
 from dts_client.jobs import Jobs
 from dts_client.late_runs import LateRuns
 from dts_client.login import Login, client_login
@@ -38,7 +40,7 @@ from dts_client.team_projects import Projects
 from dts_client.times import Duration, seconds
 from dts_client.tokens import Tokens
 from dts_client.webhooks import Webhooks
-from dts_client.workflows import LOOK_EVERY, Workflows, read_steps, rest_until, went_well
+from dts_client.workflows import LOOK_EVERY, Workflows, awaited_task, read_steps, rest_until, went_well
 
 if TYPE_CHECKING:
     from dts_client.bundle_files import Selected
@@ -65,6 +67,10 @@ class AnyTask(Protocol):
     def workflow(self) -> str: ...
     @property
     def attempt(self) -> int: ...
+    @property
+    def agent(self) -> str: ...
+    @property
+    def waiting(self) -> str: ...
     @property
     def spec(self) -> Any: ...
     @property
@@ -176,7 +182,8 @@ class Tasks(Api[T]):
 
     def _value_of(self, task: T, timeout: Duration | None, annotation: Any = None) -> Any:
         if not task.status.final:
-            raise TimeoutError(f"task {task.task_id} is still {task.status} after {seconds(timeout or 0):g} s")
+            state = f"task {task.task_id} is still {task.status} after {seconds(timeout or 0):g} s"
+            raise TimeoutError(f"{state}: {why}" if (why := self._why_unfinished(task)) else state)
         result = task.result
         if task.status is Status.SUCCESS:
             value = result.returned if result else None
@@ -187,6 +194,19 @@ class Tasks(Api[T]):
             error.type, error.message, error.traceback = raised.type, raised.message, raised.traceback
             error.add_note(f"\nIn the task:\n{raised.traceback.rstrip()}")
         raise error
+
+    def _why_unfinished(self, task: T) -> str:
+        """Return why a task has not ended, or ''. In a workflow, the cause may be an earlier step or an item."""
+        cause, decision = task, None
+        # The caller expects a TimeoutError, even if these requests fail.
+        with suppress(DtsError):
+            if task.workflow:
+                cause = self.task(awaited_task(read_steps(self._http, task.workflow), task.task_id))
+            if cause.status is Status.PENDING and not hooks.answer:
+                decision = self.explain(cause.task_id)
+        why = _why_pending(cause, decision) if decision else _where(cause)
+        step = "" if cause.task_id == task.task_id else cause.task_id.removeprefix(f"{task.workflow}.")
+        return ": ".join(filter(None, (step and f"it waits for {step}", why)))
 
     def follow(self, task_id: TaskOrId) -> Iterator[str]:
         """Yield the task's output as it is printed, through all attempts, until the task has ended.
@@ -330,6 +350,21 @@ class Client(
 
     def _document(self, fields: Mapping[str, Any]) -> Document:
         return document_of(fields)
+
+
+def _why_pending(task: AnyTask, decision: Document) -> str:
+    lines = [str(decision["because"])]
+    # Only the reasons of single agents say what to do.
+    lines += [f"{agent}: {reason}" for agent, reason in (decision.get("candidates") or {}).items()][:3]
+    if task.result and task.result.error:
+        lines.append(f"attempt {task.attempt}: {task.result.error}")
+    return "\n  ".join(lines)
+
+
+def _where(task: AnyTask) -> str:
+    if task.status.final or task.status is Status.PENDING or not task.agent:
+        return task.waiting
+    return f"it runs on {task.agent}" if task.status is Status.RUNNING else f"{task.agent} has not started it yet"
 
 
 def _after(place: str) -> dict[str, str]:

@@ -30,6 +30,7 @@ from dts_client.errors import InvalidTask
 from dts_client.hints import Hint
 from dts_client.objects import EncodingError
 from dts_client.options import Options, check_options, keep_running_code, merged
+from dts_client.outcomes import trim_traceback
 from dts_client.signatures import check_signature
 from dts_client.status import Status
 
@@ -73,7 +74,10 @@ class Backend(BaseTaskBackend):
         """Submit the task at once, even inside a transaction. Raises the errors of `Function.submit`."""
         self.validate_task(task)
         name = task.module_path
-        if name.startswith("__main__.") or not (found := _find(name)) or found.func is not task.func:
+        if name.startswith("__main__."):
+            advice = "Move it to a module like tasks.py, and import it from there"
+            raise InvalidTask(f"agents can't import {name}, because it is in the running script. {advice}")
+        if not (found := _find(name)) or found.func is not task.func:
             raise InvalidTask(f"agents can't import {name}: put @task of {base.__package__} above it, in a module")
         check_signature(task.func, name, [None, *args] if task.takes_context else args, kwargs)
         args = [_normalized(arg, Hint.of_argument(task.func, at, task.takes_context)) for at, arg in enumerate(args)]
@@ -127,6 +131,7 @@ def run(about: Mapping[str, Any], /, *args: Any, **kwargs: Any) -> Any:
     try:
         value = _normalized(_call(task, *context, *args, **kwargs), Hint.of_result(task.func))
     except BaseException as error:
+        trim_traceback(error)
         path = f"{type(error).__module__}.{type(error).__qualname__}"
         result.errors.append(base.TaskError(exception_class_path=path, traceback="".join(format_exception(error))))
         signals.task_finished.send_robust(sender, task_result=_ended(result, "FAILED", timezone.now(), None))

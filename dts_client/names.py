@@ -56,9 +56,7 @@ def name_of(function: str | Callable[..., Any]) -> str:
         # Its name is known if it was started with `python -m`.
         module = getattr(sys.modules[module].__spec__, "name", "__main__")
     if module == "__main__":
-        raise InvalidTask(
-            f"agents can't import {path}, because it is in the running script: {_AT_THE_TOP}, and import it from there"
-        )
+        raise InvalidTask(f"agents can't import {path}, because it is in the running script. {_advice_for_script()}")
     return f"{module}:{path}"
 
 
@@ -100,6 +98,18 @@ def unwrapped(function: Any) -> Any:
     while isinstance(function, Wrapper):
         function = function.__wrapped__
     return function
+
+
+def _advice_for_script() -> str:
+    from pathlib import Path
+
+    move = "the function to a module like tasks.py, and import it from there"
+    script = Path(getattr(sys.modules["__main__"], "__file__", None) or "").resolve()
+    if script.suffix != ".py" or script.stem == "__main__" or not script.stem.isidentifier():
+        return f"Move {move}"
+    # From another folder, the script would no longer find the modules beside it.
+    where = "" if script.parent == Path.cwd() else f" in {script.parent}"
+    return f'Run `python -m {script.stem}`{where}, and submit below `if __name__ == "__main__":`. Or move {move}'
 
 
 def _place_of(function: Any) -> tuple[str, str]:

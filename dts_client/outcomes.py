@@ -24,6 +24,11 @@ NOT_RETRIED = "The task is not retried, because that would repeat the function's
 CANT_GET = "can't get"
 """Follows the function's name in the error about an argument that can't be rebuilt."""
 _INFINITY = float("inf")
+_CALLERS = (
+    *("dts_client.", "_dts_warm.", "importlib.", "asyncio.", "concurrent.futures."),
+    *("asgiref.", "django.tasks.", "django_tasks."),
+)
+"""The packages through which dts calls a function."""
 
 
 class Refused(Exception):
@@ -89,6 +94,14 @@ def raised(name: str, error: BaseException, retry_on: Sequence[str]) -> dict[str
         text += f". The task is not retried, because retryOn has only {_shortened(', '.join(retry_on), 500)}"
         text += f". To retry this error too, add {exception['type']}"
     return {"error": text, "exception": exception, "final": final}
+
+
+def trim_traceback(error: BaseException) -> BaseException:
+    """Remove the frames before the user's code from the error's traceback, and return the error."""
+    frames = error.__traceback__
+    while frames and f"{frames.tb_frame.f_globals.get('__name__')}.".startswith(_CALLERS):
+        frames = frames.tb_next
+    return error.with_traceback(frames)
 
 
 def class_name(kind: type) -> str:

@@ -115,6 +115,18 @@ def last_to_end(steps: Sequence[Document]) -> str:
     return next((str(task["taskId"]) for task in reversed(left) if task["name"] not in needed), "")
 
 
+def awaited_task(steps: Sequence[Document], task_id: str) -> str:
+    """Return the id of an unfinished step or item at the start of a step's needs, or else `task_id`. Internal."""
+    left = {step["name"]: step for step in steps if not Status(step["status"]).final}
+    step = next((step for name, step in left.items() if task_id.endswith(f".{name}")), None)
+    if step is None:
+        return task_id
+    while needed := next((left.pop(name) for name in step["needs"] if name in left), None):
+        step = needed
+    items = (item for item in step.get("tasks") or () if not Status(item["status"]).final)
+    return str(next(items, step)["taskId"])
+
+
 def prefer_wait(left: float, *, minimal: bool = False) -> dict[str, str]:
     """Return the headers that let a request wait for up to `left` seconds. The API takes whole ones. Internal.
 

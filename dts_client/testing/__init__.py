@@ -47,7 +47,10 @@ class LocalTasks:
     def submitted(self) -> list[FunctionTask[Any]]:
         """All tasks as they are now, oldest first. A `map` is listed as its items, once it has started."""
         client, records = Client(NO_SERVER), list(self._runner.records.values())
-        return [function_task(task_of(record.task), client) for record in records if not record.expanded]
+        tasks = [function_task(task_of(record.task), client) for record in records if not record.expanded]
+        for task in tasks:
+            vars(task)["_is_single"] = True
+        return tasks
 
     def of(self, function: str | Callable[..., object]) -> list[FunctionTask[Any]]:
         """Return the submitted tasks of one function."""

@@ -16,7 +16,17 @@ from types import CoroutineType
 from typing import Any
 
 from dts_client.http import Document
-from dts_client.outcomes import LARGEST_VALUE, NOT_RETRIED, WITH_RETURNS, Refused, arguments, brief, raised, returned
+from dts_client.outcomes import (
+    LARGEST_VALUE,
+    NOT_RETRIED,
+    WITH_RETURNS,
+    Refused,
+    arguments,
+    brief,
+    raised,
+    returned,
+    trim_traceback,
+)
 from dts_client.status import Status
 from dts_client.testing.records import Record
 from dts_client.testing.variables import prepare_attempt
@@ -79,8 +89,7 @@ def _attempt(task: Document) -> Document:
         return {"code": code, "error": f"exit code {code}"} if code else {"returned": "null"}
     # Not BaseException: Ctrl-C and pytest.fail must reach the test.
     except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001
-        error.__traceback__ = error.__traceback__ and error.__traceback__.tb_next
-        traceback.print_exception(error)
+        traceback.print_exception(trim_traceback(error))
         return raised(name, error, task["retryOn"])
     return returned(name, value, WITH_RETURNS if task["returns"] else LARGEST_VALUE, function, task["args"])
 

@@ -26,7 +26,7 @@ class Routes:
         self._requests: dict[str, str] = {}
         self.stored: dict[str, dict[str, Document]] = {"jobs": {}, "schedules": {}, "workflows": {}}
 
-    def answer(self, method: str, path: str, headers: Mapping[str, str], data: bytes | None) -> Document:  # noqa: C901
+    def answer(self, method: str, path: str, headers: Mapping[str, str], data: bytes | None) -> Document:  # noqa: C901, PLR0912
         """Return the JSON of the answer. Raises the errors of `Http.ask`, NeedsServer and NeverEnds."""
         body, waits = json.loads(data or "{}"), "wait=" in headers.get("Prefer", "")
         route = path.rpartition("/api/v1/")[2]
@@ -46,6 +46,9 @@ class Routes:
                 return self._submit_workflow(self._inheriting(body, parent), parent)
             case ["GET", "workflows", workflow_id]:
                 return self._workflow(workflow_id, waits=waits)
+            case ["DELETE", "workflows", workflow_id]:
+                self._runner.cancel_workflow(workflow_id)
+                return self._workflow(workflow_id, waits=False)
             case ["GET", "workflows", workflow_id, "steps"]:
                 return {"steps": self._workflow(workflow_id, waits=waits)["tasks"]}
             case ["POST", "bundles", _, "pieces"]:

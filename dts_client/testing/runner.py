@@ -54,16 +54,26 @@ class Runner:
 
     def cancel(self, record: Record) -> int:
         """Cancel a task and its descendants, as far as they have not started. Returns the HTTP status."""
-        with self.lock:
-            below = [other for other in self.records.values() if other.descends_from(record)]
-            below = [other for other in below if not (other.task["workflow"] and other.task["when"] == "always")]
-            waiting = [task for task in (record, *below) if task.status is Status.PENDING]
-            for task in waiting:
-                task.end(Status.CANCELLED, reason="CANCELLED", cancelRequested=True)
-        self.run(follower for task in waiting for follower in task.followers)
+        waiting = self._cancel_families([record])
         if record in waiting:
             return 200
         return 202 if waiting or not record.status.final else 409
+
+    def cancel_workflow(self, workflow_id: str) -> None:
+        """Like `cancel`, for all steps except those with when="always"."""
+        steps = [record for record in list(self.records.values()) if record.task["workflow"] == workflow_id]
+        self._cancel_families([step for step in steps if step.task["when"] != "always"])
+
+    def _cancel_families(self, records: Sequence[Record]) -> list[Record]:
+        with self.lock:
+            waiting = [other for other in self.records.values() if other.status is Status.PENDING]
+            below = [other for other in waiting if any(map(other.descends_from, records))]
+            below = [other for other in below if not (other.task["workflow"] and other.task["when"] == "always")]
+            cancelled = [task for task in (*records, *below) if task.status is Status.PENDING]
+            for task in cancelled:
+                task.end(Status.CANCELLED, reason="CANCELLED", cancelRequested=True)
+        self.run(follower for task in cancelled for follower in task.followers)
+        return cancelled
 
     def check_wait(self, records: Iterable[Record]) -> None:
         """Raise NeverEnds if one of these tasks, or one that they need, is only recorded."""

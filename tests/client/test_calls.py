@@ -197,8 +197,15 @@ def test_decorators_and_options_add_up(dts: Any) -> None:
         charge.options(args=[17])
 
 
+def test_a_script_in_a_folder_learns_the_root_of_its_files(tmp_path: Path) -> None:
+    (tmp_path / "src").mkdir()
+    (tmp_path / "src/main.py").write_text("import dts_client.bundle_cache as cache\ncache.select_and_pack(['*.py'])")
+    ended = subprocess.run([sys.executable, "src/main.py"], cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert 'write files={"root": "src", "include": ["*.py"]}' in ended.stderr
+
+
 def test_a_function_of_the_running_script_is_refused_unless_that_has_a_name(tmp_path: Path) -> None:
     (tmp_path / "app.py").write_text("from dts_client.names import name_of\ndef f(): ...\nprint(name_of(f))")
     run = functools.partial(subprocess.run, cwd=tmp_path, capture_output=True, text=True)
-    assert "because it is in the running script" in run([sys.executable, "app.py"]).stderr
+    assert "in the running script. Run `python -m app`, " in run([sys.executable, "app.py"]).stderr
     assert run([sys.executable, "-m", "app"]).stdout == "app:f\n"

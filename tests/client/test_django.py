@@ -72,7 +72,7 @@ assert good.enqueued_at <= good.finished_at
 
 bad = ended(welcome.enqueue(user_id="x"))
 assert (bad.status, bad.attempts, bad.errors[0].exception_class) == ("FAILED", 1, ValueError), bad
-assert "in welcome" in bad.errors[0].traceback
+assert "in welcome" in bad.errors[0].traceback.rpartition("call last):")[2].splitlines()[1]
 
 twice = ended(asyncio.run(flaky.aenqueue(about=3)))
 assert (twice.attempts, twice.return_value) == (2, [twice.id, 3]), twice

@@ -1,22 +1,20 @@
 """Ends the process of a call or a script as Python ends a program, but sooner, and prints its errors."""
 
-# ruff: noqa: PTH120, SLF001, T201
+# ruff: noqa: SLF001, T201, TID252
 
 from __future__ import annotations
 
 import atexit
 import gc
-import importlib
 import io
 import os
 import sys
 
+from .values import trim_traceback
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import NoReturn
-
-_HIDDEN = (os.path.dirname(__file__) + os.sep, importlib.__file__, "<frozen importlib._bootstrap")
-"""Beginnings of the files that are left out at the beginning of tracebacks."""
 
 
 def code_of(error: SystemExit) -> int:
@@ -29,10 +27,8 @@ def code_of(error: SystemExit) -> int:
 
 def print_error(error: BaseException) -> None:
     """Print the traceback as at the end of a program, without the frames of dts."""
-    frames = error.__traceback__
-    while frames and frames.tb_frame.f_code.co_filename.startswith(_HIDDEN):
-        frames = frames.tb_next
-    sys.excepthook(type(error), error.with_traceback(frames), frames)
+    trim_traceback(error)
+    sys.excepthook(type(error), error, error.__traceback__)
 
 
 def end_call(code: int) -> NoReturn:

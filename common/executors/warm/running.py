@@ -159,13 +159,25 @@ def _module(module: str, failed: dict[str, BaseException]) -> Any:
         missing = error.name if isinstance(error, ModuleNotFoundError) else None
         if missing and f"{module}.".startswith(f"{missing}."):
             if "TASK_FILES" in os.environ:
-                raise Refused(f"the task's files have no module {missing}; add its file or folder to `files`") from None
+                raise Refused(f"the task's files have no module {missing}; {_advice_for_files(missing)}") from None
             raise Refused(
                 f"the agent has no module {missing}. It looks in its working directory, in its PYTHONPATH, and among "
                 f"the packages of {sys.executable}"
             ) from None
         print_error(error)
         raise Refused(f"can't import {module}: {brief(error)}; the output has the traceback") from None
+
+
+def _advice_for_files(module: str) -> str:
+    """`python src/main.py` imports from src, but a task imports from the top of its files."""
+    from pathlib import Path
+
+    top = Path(os.environ["TASK_FILES"])
+    found = [*top.rglob(f"{module}.py"), *(file.parent for file in top.rglob(f"{module}/*.py"))]
+    if not found:
+        return "add its file or folder to `files`"
+    folder = min(found, key=lambda path: len(path.parts)).parent.relative_to(top)
+    return f'it is in {folder}/, so write files={{"root": "{folder}", "include": ["."]}}'
 
 
 def _check_arguments(function: Any, request: dict[str, Any]) -> None:

@@ -12,6 +12,7 @@ import pytest
 from dts_client import Client, DtsError, TaskFailed, submittable
 from dts_client.function_task import default_client
 from dts_client.testing import LocalTasks
+from dts_tools.lab.until import until
 from tests.stage5.agents.joined.servers import Site
 
 
@@ -102,8 +103,18 @@ def fallback(shop: Any) -> Any:
     return shop.same.step(work.value_or(handler(shop, work))).options(when="always").submit()
 
 
+def polled(task: Any) -> str:
+    until(task.ready)
+    return str(task.status)
+
+
 CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
     "a call": (lambda shop: shop.share.submit(3, of=21), "^7$"),
+    "a polled call": (lambda shop: polled(shop.share.submit(1)), "SUCCESS"),
+    "a polled failure of an item": (lambda shop: polled(shop.add_up.step(shop.share.map([0])).submit()), "FAILED"),
+    "a polled handler without work": (lambda shop: polled(handler(shop, shop.share.step(1)).submit()), "SUCCESS"),
+    "a traceback": (lambda shop: shop.share.submit(0), r"call last\):\\n  local_shop.py"),
+    "an async traceback": (lambda shop: shop.variable.submit("UNSET"), r"call last\):\\n  local_shop.py"),
     "a tuple": (lambda shop: shop.same.submit((1, "é")), r"\[1, 'é'\]"),
     "a coroutine": (lambda shop: shop.variable.options(env={"SHOP": "open"}).submit("SHOP"), "^'open'$"),
     "a loop in a loop": (lambda shop: asyncio.run(from_coroutine(shop)), "^'awaited'$"),
@@ -219,6 +230,25 @@ def test_a_child_has_the_requirements_of_its_parent(shop: Any, tmp_path: Path) -
         (tmp_path / name).write_text("\n")
     parent = shop.with_child.options(files={"root": tmp_path, "include": ["app.py", "requirements.txt"]})
     assert parent.submit(files={"root": tmp_path, "include": ["*.py"]}, dependencies="project").get() == [None, "open"]
+
+
+def test_handles_follow_and_cancel_held_work(shop: Any, dts_tasks: LocalTasks) -> None:
+    dts_tasks.hold()
+    kept, call, flow = shop.share.submit(1), shop.share.submit(2), shop.add_up.step(shop.share.map([1])).submit()
+    assert not any(task.ready() for task in (kept, call, flow))
+    call.cancel()
+    flow.cancel()
+    dts_tasks.run()
+    kept.cancel()
+    assert (kept.status, kept.result.returned, call.status, flow.status) == ("SUCCESS", 12, "CANCELLED", "CANCELLED")
+    assert [task.status for task in dts_tasks.submitted] == ["SUCCESS", *["CANCELLED"] * 3]
+
+
+def test_a_handle_asks_no_server_after_its_test(shop: Any) -> None:
+    with LocalTasks() as tasks:
+        tasks.hold()
+        call = shop.share.submit(1)
+    assert call.status == "PENDING"
 
 
 @pytest.mark.long

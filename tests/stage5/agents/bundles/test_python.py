@@ -75,6 +75,7 @@ def test_a_folder_without_init_comes_before_a_package_of_dts(agent: FilesAgent, 
 def test_a_forgotten_module_is_not_taken_from_the_agent(agent: FilesAgent) -> None:
     for kind in (CALL, REUSE):
         assert "files have no module report" in agent.start({"a": ""}, "report:main", **kind).result().error
+        assert '{"root": "src"' in agent.start({"src/report.py": ""}, "report:main", **kind).result().error
 
 
 def test_workers_are_kept_for_each_bundle_up_to_their_limit(agent: FilesAgent) -> None:
