@@ -1,12 +1,24 @@
-"""Recognizes the name of a Python function that was given as a shell command. Internal."""
+"""Names workflows by their Python functions, and recognizes a function that was given as a command. Internal."""
 
 import re
 
+from common.domain.formatting import json_object
 from common.domain.phrases import phrase
+from common.domain.query import function_of
 from common.domain.task import TaskSpec
 from common.domain.workflows.workflow import Workflow
 
 _FUNCTION = re.compile(r"[^\W\d][\w.]{0,200}:[^\W\d][\w.]{0,200}")
+_GENERATED_ID = re.compile(r"([0-9a-f]{32}|[0-9A-Z]{26})(-\d+)?")
+
+
+def workflow_name(workflow_id: str, spec_json: str) -> str:
+    """Return a name like "app:urls, app:size"; '' if somebody chose the id, or if the workflow calls no function."""
+    if not _GENERATED_ID.fullmatch(workflow_id) or '"CALL"' not in spec_json:
+        return ""
+    steps = json_object(spec_json).get("tasks", {}).values()
+    names = list(dict.fromkeys(filter(None, (function_of(step.get("type"), step.get("content")) for step in steps))))
+    return ", ".join(names if len(names) <= 3 else [names[0], "…", names[-1]])
 
 
 def function_warning(task: TaskSpec, option: str = "`type: CALL`") -> str:

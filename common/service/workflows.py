@@ -228,6 +228,7 @@ def workflow_document(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState], 
     started = [task.started_at for task in tasks if task.started_at]
     return {
         "workflowId": kept.workflow_id,
+        **({"name": name} if (name := kept.name) else {}),
         "status": workflow_status(tasks),
         "project": kept.project,
         "cancelled": kept.fields.get("cancelled") == "1",

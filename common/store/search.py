@@ -10,7 +10,7 @@ from redis import Redis
 
 from common.domain.errors import InvalidTask
 from common.domain.phrases import phrase
-from common.domain.query import Query, has_field_filters
+from common.domain.query import Query, function_of, has_field_filters, names_function
 from common.domain.stage5.job_patterns import matches
 from common.domain.status import IN_PROGRESS
 from common.domain.task import Task
@@ -182,16 +182,22 @@ class TaskFinder:
             return max(0, bisect_left(range(tied), True, key=is_after) - 1) if tied > MANY_TIED else 0
 
     def _matching(self, query: Query, entries: Sequence[IndexEntry]) -> list[IndexEntry]:
-        """Return the tasks that match the query, without reading their content."""
+        """Return the tasks that match the query, without reading their scripts."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for entry in entries:
                 pipe.hmget(self._keys.task(entry.task_id), *_FIELDS)
             answers = pipe.execute(raise_on_error=False)
-        return [
-            entry
-            for entry, answer in zip(entries, answers, strict=True)
-            if _matches(query, entry.task_id, _traits_in_hash(answer))
-        ]
+        traits = {entry.task_id: _traits_in_hash(answer) for entry, answer in zip(entries, answers, strict=True)}
+        calls = [task_id for task_id, fields in traits.items() if fields and fields.type == "CALL"]
+        functions = self._functions(calls) if query.search or names_function(query) else {}
+        return [at for at in entries if _matches(query, at.task_id, traits[at.task_id], functions.get(at.task_id, ""))]
+
+    def _functions(self, calls: Sequence[str]) -> dict[str, str]:
+        """Return the functions of CALL tasks by their ids."""
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for task_id in calls:
+                pipe.hget(self._keys.task(task_id), "content")
+            return {call: function_of("CALL", content) for call, content in zip(calls, pipe.execute(), strict=True)}
 
 
 class WorkflowFinder(TaskFinder):
@@ -207,7 +213,7 @@ def matches_query(query: Query, task: Task) -> bool:
         return False
     job = task.job.job_id if task.job else ""
     traits = FilterFields(task.status, task.spec.type, task.spec.name, task.agent, task.spec.tags, job)
-    return _matches(query, task.task_id, traits)
+    return _matches(query, task.task_id, traits, function_of(task.spec.type, task.spec.content))
 
 
 def _bounds(query: Query) -> tuple[str, str]:
@@ -216,16 +222,16 @@ def _bounds(query: Query) -> tuple[str, str]:
     return since, "+inf" if query.until is None else f"{query.until * 1000:.0f}"
 
 
-def _matches(query: Query, task_id: str, traits: FilterFields | None) -> bool:
+def _matches(query: Query, task_id: str, traits: FilterFields | None, function: str) -> bool:
     return (
         traits is not None
         and (not query.statuses or traits.status in query.statuses)
         and (not query.types or traits.type in query.types)
-        and traits.name.startswith(query.name)
+        and (traits.name.startswith(query.name) or (names_function(query) and function.startswith(query.name)))
         and (not query.agents or traits.agent in query.agents)
         and (not query.jobs or matches(query.jobs, traits.job))
         and query.tags.items() <= traits.tags.items()
-        and (not query.search or query.search.casefold() in f"{traits.name}\n{task_id}".casefold())
+        and (not query.search or query.search.casefold() in f"{traits.name}\n{task_id}\n{function}".casefold())
     )
 
 

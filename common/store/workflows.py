@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from common.domain.batches import batches
 from common.domain.errors import CorruptTask, InvalidWorkflow
 from common.domain.formatting import json_object
+from common.domain.function_names import workflow_name
 from common.domain.phrases import Phrase, phrase
 from common.domain.query import Query
 from common.domain.stage5.approval import WAITING, decode_approval, decode_decisions, expired_text
@@ -91,6 +92,11 @@ class StoredWorkflow(StoredRun):
     """Its approvals and rejections, with those of its child runs, oldest first. Internal."""
     added_machines = Field("addedMachines", lambda text: list[str](json.loads(text or "[]")))
     """The machines that it had left out, and that got their tasks later. Internal."""
+
+    @property
+    def name(self) -> str:
+        """Its functions, if it has neither a job nor a chosen id; otherwise ''. Internal."""
+        return "" if self.job_id else workflow_name(self.workflow_id, self.spec_json)
 
     @property
     def task_ids(self) -> list[str]:

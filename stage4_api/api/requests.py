@@ -206,13 +206,13 @@ class Listing(BaseModel):
 
     status: tuple[Annotated[Status, IN_CAPITALS], ...] = Field((), description="with one of these statuses")
     type: tuple[Annotated[str, Field(max_length=64), IN_CAPITALS], ...] = Field((), description="of one of these types")
-    name: str = Field("", max_length=200, description="whose name begins with this")
+    name: str = Field("", max_length=200, description="whose name, or function like app:greet, begins with this")
     agent: tuple[Annotated[str, Field(max_length=64)], ...] = Field((), description="on one of these agents")
     job: tuple[Annotated[str, Field(pattern=f"^{PATTERN.pattern}$")], ...] = Field(
         (), max_length=MAX_PATTERNS, description="runs of one of these jobs; * stands for any text"
     )
     tag: tuple[TagAsked, ...] = Field((), description="with all of these tags, each as name:value")
-    search: str = Field("", max_length=200, description="with this text in their name or id, in any case")
+    search: str = Field("", max_length=200, description="with this text in their name, id or function, in any case")
     since: Instant | None = Field(None, description="not older than this; the time is that of `order`")
     until: Instant | None = Field(None, description="not newer than this")
     order: Literal["newest", "oldest"] = Field(

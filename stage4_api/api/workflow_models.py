@@ -127,6 +127,8 @@ class WorkflowSummary(ApiModel):
     """A workflow. Its status is FAILED if a task without `allowFailure` failed, even if another one handled that."""
 
     workflow_id: WorkflowId
+    name: str | None = None
+    """The Python functions that it calls, for display. Only if its id was generated, and it is not a job's run."""
     status: Status
     cancelled: bool
     project: str = "default"

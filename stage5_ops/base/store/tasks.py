@@ -29,6 +29,7 @@ class StoredTask(StoredRun):
     # What was submitted.
     name = text_field("name")
     type = text_field("type")
+    content = text_field("content")
     needs_json = text_field("needs")
     when = text_field("when")
     tags_json = text_field("tags")

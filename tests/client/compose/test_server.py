@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 
 from common.service.client import Client as FullClient
-from dts_client import Client, Task, TaskFailed, param
+from dts_client import Client, Query, Task, TaskFailed, param
+from dts_tools.lab.until import until
 from tests.client.compose.manual import ROOT, write_programs
 from tests.client.compose.shop import invert, numbers, pair, read, scale
 from tests.stage5.agents.joined.servers import Site
@@ -82,6 +83,29 @@ def test_get_reports_a_timeout_and_a_cancelled_workflow(dts: Client) -> None:
     dts.cancel_workflow(task.workflow)
     with pytest.raises(TaskFailed, match="CANCELLED"):
         task.get(60)
+
+
+def test_a_timeout_names_the_item_that_waits_and_cancel_ends_all_steps(dts: Client) -> None:
+    task = pair.step(scale.options(client=dts, labels={"gpu": "yes"}).map([1]), 0).submit()
+    until(lambda: (item := dts.get(f"{task.workflow}.scale.0")) and "placed" in item.waiting)
+    with pytest.raises(TimeoutError, match=r"it waits for scale\.0: can't be placed: (?s:.*)app1: .*gpu"):
+        task.get(0)
+    assert not task.ready()
+    task.cancel()
+    assert dts.wait_for_workflow(task.workflow, 60)["counts"] == {"CANCELLED": 3}
+    assert task.status == "CANCELLED"
+
+
+def test_a_function_finds_all_its_calls_and_names_its_workflow(dts: Client) -> None:
+    own, name = scale.options(client=dts, tags={"test": "names"}), "tests.client.compose.shop:scale"
+    tasks = [own.submit(1), own.options(name="other").submit(1), own.step(1).submit(workflow_id="chosen")]
+    tasks.append(mapped := own.map(numbers.step(1)).submit())
+    mapped.get(60)
+    for query in (Query(name=name, tags={"test": "names"}), Query(search="SHOP:scale", tags={"test": "names"})):
+        found = {task.task_id for task in dts.tasks(query=query)}
+        assert found == {*(task.task_id for task in tasks), f"{mapped.task_id}.0"}
+    names = {workflow["workflowId"]: workflow.get("name") for workflow in dts.workflows()}
+    assert (names[mapped.workflow], names["chosen"]) == (f"tests.client.compose.shop:numbers, {name}", None)
 
 
 def test_a_submitted_call_is_still_a_plain_task(site: Site, dts: Client) -> None:

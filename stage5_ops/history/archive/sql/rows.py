@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from common.domain.errors import CorruptTask
+from common.domain.query import function_of
 from common.domain.status import Status
 from common.domain.timestamps import to_ms_or_zero
 from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
@@ -17,6 +18,8 @@ from stage5_ops.history.archive.sql.records import ArchivedTask, ArchivedWorkflo
 
 Row = dict[str, Any]
 DAY_MS = 86_400_000
+FUNCTION_MARK = "\t"
+"""Precedes a call's function in the column `folded`. Names and ids can't have it."""
 MAX_INDEXED = 400
 """How many characters of a value are indexed. Valid ones are shorter; PostgreSQL refuses more than 2,700 bytes."""
 
@@ -69,13 +72,19 @@ def task_row(task: ArchivedTask) -> Row:
         "status": task.status[:MAX_INDEXED],
         "type": type_,
         "name": name,
-        "folded": f"{name}\n{task.task_id}".casefold(),
+        "folded": _folded(name, task.task_id, function_of(type_, stored.content[:MAX_INDEXED])),
         "agent": agent,
         "job": job or None,
         "workflow": workflow or None,
         "project": stored.project_text[:MAX_INDEXED],
         "prefix": task_prefix(*task.key) if _has_objects(task) else None,
     }
+
+
+def _folded(name: str, task_id: str, function: str) -> str:
+    """A function is there twice: in lower case for `search` and the index, and unchanged for the filter `name`."""
+    text = f"{name}\n{task_id}".casefold()
+    return text if function in ("", name) else f"{text}\n{function.casefold()}{FUNCTION_MARK}{function}"
 
 
 def tag_text(name: str, value: str) -> str:

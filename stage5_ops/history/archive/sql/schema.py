@@ -49,7 +49,7 @@ tasks = Table(
     _text("status"),
     _text("type"),
     _text("name"),
-    _text("folded"),  # Name and id in lower case, which the two databases would compute differently.
+    _text("folded"),  # Name, id and function in lower case, which the two databases would compute differently.
     _text("agent"),
     _text("job", nullable=True),
     _text("workflow", nullable=True),

@@ -6,13 +6,13 @@ from typing import Any
 
 import sqlalchemy as sa
 
-from common.domain.query import Query
+from common.domain.query import Query, names_function
 from common.domain.stage5.job_patterns import matches
 from common.store.project_indexes import scope_of
 from common.store.search import entry_of
 from stage5_ops.history.archive.sql import projects
 from stage5_ops.history.archive.sql.columns import LAST_CHARACTER, Position, SafeText
-from stage5_ops.history.archive.sql.rows import tag_text
+from stage5_ops.history.archive.sql.rows import FUNCTION_MARK, tag_text
 from stage5_ops.history.archive.sql.schema import jobs, task_tags, tasks
 
 Condition = sa.ColumnElement[bool]
@@ -55,7 +55,7 @@ def conditions(query: Query, table: sa.FromClause = tasks) -> list[Condition]:
         if values:
             found.append(column.in_([str(value) for value in values]))
     if query.name:
-        found.append(begins_with(row.name, query.name))
+        found.append(_named(query, table))
     if query.search:
         found.append(Position(row.folded, sa.literal(query.search.casefold(), SafeText)) > 0)
     if query.jobs:
@@ -70,6 +70,12 @@ def conditions(query: Query, table: sa.FromClause = tasks) -> list[Condition]:
 def begins_with(column: sa.ColumnElement[str], prefix: str) -> Condition:
     """Return a condition that can use an index of the column."""
     return column.between(prefix, prefix + LAST_CHARACTER * 4)
+
+
+def _named(query: Query, table: sa.FromClause) -> Condition:
+    by_name = begins_with(table.c.name, query.name)
+    by_function = Position(table.c.folded, sa.literal(FUNCTION_MARK + query.name, SafeText)) > 0
+    return by_name | by_function if names_function(query) else by_name
 
 
 def _of_jobs(column: sa.ColumnElement[str], patterns: Sequence[str]) -> Condition:

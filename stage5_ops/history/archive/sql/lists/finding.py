@@ -14,7 +14,7 @@ from typing import Any, Protocol
 
 import sqlalchemy as sa
 
-from common.domain.query import Query
+from common.domain.query import Query, names_function
 from common.store.project_indexes import scope_of
 from common.store.search import COUNTED
 from stage5_ops.history.archive.sql import projects
@@ -179,7 +179,10 @@ def _candidates(query: Query, dialect: str) -> Iterator[Select]:
         yield sa.select(task_tags.c.task).where(task_tags.c.tag == tag_text(name, value))
     if (containing := _containing(dialect, query.search)) is not None:
         yield containing
-    if query.name:
+    if names_function(query):
+        if (containing := _containing(dialect, query.name)) is not None:
+            yield containing
+    elif query.name:
         yield ids.where(filters.begins_with(tasks.c.name, query.name))
     for column, values in ((tasks.c.job, query.jobs), (tasks.c.agent, query.agents), (tasks.c.type, query.types)):
         if values:
@@ -187,7 +190,7 @@ def _candidates(query: Query, dialect: str) -> Iterator[Select]:
 
 
 def _containing(dialect: str, part: str) -> sa.Select[int] | None:
-    """Return the ids of the tasks whose name or id may contain the text; None if it is too short for the index."""
+    """Return the ids of the tasks whose `folded` may contain the text; None if it is too short for the index."""
     text = safe_text(part.casefold())
     trigrams = list(dict.fromkeys(text[at : at + 3] for at in range(len(text) - 2)))
     if not trigrams:

@@ -34,6 +34,8 @@ QUERIES = [
     Query(tags={"team": "数据", "n": "1"}),
     Query(tags={"team": ""}),
     *(Query(name=name) for name in ("Rep", "rep", "同步", "a_", "%", "nul\0")),
+    *(Query(name=name) for name in ("app:Greet", "app:greet", "app:", "app", "pp:Greet", "a:")),
+    Query(search="P:GREET"),
     *(
         Query(search=part)
         for part in ("REPORT", "STRASSE", "订单", "步订单", "%", "a_b", '"hi"', "l\0b", "t\nb", "b-1")
@@ -59,6 +61,7 @@ def invented(count: int) -> Iterator[ArchivedTask]:
             status=pick(("SUCCESS", "SUCCESS", "FAILED", "CANCELLED")),
             name=pick(NAMES),
             type=pick(("SHELL",) * 20 + ("CALL",)),
+            content=("app:Greet", "app:greet", "a:b")[number % 3],
             agent=pick(("a", "b", "B", "")),
             job=pick(("", "etl", "e.l", "Etl", "mail")),
             tags=json.dumps({"team": pick(("数据", "web")), "n": pick("123")}),
