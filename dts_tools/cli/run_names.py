@@ -179,7 +179,7 @@ def _named(place: TaskConnection, name: str) -> tuple[str, list[FoundRun]]:
         return "job", [FoundRun.of({**run, "jobId": name}) for run in job["runs"] if not run.get("deleted")]
     if schedule := read_schedule(place, name):
         return "schedule", [FoundRun.of(run) for run in schedule["runs"] if run.get("status")]
-    tasks = [run for known, run in _tasks(place, Query(name=name)) if known == name]
+    tasks = [run for known, run in _tasks(place, Query(name=name)) if name in known]
     return ("task" if tasks else ""), tasks
 
 
@@ -195,11 +195,11 @@ def _jobs(place: TaskConnection) -> "Stage5Operations":
     return stage5.operations(place.service)
 
 
-def _tasks(place: TaskConnection, query: Query) -> Iterator[tuple[str, FoundRun]]:
-    """Yield the newest tasks with their names. A name that no task can have finds nothing."""
+def _tasks(place: TaskConnection, query: Query) -> Iterator[tuple[Sequence[object], FoundRun]]:
+    """Yield the newest tasks with their names and functions. A name that no task can have finds nothing."""
     with suppress(InvalidTask, http.Refused):
         for task in () if only_workflows() else place.tasks.find(query, SEARCHED).tasks:
-            yield task.spec.name, FoundRun(task.task_id, status=task.status)
+            yield (task.spec.name, task.spec.content), FoundRun(task.task_id, status=task.status)
 
 
 def _unknown(place: TaskConnection, text: str, kind: str) -> click.ClickException:

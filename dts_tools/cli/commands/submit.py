@@ -200,7 +200,7 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
         from dts_tools.cli.run_names import id_of
 
         with open_tasks(ctx, options["redis_url"]) as place:
-            options["needs"] = tuple(id_of(place, text) for text in options["needs"])
+            options["needs"] = tuple(TASK_ID(id_of(place, text)) for text in options["needs"])
     own_id = IdGenerator(SystemClock()).new()
     fields = fields_of(options, own_id)
     if options["include"]:

@@ -152,7 +152,8 @@ def list_workflows(
     if as_json:
         print_json({"workflows": found})
     elif found or not on_terminal():
-        print_table(ROW, (workflow_row(one, now) for one in found), optional=["created", "took", "tasks", "ended"])
+        rows = (workflow_row(one, now) for one in found)
+        print_table(ROW, rows, elastic=["functions"], optional=["created", "took", "tasks", "ended"])
     elif statuses:
         print_note("No workflow has this status.")
     else:

@@ -31,6 +31,8 @@ def _days_of(schedule: Mapping[str, Any]) -> str:
     if schedule.get("onDayOff") in ("next", "previous"):
         return f" or the {schedule['onDayOff']} working day of {schedule['calendar']}"
     days = f"working day {schedule['workday']}" if schedule.get("workday") else "working days"
+    if schedule.get("workday") == -1 and on_terminal():
+        days = "the last working day"
     return f" on {days} of {schedule['calendar']}"
 
 

@@ -11,13 +11,13 @@ from dts_tools.cli.views.task import job_details, state_cell
 from dts_tools.cli.views.times import ago, format_duration
 from dts_tools.output.console import Cell, on_terminal, print_note, print_table, status_cell
 
-ROW = ("workflow", "status", "ended", "tasks", "created", "took")
+ROW = ("workflow", "status", "ended", "tasks", "created", "took", "functions")
 TREE = ("task", "status", "attempt", "agent", "took", "needs", "message")
 _FINAL = ("SUCCESS", "FAILED", "CANCELLED")
 
 
 def workflow_row(workflow: Mapping[str, Any], now: float) -> Sequence[Cell | str]:
-    """The workflow as one row under `ROW`."""
+    """The workflow as one row under `ROW`. Only a terminal has the last column."""
     ended, all_tasks = _counts(workflow)
     created = str(workflow["createdAt"])
     return (
@@ -27,6 +27,7 @@ def workflow_row(workflow: Mapping[str, Any], now: float) -> Sequence[Cell | str
         str(all_tasks),
         Cell(ago(created, now), plain=created),
         _took(workflow, now),
+        *([workflow.get("name") or ""] if on_terminal() else []),
     )
 
 
@@ -48,7 +49,7 @@ def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> 
     took, state = _took(workflow, now), state_cell(workflow)
     seconds = took.text if isinstance(took, Cell) else took
     print_note(
-        str(workflow["workflowId"]),
+        *filter(None, (workflow.get("name"), workflow["workflowId"])),
         Cell(state.text, state.style),
         seconds,
         f"({progress_of(workflow)})",

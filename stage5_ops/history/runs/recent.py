@@ -189,7 +189,7 @@ def failures(
         owner, run, result = group[0].owner, group[0].run, task.result
         number = stored.job_number_text or (owner.kind == "job" and _archived_number(store, run, task))
         in_workflow = run.kind == "workflow"
-        name = run.id if in_workflow and owner.kind == "name" else owner.id
+        name = _workflow_name(store, run.id) if in_workflow and owner.kind == "name" else owner.id
         first = failed[-1]
         steps = [name_of(first.task_id, run.id), *([name_of(task.task_id, task.workflow)] if first.cause else [])]
         yield Failure(
@@ -206,6 +206,13 @@ def failures(
             owner=owner.id,
             recovered=owner in recovered,
         )
+
+
+def _workflow_name(store: TaskStore, workflow_id: str) -> str:
+    with suppress(ArchiveUnavailable):
+        if stored := store.workflows([workflow_id])[0]:
+            return stored.name or workflow_id
+    return workflow_id
 
 
 def _archived_number(store: TaskStore, run: RunRef, task: Task) -> int:

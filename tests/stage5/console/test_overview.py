@@ -8,6 +8,7 @@ from selenium.webdriver import Chrome, Keys
 from common.domain.errors import UnknownMethod
 from common.domain.status import Status
 from common.domain.timestamps import from_ms
+from common.domain.workflows.workflow import Workflow
 from stage5_ops.console.catalogue import load_catalogue
 from stage5_ops.console.formats import format_relative_time
 from stage5_ops.history.runs import day
@@ -42,6 +43,14 @@ def test_a_failure_names_its_step_machine_and_last_line(browser: Browser, backen
     for job_id, step in steps.items():
         assert f"{job_id} #1 build on web2 exit code 2 &lt;b&gt;disk full" in card(page, "failures")
         assert f'href="/tasks/{step}">{job_id} #1<' in page
+
+
+def test_a_workflow_without_a_chosen_id_is_shown_by_its_functions(browser: Browser, backend: ConsoleBackend) -> None:
+    steps = {name: {"type": "CALL", "content": f"app:{name}"} for name in ("greet", "count")}
+    backend.store.put_workflow(run := "a" * 32, Workflow.of({"tasks": steps}), "ann")
+    backend.ends(backend.run(f"{run}.greet", "web2"), failed(1, "no"))
+    for path in ("/", "/runs?search=app:greet", "/runs?name=app:count", "/workflows", f"/workflows/{run}"):
+        assert ">app:greet, app:count<" in browser.get(path).text, path
 
 
 def test_a_failure_in_a_child_run_is_shown_with_its_own_machine(browser: Browser, backend: ConsoleBackend) -> None:
