@@ -188,7 +188,7 @@ class Tasks(Api[T]):
         if task.status is Status.SUCCESS:
             value = result.returned if result else None
             return decode_result(value, annotation, task.task_id) if task.spec.type == "CALL" else value
-        error = TaskFailed(f"task {task.task_id} is {task.status}: {result.error if result else ''}")
+        error = TaskFailed(f"task {task.task_id} is {task.status}: {result.error if result else ''}".removesuffix(": "))
         error.task_id = task.task_id
         if result and (raised := result.exception):
             error.type, error.message, error.traceback = raised.type, raised.message, raised.traceback

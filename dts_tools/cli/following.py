@@ -34,8 +34,9 @@ EVER = "1970-01-01T00:00:00.000Z"
 class Shown(NamedTuple):
     """Which output is printed, and how; see TaskOutput."""
 
-    skipped: Mapping[str, int] = {}
-    """How many attempts of each task are left out."""
+    skipped: Mapping[str, int] | None = None
+    """How many attempts of each task are left out. By default, all before the one that is seen first."""
+    children: bool = False
     raw: bool = False
     encoding: str = ""
 
@@ -43,12 +44,13 @@ class Shown(NamedTuple):
 class _TaskFollower:
     """Prints whole lines of one task, so that they don't mix with those of the others."""
 
-    def __init__(self, place: TaskConnection, task_id: str, read_model: Callable[[], AnyTask], shown: Shown) -> None:
+    def __init__(self, place: TaskConnection, task: Entry, read_model: Callable[[], AnyTask], shown: Shown) -> None:
         """`read_model` returns any task of its step: they all have the same encoding and limit of output."""
         self._read_model, self._shown = read_model, shown
-        self._watcher = TaskWatcher(place.tasks, place.clock, task_id)
+        self._watcher = TaskWatcher(place.tasks, place.clock, task["taskId"])
+        skipped = max(task["attempt"] - 1, 0) if shown.skipped is None else shown.skipped.get(task["taskId"], 0)
         self._prefix, self._child = b"", ""
-        self._attempt, self._offset, self._unfinished = shown.skipped.get(task_id, 0) + 1, 0, b""
+        self._attempt, self._offset, self._unfinished = skipped + 1, 0, b""
         self._read = LogPosition(0)
         self._output: TaskOutput | None = None
         self._limit = 0
@@ -105,8 +107,10 @@ class _TaskFollower:
 class _StepsFollower:
     """Prints the output of the tasks that the steps list, and the counts of fan-outs."""
 
-    def __init__(self, place: TaskConnection, shown: Shown) -> None:
-        self._place, self._shown = place, shown
+    def __init__(self, place: TaskConnection, shown: Shown, outer: str = "") -> None:
+        """For a child run, `outer` is the beginning of all names, like "deploy / "."""
+        self._place, self._shown, self._outer = place, shown, outer
+        self._children: dict[str, _StepsFollower] = {}
         self.tasks: dict[str, _TaskFollower] = {}
         self.succeeded = 0
         """How many tasks of fan-outs were followed to their success."""
@@ -123,22 +127,36 @@ class _StepsFollower:
             quiet = on_terminal() and sum(step.get("counts", {}).values()) > PAGE
             for task in sorted(listed_tasks([step]), key=lambda task: (len(task["name"]), task["name"])):
                 if task["name"] not in self.tasks:
-                    self.tasks[task["name"]] = self._follower(name, task["taskId"])
+                    self.tasks[task["name"]] = self._follower(name, task)
                 if not (follower := self.tasks[task["name"]]).ended:
-                    news |= follower.advance(
-                        task, f"{_name(task):<{width}} | " if on_terminal() else f"{_name(task)}\t"
-                    )
+                    prefix = f"{_name(task):<{width}} | " if on_terminal() else f"{_name(task)}\t"
+                    news |= follower.advance(task, self._outer + prefix) | self._advance_child(task)
                     self.succeeded += task is not step and task["status"] == Status.SUCCESS
                     if Status(task["status"]).final and (not quiet or task["status"] == Status.FAILED):
-                        _print_end(_name(task), task)
+                        _print_end(self._outer + _name(task), task)
             if "counts" in step and name not in self._ended:
                 self._print_counts(step, meanwhile=quiet)
         return news
 
-    def _follower(self, step: str, task_id: str) -> _TaskFollower:
+    def end(self) -> int:
+        """Print all unfinished lines, and return whether output is missing, as an exit code."""
+        for task in self.tasks.values():
+            task.end_line()
+        codes = [child.end() for child in self._children.values()]
+        return max([*codes, *(task.exit_code for task in self.tasks.values())])
+
+    def _advance_child(self, task: Entry) -> bool:
+        place, run = self._place, task.get("child") if self._shown.children else None
+        found = run and TaskWatcher(place.tasks, place.clock, run).request(partial(place.tasks.workflow, run))
+        if not (run and found):
+            return False
+        child = self._children.setdefault(run, _StepsFollower(place, self._shown, f"{self._outer}{_name(task)} / "))
+        return child.advance(steps_of(found["tasks"]))
+
+    def _follower(self, step: str, task: Entry) -> _TaskFollower:
         if step not in self._models:
-            self._models[step] = cache(TaskWatcher(self._place.tasks, self._place.clock, task_id).task)
-        return _TaskFollower(self._place, task_id, self._models[step], self._shown)
+            self._models[step] = cache(TaskWatcher(self._place.tasks, self._place.clock, task["taskId"]).task)
+        return _TaskFollower(self._place, task, self._models[step], self._shown)
 
     def _print_counts(self, step: Entry, *, meanwhile: bool) -> None:
         name, now, text = step["name"], self._place.clock.monotonic(), counts_text(step)
@@ -198,14 +216,12 @@ def attempts_so_far(place: TaskConnection, runs: Sequence[FoundRun]) -> dict[str
 def print_workflow_output(place: TaskConnection, workflow_id: str, shown: Shown) -> int:
     """Print the output that the latest attempts of all tasks have so far, and return the exit code."""
     workflow = require_workflow(place, workflow_id)
-    earlier = {task["taskId"]: max(task["attempt"] - 1, 0) for task in workflow["tasks"]}
-    follower = _StepsFollower(place, shown._replace(skipped=earlier))
+    follower = _StepsFollower(place, shown)
     follower.advance(steps_of(workflow["tasks"]))
-    for task in follower.tasks.values():
-        task.end_line()
+    code = follower.end()
     if not Status(workflow["status"]).final:
         print_note(f"The run is {workflow['status']}; `dts logs -f {workflow_id}` follows it.")
-    return max(task.exit_code for task in follower.tasks.values())
+    return code
 
 
 def follow_workflow(place: TaskConnection, workflow_id: str, shown: Shown) -> int:
@@ -240,12 +256,12 @@ def follow_workflow(place: TaskConnection, workflow_id: str, shown: Shown) -> in
             # Polls miss the tasks that never started, and others if the server's clock was set back.
             follower.advance(steps_of(watcher.request(partial(require_workflow, place, workflow_id))["tasks"]))
     _print_end(workflow_id, workflow)
-    # The output of child runs was not printed above.
+    # --wait does not print the output of child runs.
     print_log_command(workflow_id, [task for task in tasks if task.get("child")])
     print_run_warnings(workflow)
     if workflow["status"] != Status.SUCCESS:
         return ExitCode.FAILED
-    return max(task.exit_code for task in follower.tasks.values())
+    return follower.end()
 
 
 def _name(task: Entry) -> str:

@@ -24,12 +24,12 @@ def task_with_output(place: TaskConnection, run: FoundRun) -> "AnyTask | None":
     failed = failure_path(steps, partial(find_steps, place))
     if run.is_workflow and not failed:
         return None
+    if run.is_workflow:
+        print_note(f"For the output of all steps: dts logs -f {given}")
     path = failed or _first_active(place, steps)
     if path and (task_id := path[-1]["taskId"]) != given:
         which = "The first failure is" if failed else "No task of this step has failed. This is"
         print_note(f"{which} {one_line(' / '.join(map(label, path)))}: dts logs {task_id}")
-        if run.is_workflow:
-            print_note(f"The output of all steps: dts logs -f {given}")
         task = place.tasks.get(task_id)
     if task is None:
         raise NotFound(f"there is no task {given}. `dts list` shows the existing ones")

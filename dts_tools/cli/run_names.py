@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Self
 import click
 
 from common.domain.errors import InvalidTask, Unavailable
+from common.domain.status import Status
 from common.domain.task_limits import TASK_ID_PATTERN
 from common.domain.workflows.steps import Entry, step_name
 from dts_client import http
@@ -83,7 +84,9 @@ def run_to_change(place: TaskConnection, text: str) -> FoundRun:
     kind, runs = _named(place, text)
     if not runs:
         raise _unknown(place, text, kind)
-    raise NotFound(f"{text} is the name of a {kind}, which can have many runs. Name one of them:{_listed(runs)}")
+    newest = f"Its newest, {runs[0].number or runs[0].id}, is {runs[0].status}, and no other recent one fits"
+    choice = f"Name one of them:{_listed(fitting)}" if (fitting := _fitting(runs)) else newest
+    raise NotFound(f"{text} is the name of a {kind}, which can have many runs. {choice}")
 
 
 def exact_run(place: TaskConnection, text: str) -> FoundRun | None:
@@ -107,10 +110,14 @@ def tasks_of(place: TaskConnection, run: FoundRun) -> list[Entry]:
 
 
 def note_same_id(place: TaskConnection, task_id: str) -> None:
-    """Say so if a workflow has the id of this task too. That is only checked for short ids, which people choose."""
+    """Say so if a workflow or job has the id of this task too. Only short ids, which people choose, are checked."""
     verb = click.get_current_context().command.name
+    if not (place.api and re.fullmatch(r"[\w-]{1,25}", task_id)):
+        return
     with suppress(Unavailable):
-        if re.fullmatch(r"[\w-]{1,25}", task_id) and find_steps(place, task_id):
+        if _job_runs(place, task_id):
+            print_note(f"This is the task {task_id}. For the runs of the job with that id: dts job history {task_id}")
+        if find_steps(place, task_id):
             print_note(f"This is the task {task_id}. For the workflow with that id: dts workflow {verb} {task_id}")
 
 
@@ -178,6 +185,8 @@ def _named(place: TaskConnection, name: str) -> tuple[str, list[FoundRun]]:
     if is_id(name) and (job := _job_runs(place, name)):
         return "job", [FoundRun.of({**run, "jobId": name}) for run in job["runs"] if not run.get("deleted")]
     if schedule := read_schedule(place, name):
+        if schedule["waiting"]:
+            print_note(f"Later runs still wait for their turn; the last is {schedule['waiting'][-1]}.")
         return "schedule", [FoundRun.of(run) for run in schedule["runs"] if run.get("status")]
     tasks = [run for known, run in _tasks(place, Query(name=name)) if name in known]
     return ("task" if tasks else ""), tasks
@@ -212,9 +221,16 @@ def _unknown(place: TaskConnection, text: str, kind: str) -> click.ClickExceptio
     schedule_id = text.removesuffix(".run").rpartition(".")[0]
     if schedule_id and text in (read_schedule(place, schedule_id) or {}).get("waiting", ()):
         return NotCreated(f"{text} is not created until its turn comes. `dts schedule get {schedule_id}` shows why")
-    if only_workflows():
-        return no_workflow(text)
-    if similar := [run for _, run in _tasks(place, Query()) if text.lower() in run.id.lower()]:
+    job_id, _, step = text.partition(".")
+    if step and (runs := (_job_runs(place, job_id) or {}).get("runs")) and runs[0].get("number"):
+        return NotFound(
+            f"there is no task {text}. A step needs its run's number, like {job_id}#{runs[0]['number']}.{step}"
+        )
+    return no_workflow(text) if only_workflows() else _no_task(place, text)
+
+
+def _no_task(place: TaskConnection, text: str) -> NotFound:
+    if similar := _fitting([run for _, run in _tasks(place, Query()) if text.lower() in run.id.lower()]):
         return NotFound(f"there is no run {text}. These ids contain it:{_listed(similar)}")
     meant = command_meant(click.get_current_context(), [text])
     return NotFound(
@@ -223,11 +239,17 @@ def _unknown(place: TaskConnection, text: str, kind: str) -> click.ClickExceptio
 
 
 def _listed(runs: Sequence[FoundRun]) -> str:
-    """Return a line for each of the first runs. Those that the command is most likely meant for come first."""
+    """Return a line for each of the first runs."""
     ctx = click.get_current_context()
-    likely = (
-        ("FAILED", "CANCELLED") if ctx.command.name == "retry" else ("PENDING", "SCHEDULED", "DISPATCHED", "RUNNING")
-    )
-    first = sorted(runs, key=lambda run: run.status not in likely)[:LISTED]
-    lines = [one_line(f"{ctx.command_path} {run.number or run.id}   # {run.status}") for run in first]
+    lines = [one_line(f"{ctx.command_path} {run.number or run.id}   # {run.status}") for run in runs[:LISTED]]
     return "".join(f"\n  {line}" for line in (*lines, *(["and others"] if len(runs) > LISTED else [])))
+
+
+def _fitting(runs: Sequence[FoundRun]) -> list[FoundRun]:
+    """Return the runs whose status allows the current command."""
+    match click.get_current_context().command.name:
+        case "retry" if not only_workflows():
+            return [run for run in runs if run.status in (Status.FAILED, Status.CANCELLED)]
+        case "cancel" | "approve" | "reject":
+            return [run for run in runs if not Status(run.status).final]
+    return list(runs)

@@ -33,8 +33,8 @@ _SPELLINGS = {
     "succeeded": "success",
     "failure": "failed",
     "canceled": "cancelled",
-    "waiting": "pending",
-    **dict.fromkeys(("waiting for approval", "waits for approval"), "approval"),
+    "queued": "pending",
+    **dict.fromkeys(("waiting", "waiting for approval", "waits for approval"), "approval"),
     **dict.fromkeys(("with warnings", "success with warnings", "succeeded with warnings"), "warnings"),
 }
 

@@ -28,7 +28,8 @@ class Outcome(NamedTuple):
 
     @classmethod
     def of_workflow(cls, workflow_id: str, answer: Answer, text: str) -> "Outcome":
-        return cls(workflow_id, answer, ExitCode.OK if answer.done else ExitCode.REFUSED, text, is_workflow=True)
+        code = ExitCode.OK if answer.done or answer is Answer.REQUESTED else ExitCode.REFUSED
+        return cls(workflow_id, answer, code, text, is_workflow=True)
 
 
 def outcomes_of(
@@ -84,7 +85,7 @@ def change_runs(
             yield change_workflow(run.id)
         else:
             tasks = change_tasks([task["taskId"] for task in tasks_of(place, run)])
-            yield from [outcome for outcome in tasks if outcome.answer.done] or tasks
+            yield from [outcome for outcome in tasks if not outcome.code] or tasks
 
 
 def print_outcomes(outcomes: Sequence[Outcome], *, as_json: bool, waits: bool = False) -> ExitCode:

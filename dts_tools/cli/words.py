@@ -54,6 +54,9 @@ ADVICE = {
     "schedule cancel": "`dts schedule pause ID` stops further runs, and `dts cancel RUN` ends one.",
     "secret get": "No command shows a secret's value. `dts secret list` shows who may use it.",
     "agent add": "`dts agent token` prints the command that joins a machine.",
+    "agent get": "`dts agent list` shows the agents, with --json all their details.",
+    "agent logs": "`dts list --agent ID` lists its tasks. Its own log is on its machine; see `dts docs logging`.",
+    "workflow run": "`dts run JOB` starts a job, and `dts workflow submit FILE` a workflow from a file.",
     "agent pause": "`dts agent drain ID` stops giving it new tasks.",
     "agent remove": "`dts agent revoke ID` ends a machine's access.",
     "server run": "`dts server` starts it, and `dts service install server` keeps it running.",
@@ -80,6 +83,9 @@ OPTION_ADVICE = {
     **dict.fromkeys(
         ("run -f", "run -e", "run --env"), "Give parameters with -p NAME=VALUE; --wait follows the output."
     ),
+    **dict.fromkeys(("--body", "--value"), "A secret's value comes from a prompt, or `dts secret set NAME < FILE`."),
+    **dict.fromkeys(("ps -a", "ps --all", "list --all"), "`dts list` shows running and ended tasks."),
+    "approve --wait": "Approve it, and then use `dts wait RUN`.",
     "logs --step": "Name the step after its run, like `dts logs release#42.build`.",
     "apply -f": "Name the files without an option: `dts apply FILE`.",
     "list --failed": "Use --status failed.",

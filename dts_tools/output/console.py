@@ -265,6 +265,9 @@ def _column_widths(texts: Sequence[Sequence[str]], cut: list[int], optional: lis
             widths[at] = width
     if _spare(widths, room) < 0:
         widths = {at: needed(at, _SHORTEST) for at in widths}
+        # A long value in the last column takes the next line, and leaves the other columns aligned.
+        last = max(widths)
+        widths[last] = min(widths[last], max(_SHORTEST, widths[last] + _spare(widths, room)))
     return _resized(dict(sorted(widths.items())), full, room)
 
 

@@ -11,7 +11,7 @@ import click
 
 from common.domain.timestamps import from_datetime
 from dts_tools.cli.options import json_option, tasks_option
-from dts_tools.output.console import on_terminal, print_json, print_note, print_table
+from dts_tools.output.console import on_terminal, print_json, print_note
 
 if TYPE_CHECKING:
     from common.domain.audit import AuditQuery
@@ -85,7 +85,7 @@ def audit(
     from common.domain.audit import AuditQuery
     from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.run_names import id_of
-    from dts_tools.cli.views.audit import COLUMNS, audit_row, print_entry
+    from dts_tools.cli.views.audit import print_entries, print_entry
 
     if follow and until:
         raise click.UsageError("--follow and --until can't be combined.")
@@ -99,7 +99,7 @@ def audit(
     if as_json:
         print_json({"entries": found})
     elif found or not on_terminal():
-        print_table(COLUMNS, map(audit_row, found), optional=["times", "address", "request"])
+        print_entries(found)
     else:
         print_note("No entries.")
 

@@ -94,6 +94,8 @@ def _wait(place: "TaskConnection", run: "FoundRun", *, as_json: bool) -> int:
         return watch_workflow(place, run.workflow_id, as_json=as_json, step=run.step)
     watcher = TaskWatcher(place.tasks, place.clock, run.id)
     ApprovalNotes(place).of_task(run.id)
+    if why := watcher.task().waiting:
+        print_note(f"{run.id} waits: {why}")
     with noting_task_continues(run.id):
         task = watcher.with_output(wait_for_end(watcher, place.clock))
     _show_task(place, task, {"as_json": as_json})

@@ -63,7 +63,7 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
     encoding = _encoding(options["encoding"]) if options["encoding"] else ""
     with open_tasks(ctx, options["redis_url"]) as place:
         run = once_created(place, task_id) if options["follow"] else run_to_read(place, task_id)
-        shown = Shown(raw=options["raw"], encoding=encoding)
+        shown = Shown(children=True, raw=options["raw"], encoding=encoding)
         if run.is_workflow and options["follow"] and not options["attempt"]:
             ctx.exit(follow_workflow(place, run.id, shown))
         if not (task := task_with_output(place, run)):

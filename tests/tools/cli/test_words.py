@@ -44,6 +44,9 @@ ADVISED = {
     "run view release#1": "`dts get`",
     "status release#1": "`dts get RUN`",
     "logs --tail 5 t1": "| tail",
+    "ps -a": "`dts list`",
+    "agent inspect web1": "`dts agent list`",
+    "secret set db --body text": "`dts secret set NAME < FILE`",
     "schedule sing": "Choose one of: add, apply",
 }
 

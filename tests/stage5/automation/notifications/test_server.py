@@ -41,6 +41,7 @@ def test_the_message_its_link_and_its_command_lead_to_the_cause(tmp_path: Path) 
                 printed = site.dts(*words)
                 assert printed.stdout.endswith("50000\nwrong key ***\n")
                 assert printed.stderr.endswith(".install.1\n")
+            assert "deploy.0 / install.1\twrong key ***\n" in site.dts("logs", "-f", "outer#1").stdout
             assert site.dts("logs", "outer#1.build").stdout == "built\n"
             assert site.dts("logs", "outer#1.nothing").returncode == 3
             assert site.dts("notify", "list").stdout.count("workflow.failed") == 1

@@ -50,7 +50,8 @@ def test_failed_and_waiting_tasks_and_workflows_get_the_fix(site: Site, dts: Dts
         assert client.wait(failed, 120).status == client.wait_for_workflow(run, 120)["status"] == "FAILED"
 
         whole = dts("retry", *INCLUDE, run)
-        assert (whole.exit_code, "it is a workflow; name one of its" in whole.stdout) == (4, True)
+        assert (whole.exit_code, "with the new files" in whole.stderr) == (0, True)
+        assert client.wait_for_workflow(run, 120)["status"] == "SUCCESS"
 
         for _ in range(2):
             done = dts("retry", *INCLUDE, failed, waiting.task_id, f"{run}.a")

@@ -96,4 +96,4 @@ def test_the_name_of_a_schedule_or_task_reads_its_newest_run(server: Server) -> 
     for name, start in {"shop-yearly": "schedule run shop-yearly", "'my sum'": "submit -n 'my sum' date"}.items():
         (run,) = dts.ids(start)
         assert f"is {run}." in dts(f"get {name}").stderr
-        assert f"dts retry {run} " in dts(f"retry {name}", ExitCode.NOT_FOUND).stderr
+        assert f"dts cancel {run} " in dts(f"cancel {name}", ExitCode.NOT_FOUND).stderr

@@ -61,8 +61,15 @@ def test_wait_fails_if_one_of_its_runs_did_not_succeed(dts: Dts, agent: FakeAgen
     assert dts("wait", workflow).exit_code == ExitCode.OK
 
 
+def test_cancelling_a_run_with_a_running_step_succeeds(dts: Dts, agent: FakeAgent) -> None:
+    run = dts("run", "release").stdout.strip()
+    agent.takes()
+    cancelled = dts("cancel", run, "--json")
+    assert (cancelled.exit_code, json.loads(cancelled.stdout)[0]["answer"]) == (ExitCode.OK, "REQUESTED")
+
+
 def test_a_task_and_a_workflow_with_one_id_are_told_apart(dts: Dts) -> None:
     dts("submit", "--task-id", "sums", "date")
     dts("workflow", "submit", "-", "--id", "sums", stdin="tasks: {a: {content: date}}")
-    assert "dts workflow " + "cancel sums" in dts("cancel", "sums").stderr
+    assert "dts workflow cancel sums" in dts("cancel", "sums").stderr
     assert dts("workflow", "cancel", "sums").exit_code == ExitCode.OK
