@@ -65,8 +65,8 @@ def _to_api(api: "Http", fields: Fields, ids: Ids) -> tuple[Submitted, str]:
 
 
 def _to_store(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitted, str]:
+    from common.domain.mistakes.fields import strategy_warning
     from common.domain.stage5.projects import DEFAULT_PROJECT
-    from common.domain.workflows.mistakes import strategy_warning
     from common.service.documents import PlacementCheck
 
     store, submission = place.service, validated(fields)

@@ -5,10 +5,10 @@ from contextlib import suppress
 from typing import Any
 
 from common.domain.errors import DtsError, InvalidTask, Unanswered
+from common.domain.mistakes.fields import strategy_warning
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import acting_as
-from common.domain.workflows.mistakes import strategy_warning
 from common.service.operations import role_of
 from common.service.schedules import Document
 from common.service.store_service import StoreService

@@ -9,9 +9,9 @@ from functools import partial
 from typing import Any
 
 from common.domain.errors import InvalidTask, Unanswered
+from common.domain.mistakes.fields import strategy_warning
 from common.domain.status import Answer, Status
 from common.domain.task import MAX_CONTENT, Submission
-from common.domain.workflows.mistakes import strategy_warning
 from common.process.logs import log_by_outcome
 from common.service.documents import task_document
 from common.service.schedules import Document

@@ -1,10 +1,10 @@
 """Workflows: submit them, look at them, cancel them, and run them again."""
 
 from common.domain.errors import Unanswered, Unavailable, UnknownMethod
+from common.domain.mistakes.checks import warnings_about
 from common.domain.phrases import phrase
 from common.domain.stage5.approval import why_retry_waits
 from common.domain.status import Answer, Status
-from common.domain.workflows.mistakes import warnings_about
 from common.domain.workflows.steps import with_steps
 from common.domain.workflows.workflow import LARGEST, MAX_TASKS, Workflow
 from common.service.schedules import Document

@@ -215,7 +215,7 @@ def warn_of_functions(schedules: Iterable["Schedule"], option: str) -> None:
 
 def warn_of_mistakes(schedules: Mapping[str, "Schedule"]) -> None:
     """Warn about likely mistakes in the tasks of these schedules."""
-    from common.domain.workflows.mistakes import warnings_about
+    from common.domain.mistakes.checks import warnings_about
 
     for schedule_id, schedule in schedules.items():
         for warning in warnings_about(schedule.task or schedule.workflow):

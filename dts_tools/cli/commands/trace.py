@@ -62,6 +62,7 @@ def trace(ctx: click.Context, task_id: str, paths: Sequence[str], as_json: bool,
         unread = error
     logged = [event for source in sources for event in _events_in(source, task_id, histories)]
     if unread and not logged:
+        print_note(f"none of {len(sources)} logs mentions it" if sources else "no logs were read")
         raise unread
     if unread:
         print_note(f"Only log lines are shown, because the task's history can't be read: {unread}")

@@ -201,7 +201,7 @@ def print_workflow(place: "TaskConnection", found: dict[str, Any], step: str = "
 
 
 def _warn_of_mistakes(wanted: "Workflow") -> None:
-    from common.domain.workflows.mistakes import warnings_about
+    from common.domain.mistakes.checks import warnings_about
 
     for warning in warnings_about(wanted):
         print_note(f"warning: {warning}")

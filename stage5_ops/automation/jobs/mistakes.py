@@ -6,19 +6,13 @@ from difflib import get_close_matches
 from itertools import islice
 
 from common.domain.function_names import function_warning, tasks_by_path
+from common.domain.mistakes.checks import MOST, plain_references, task_mistakes
+from common.domain.mistakes.fields import label_mistakes
+from common.domain.mistakes.mistake import COMMENT, Mistake, Path
 from common.domain.phrases import phrase
 from common.domain.schedules.schedule import Schedule
 from common.domain.stage5.files import nearest_files
 from common.domain.task import TaskSpec
-from common.domain.workflows.mistakes import (
-    COMMENT,
-    MOST,
-    Mistake,
-    Path,
-    label_mistakes,
-    plain_references,
-    task_mistakes,
-)
 from common.domain.workflows.workflow import WorkflowTaskSpec
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.parameter_uses import script_and_words

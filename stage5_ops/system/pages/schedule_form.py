@@ -8,11 +8,11 @@ from zoneinfo import available_timezones
 from flask import Response, request
 
 from common.domain.errors import DtsError, InvalidSchedule, NeedsAdmin, Rejected
+from common.domain.mistakes.checks import warnings_about
 from common.domain.phrases import phrase
 from common.domain.schedules.files import schedule_from_document
 from common.domain.schedules.schedule import Schedule, Timetable, check_id
 from common.domain.text import trimmed, with_unix_lines
-from common.domain.workflows.mistakes import warnings_about
 from common.process.tokens import Role
 from common.service.operations import role_of
 from common.service.schedule_documents import preview_of

@@ -2,24 +2,18 @@
 
 import re
 from collections.abc import Collection, Container, Iterator, Mapping
-from dataclasses import dataclass
-from difflib import get_close_matches
 from itertools import islice
-from typing import Any
 
+from common.domain.mistakes.fields import field_mistakes, label_mistakes
+from common.domain.mistakes.mistake import COMMENT, Mistake, Path
 from common.domain.phrases import phrase
 from common.domain.stage5.references import ITEM, Condition
-from common.domain.syntax.values import line_of
 from common.domain.task import TaskSpec
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
 
 MOST = 20
-Path = tuple[str, ...]
 Sources = Mapping[str, Container[str]]
 """The names that a reference could have after `task`, and after `from`."""
-COMMENT = re.compile(r"^[ \t]*+#.*", re.MULTILINE)
-_LAST_COMMENT = re.compile(r"""^([^'"#\n]*+)(?<!\S)#.*""", re.MULTILINE)
-"""A comment that follows a command without quotes, or stands alone."""
 _SOURCE_KEY = re.compile(
     r"\$?(?:from[_-]?)?(?:task|step|job|need|output|result|ref|param|parameter|input)s?|(?:value_?)?from"
     r"|form|taks|tsak",
@@ -32,31 +26,6 @@ _STEP_TEMPLATE = re.compile(
     r"""|\{\{ ?(?:outputs\.|\w{1,20}\.xcom_pull\((?:task_ids=)?["'])([\w-]{1,100})"""
 )
 """How GitHub Actions, Argo, Tekton, Dagu, Ansible, Kestra and Airflow name the value of a step."""
-_SELECTOR = re.compile(r"[*?|]|&&|^[!^~<>]|[!<>]$|:[!&]|\[\w+[-:]\w+\]|^not ")
-_USES_RETURN = re.compile(r"""(?<!\\)\$(?:TASK_RETURN\b|\{TASK_RETURN\})|environ\[["']TASK_RETURN["']""")
-_RETURNS_NUL = re.compile(r"(?:-print0|--null|--zero| -z)\b[^\n|;&]{0,200}>\W{1,5}TASK_RETURN")
-_CHECKS_RETURN = re.compile(r"""TASK_RETURN(?::?[-+=]|["'] in |"? \])|-[nzv] "?\$?\{?TASK_RETURN""")
-_STRATEGIES = ("random", "round-robin", "least-load", "weighted", "consistent-hash", "label-match")
-"""The built-in strategies. Only schedulers know the custom ones."""
-
-
-@dataclass(frozen=True, slots=True)
-class Mistake:
-    """A warning about the field at `path`, which contains the text `written`."""
-
-    path: Path
-    written: str
-    why: str
-
-    @property
-    def message(self) -> str:
-        return phrase("in-field", "{}: {}", ".".join(self.path)[:200], self.why)
-
-    def line(self, values: Mapping[str, Any], text: str) -> int:
-        """Return its line in the text that `values` were read from, also inside a script; 0 if that is unknown."""
-        first, written = line_of(values, self.path), re.compile(rf"{re.escape(self.written)}(?!\w)", re.ASCII)
-        lines = enumerate(text.split("\n")[max(first - 1, 0) :], max(first, 1))
-        return next((number for number, line in lines if written.search(line) and not COMMENT.match(line)), first)
 
 
 def warnings_about(work: TaskSpec | Workflow | None) -> list[str]:
@@ -71,7 +40,7 @@ def task_mistakes(tasks: Mapping[Path, TaskSpec], parameters: Collection[str] = 
     """Yield the mistakes in the tasks of one document. `parameters` are those of its job."""
     steps = {path[-1] for path, task in tasks.items() if isinstance(task, WorkflowTaskSpec)}
     for path, task in tasks.items():
-        yield from _field_mistakes(path, task)
+        yield from field_mistakes(path, task)
         data: dict[str, object] = {"content": task.content, "args": task.args, "kwargs": task.kwargs, "env": task.env}
         sources = {"task": steps.difference(path[-1:]), "from": parameters}
         if isinstance(task, WorkflowTaskSpec):
@@ -86,52 +55,6 @@ def task_mistakes(tasks: Mapping[Path, TaskSpec], parameters: Collection[str] = 
                 yield from label_mistakes((*path, "onEach"), dict.fromkeys(task.on_each, ""))
         for field, values in data.items():
             yield from plain_references((*path, *field.split(".")), values, sources)
-
-
-def _field_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
-    if warning := return_warning(task):
-        yield Mistake((*path, "content"), "TASK_RETURN", warning)
-    if task.returns == "lines" and _RETURNS_NUL.search(COMMENT.sub("", str(task.content))):
-        english = "`returns: lines` fails on NUL characters; write one item on each line, like `find -print`"
-        yield Mistake((*path, "content"), "TASK_RETURN", phrase("job.nul-lines", english))
-    if warning := strategy_warning(task):
-        yield Mistake((*path, "strategy"), task.strategy, warning)
-    yield from label_mistakes((*path, "labels"), task.labels)
-
-
-def return_warning(task: TaskSpec) -> str:
-    """Return a warning if a script relies on $TASK_RETURN, which it does not get; otherwise ''."""
-    script = task.content if isinstance(task.content, str) else " ".join(task.content)
-    if task.returns or "TASK_RETURN" not in script or "TASK_RETURN" in task.env:
-        return ""
-    if not _USES_RETURN.search(_LAST_COMMENT.sub(r"\1", script)) or _CHECKS_RETURN.search(script):
-        return ""
-    english = "$TASK_RETURN is set only for a task with `returns`; set `returns` to json, text or lines"
-    return phrase("job.no-returns", english)
-
-
-def strategy_warning(task: TaskSpec) -> str:
-    """Return a warning if the task's strategy looks like a misspelt built-in one; otherwise ''."""
-    if not task.strategy or task.strategy in _STRATEGIES:
-        return ""
-    written = re.sub(r"[._-]", "", task.strategy)
-    names = {name.replace("-", ""): name for name in _STRATEGIES}
-    near = get_close_matches(written, names, n=1, cutoff=0.83)
-    # A built-in name with an addition, like round-robin2, is probably a custom strategy. least-loaded is a mistake.
-    if not near or (near[0] in written and written.removeprefix(near[0]) not in ("", "ed", "ing")):
-        return ""
-    english = "asks for {} (did you mean {}?). Unless that is a custom strategy, the scheduler uses its default one"
-    return phrase("warning.strategy", english, task.strategy, names[near[0]])
-
-
-def label_mistakes(path: Path, labels: Mapping[str, str]) -> Iterator[Mistake]:
-    """Yield the names and values that other tools would read as a pattern or a negation."""
-    english = (
-        "{} is compared as plain text, without patterns or negation, so probably no agent matches it. "
-        "Give the agents that you mean a common label, and write that in `labels`"
-    )
-    for text in filter(_SELECTOR.search, (*labels, *labels.values())):
-        yield Mistake(path, text, phrase("job.selector", english, repr(text[:200])))
 
 
 def plain_references(path: Path, values: object, sources: Sources) -> Iterator[Mistake]:
