@@ -3,8 +3,9 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
+from common.domain.errors import QueueFull, Rejected
 from common.domain.status import Answer
-from dts_tools.cli.errors import NotFound, print_error
+from dts_tools.cli.errors import NotFound, print_error, report_error
 from dts_tools.output.console import print_json, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
 
@@ -82,10 +83,18 @@ def change_runs(
             yield outcome
     for run in {run.id: run for run in others}.values():
         if run.is_workflow:
-            yield change_workflow(run.id)
+            yield _unless_refused(change_workflow, run.id)
         else:
             tasks = change_tasks([task["taskId"] for task in tasks_of(place, run)])
             yield from [outcome for outcome in tasks if not outcome.code] or tasks
+
+
+def _unless_refused(change: Callable[[str], Outcome], workflow_id: str) -> Outcome:
+    """One refusal must not stop the other runs, or hide what has happened to them."""
+    try:
+        return change(workflow_id)
+    except (Rejected, QueueFull) as error:
+        return Outcome(workflow_id, Answer.CONFLICT, report_error(error), "", is_workflow=True)
 
 
 def print_outcomes(outcomes: Sequence[Outcome], *, as_json: bool, waits: bool = False) -> ExitCode:

@@ -34,7 +34,7 @@ def schedule() -> None:
       dts schedule add nightly --cron '30 2 * * *' /usr/local/bin/backup
       dts schedule apply nightly.yaml                             create or change, with all fields
       dts schedule list
-      dts schedule get nightly                                   its next times and last runs
+      dts schedule get nightly                                    its next times and last runs
 
     \b
     nightly.yaml:
