@@ -128,6 +128,15 @@ class Http:
         )
         return answer
 
+    def exists(self, path: str) -> bool:
+        """Return whether one try finds something at this path. For hints, which must not delay or fail. Internal."""
+        request = Request("GET", self._target(path), None, self._headers())
+        try:
+            self._send_to(self._bases[self._first], request)
+        except DtsError:
+            return False
+        return True
+
     @contextmanager
     def stream(self, path: str, headers: Mapping[str, str]) -> Iterator[Iterator[bytes]]:
         """Yield the lines of an answer as they arrive. Raises the errors of `ask`."""

@@ -112,13 +112,12 @@ def tasks_of(place: TaskConnection, run: FoundRun) -> list[Entry]:
 def note_same_id(place: TaskConnection, task_id: str) -> None:
     """Say so if a workflow or job has the id of this task too. Only short ids, which people choose, are checked."""
     verb = click.get_current_context().command.name
-    if not (place.api and re.fullmatch(r"[\w-]{1,25}", task_id)):
+    if not (place.api and re.fullmatch(r"[A-Za-z0-9_-]{1,25}", task_id)):
         return
-    with suppress(Unavailable):
-        if _job_runs(place, task_id):
-            print_note(f"This is the task {task_id}. For the runs of the job with that id: dts job history {task_id}")
-        if find_steps(place, task_id):
-            print_note(f"This is the task {task_id}. For the workflow with that id: dts workflow {verb} {task_id}")
+    if place.api.exists(f"/api/v1/jobs/{task_id}"):
+        print_note(f"This is the task {task_id}. For the runs of the job with that id: dts job history {task_id}")
+    if place.api.exists(f"/api/v1/workflows/{task_id}/steps"):
+        print_note(f"This is the task {task_id}. For the workflow with that id: dts workflow {verb} {task_id}")
 
 
 def is_id(text: str) -> bool:

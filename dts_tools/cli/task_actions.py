@@ -1,9 +1,10 @@
 """The shared parts of `dts cancel` and `dts retry`. Internal."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
-from common.domain.errors import QueueFull, Rejected
+from common.domain.errors import CorruptTask, QueueFull, Rejected
 from common.domain.status import Answer
 from dts_tools.cli.errors import NotFound, print_error, report_error
 from dts_tools.output.console import print_json, print_note, print_table
@@ -11,6 +12,7 @@ from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from dts_tools.cli.connection import TaskConnection
+    from dts_tools.cli.run_names import FoundRun
 
 BY = "cli"
 """The name of the CLI in a task's history."""
@@ -54,17 +56,13 @@ def change_runs(
 ) -> Iterator[Outcome]:
     """Change each run once. Raises NotFound for a wrong number like release#42, before anything is changed."""
     from dts_tools.cli.run_names import (
-        FoundRun,
         exact_run,
-        is_id,
         note_same_id,
-        only_workflows,
         run_to_change,
         tasks_of,
     )
 
-    # Ids are sent as tasks first, because one request takes hundreds of them.
-    runs = [FoundRun(name) if is_id(name) and not only_workflows() else run_to_change(place, name) for name in names]
+    runs = _first_guess(place, names)
     others = [run for run in runs if not run.is_task]
     task_ids, missing = [run.id for run in runs if run.is_task], 0
     for outcome in change_tasks(task_ids) if task_ids else ():
@@ -87,6 +85,18 @@ def change_runs(
         else:
             tasks = change_tasks([task["taskId"] for task in tasks_of(place, run)])
             yield from [outcome for outcome in tasks if not outcome.code] or tasks
+
+
+def _first_guess(place: "TaskConnection", names: Sequence[str]) -> list["FoundRun"]:
+    from dts_tools.cli.run_names import FoundRun, exact_run, is_id, only_workflows, run_to_change
+
+    # Ids are sent as tasks first, because one request takes hundreds of them.
+    runs = [FoundRun(name) if is_id(name) and not only_workflows() else run_to_change(place, name) for name in names]
+    if len(runs) == 1 and runs[0].is_task:
+        # That request fails for the id of a workflow while the archive is away.
+        with suppress(NotFound, CorruptTask):
+            runs = [exact_run(place, runs[0].id) or runs[0]]
+    return runs
 
 
 def _unless_refused(change: Callable[[str], Outcome], workflow_id: str) -> Outcome:

@@ -191,7 +191,7 @@ COMMANDS = (
     *("get large --json", "get bad.b --json", "get unknown", "logs cut", "logs twice --attempt 1", "logs gbk -f"),
     *("list --limit 1000 --json", "list --status FAILED --oldest-first --json", "workflow list --json"),
     *("workflow show bad --json", "schedule list --json", "schedule show flow --json", "audit --json"),
-    *("cancel large --json", "retry large --json"),
+    *("cancel large --json", "retry large --json", "logs good", "wait bad --json", "get report --json", "logs nightly"),
 )
 
 

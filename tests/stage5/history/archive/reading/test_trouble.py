@@ -101,6 +101,18 @@ def test_dts_list_prints_the_tasks_in_redis_before_it_fails(
 
 
 @pytest.mark.long
+def test_a_live_workflow_is_shown_and_cancelled_without_the_archive(
+    history: History, local_archive: Archive, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    history.use(local_archive)
+    history.moves.drop_stubs()
+    _take_away(local_archive, monkeypatch)
+    for command in ("get open", "cancel open"):
+        result = CliRunner().invoke(root, command, obj=Connection(history.service, SystemClock()))
+        assert result.exit_code == ExitCode.OK, result.output
+
+
+@pytest.mark.long
 def test_a_missing_object_is_reported(history: History, archive: Archive) -> None:
     history.use(archive)
     history.moves.drop_output()
