@@ -71,9 +71,9 @@ class TaskSpec(BaseModel):
     all of its `labels` run it; `strategy` chooses among them, the scheduler's default if empty. `tags` are for finding
     tasks.
 
-    The wait before retry n is a random part of `retry_delay` * 2 ** (n - 1), but at most `max_retry_delay` or, without
-    it, the store's own limit. With a `fixed` backoff it is always `retry_delay`. If a CALL task has `retry_on`, the
-    names of exception classes, other exceptions are not retried.
+    The wait before retry n is `retry_delay` * 2 ** (n - 1), plus up to a quarter at random, but at most
+    `max_retry_delay`. Without that field, the doubling ends at five minutes. With a `fixed` backoff the wait is always
+    `retry_delay`. If a CALL task has `retry_on`, the names of exception classes, other exceptions are not retried.
 
     `memory` (in bytes) and `processes` (threads included) limit all processes of the task together. They can't exceed
     the agent's own limits per task. An agent that can't enforce them does not run the task.

@@ -46,7 +46,7 @@ class Limits:
     lost: int = 3
     """A task fails after this many agents were lost while running it."""
     longest_backoff: float = 300.0
-    """The longest wait before a retry, unless the task sets one."""
+    """The wait before a retry doubles up to this, unless the task has a `maxRetryDelay`."""
     retention: float = 7 * 86_400.0
     """How long an ended task is kept, with its history, logs and requestId."""
     notified: bool = False

@@ -67,25 +67,21 @@ def test_an_unknown_type_is_never_retried(shared: QueueClient) -> None:
 
 
 @pytest.mark.long
-def test_the_delay_before_retries_can_double_and_is_respected(shared: QueueClient) -> None:
-    ids = shared.push_many(["exit 1"] * 12, retries=3, retryDelay=DELAY)
+def test_the_delay_before_retries_doubles_and_is_respected(shared: QueueClient) -> None:
+    ids = shared.push_many(["exit 1"] * 3, retries=3, retryDelay=DELAY)
     tasks = [shared.ended(task_id) for task_id in ids]
     assert {task.attempt for task in tasks} == {4}
 
-    longest = [max(pauses) for pauses in zip(*(_pauses(shared, task) for task in tasks), strict=True)]
-
-    for failures, pause in enumerate(longest):
-        assert pause <= timedelta(seconds=DELAY * 2**failures)
-    # Each delay is a random part of its bound. Among many, one exceeds the bound of the first.
-    assert longest[2] > timedelta(seconds=DELAY)
+    for task in tasks:
+        for failures, pause in enumerate(_pauses(shared, task)):
+            assert 1 <= pause / timedelta(seconds=DELAY * 2**failures) <= 1.25
 
 
 def _pauses(queue_client: QueueClient, task: Task) -> list[timedelta]:
     """Return the delay before each retry, and check that no attempt started earlier."""
     starts = [at(entry["at"]) for entry in queue_client.store.history(task.task_id) if entry["verb"] == "start"]
     failed = [entry for entry in reports(queue_client, task.task_id) if entry["to"] == "PENDING"]
-    # A delay that is rounded to zero has no stored time.
-    retry_at = [at(entry.get("retryAt", entry["at"])) for entry in failed]
+    retry_at = [at(entry["retryAt"]) for entry in failed]
     assert all(start >= due for start, due in zip(starts[1:], retry_at, strict=True))
     return [due - at(entry["at"]) for entry, due in zip(failed, retry_at, strict=True)]
 

@@ -26,7 +26,9 @@ local function before_retry(task, failures, jitter)
   if asked[3] == 'fixed' then
     return math.min(longest or delay, delay) * 1000
   end
-  return math.min(longest and longest * 1000 or tonumber(ARGV[4]), delay * 1000 * 2 ^ failures) * jitter
+  local doubled = math.min(delay * 2 ^ failures, longest or math.max(delay, tonumber(ARGV[4]) / 1000))
+  -- Jitter spreads the retries of tasks that failed together. It only adds, so no retry comes sooner than written.
+  return math.min(doubled * (1 + jitter / 4), longest or math.huge) * 1000
 end
 
 -- Returns the task's next status, the ms until its next attempt, and its new counts of failures and lost agents.

@@ -42,12 +42,12 @@ if TYPE_CHECKING:
 @click.option("--timeout", type=SECONDS, help="Stop it if it runs longer than this.")
 @click.option("--retries", type=int, metavar="N", help="Run it again up to N times if it fails.")
 @click.option("--retry-on", metavar="CLASS", multiple=True, help="Retry only this exception of a CALL (repeatable).")
-@click.option("--retry-delay", type=SECONDS, help="Wait this long before the first retry, then longer.")
+@click.option("--retry-delay", type=SECONDS, help="Wait at least this long before a retry.")
 @click.option("--max-retry-delay", type=SECONDS, help="The longest wait before a retry.")
 @click.option(
     "--backoff",
     type=click.Choice(["exponential", "fixed"], case_sensitive=False),
-    help="Wait longer before each retry, with random variation (default), or always the same time.",
+    help="Double the wait up to 5m or --max-retry-delay and add up to 25% (default), or always wait the same time.",
 )
 @click.option("--cwd", metavar="DIR", help="Run it in this directory on the agent's machine, not in a new one.")
 @click.option(

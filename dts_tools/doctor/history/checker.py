@@ -32,7 +32,7 @@ from dts_tools.doctor.history.machine_runs import MachineRuns
 from dts_tools.doctor.history.outermost_runs import OutermostRuns
 from dts_tools.doctor.history.reader import archived_records
 from dts_tools.doctor.history.records import JournalLine, TaskRecords
-from dts_tools.doctor.history.results import check_results
+from dts_tools.doctor.history.results import check_results, check_retry_waits
 from dts_tools.doctor.history.revocations import Revocations, check_revocations
 from dts_tools.doctor.history.rollbacks import RollbackCheck
 from dts_tools.doctor.history.run_numbers import check_run_numbers
@@ -79,6 +79,8 @@ class CheckSettings:
     read_tasks: ReadTasks | None = None
     """Reads the values and items of steps. Without it, I33 and I34 are left out."""
     owners: OwnerLog = field(default_factory=OwnerLog)
+    clock_jumped: float = field(default=0.0, kw_only=True)
+    """The store's time before the last jump of its clock. Earlier entries don't show how long a task has waited."""
 
 
 @dataclass(slots=True)
@@ -264,6 +266,7 @@ class HistoryChecker:
         yield from check_machine_owners(life, terms.owners, terms.holds, terms.now)
         yield from check_runs(life, gate=terms.gate)
         yield from check_results(life, max_lost=terms.max_lost, journaled_until=terms.now if journaled else 0.0)
+        yield from check_retry_waits(life, terms.clock_jumped)
         yield from self._requests.note(life)
         yield from check_liveness(life, terms.agents, now=terms.now, quiet=terms.quiet)
         yield from check_cancellations(life, within=terms.cancel_within, now=terms.now, quiet=terms.quiet)

@@ -38,7 +38,7 @@ I7 = Invariant("I7", "runs of one task never overlap", RecordKind.JOURNAL)
 I8 = Invariant("I8", "every start had permission, and none comes after the task has ended", RecordKind.JOURNAL)
 I9 = Invariant("I9", "the stored result is that of the current attempt", more=RecordKind.JOURNAL)
 I10 = Invariant(
-    "I10", "a task is retried at most as often as its retries allow, and loses at most maxLost or DTS_MAX_LOST agents"
+    "I10", "a task is retried no sooner or more often than allowed, and loses at most maxLost or DTS_MAX_LOST agents"
 )
 I11 = Invariant("I11", "one requestId creates one task", more=RecordKind.CLIENT_LOG)
 I12 = Invariant("I12", "an old leader assigns nothing after a newer one has")

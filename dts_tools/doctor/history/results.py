@@ -1,9 +1,11 @@
-"""Checks that results belong to the current attempt, and that retries are limited: I9, I10."""
+"""Checks that results belong to the current attempt, and that retries are limited and wait: I9, I10."""
 
 from collections.abc import Iterator, Sequence
+from itertools import pairwise
 
 from common.domain.result import CHARGED
 from common.domain.status import Status, Verb
+from common.domain.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.invariants import I9, I10, Violation
 from dts_tools.doctor.history.records import Entry, TaskRecords
 
@@ -15,6 +17,19 @@ def check_results(life: TaskRecords, *, max_lost: int, journaled_until: float) -
     yield from _results(life, journaled_until)
     for of_one_life in _split_at_retries(life.entries):
         yield from _budgets(life, of_one_life, max_lost)
+
+
+def check_retry_waits(life: TaskRecords, since: float) -> Iterator[Violation]:
+    """Yield the retries that began before their `retryAt`, for failures after `since`. Internal.
+
+    `retryAt` is not compared with `retryDelay`, because older versions waited only a random part of that.
+    """
+    changes = (entry for entry in life.entries if entry.verb in (Verb.REPORT, Verb.RETRY, Verb.ASSIGN))
+    for failed, following in pairwise(changes):
+        due = failed.more.get("retryAt")
+        if due and following.verb is Verb.ASSIGN and failed.at > since and following.at < to_seconds_or_zero(due):
+            seen = f"attempt {following.attempt} was assigned before its wait was over"
+            yield Violation(I10, life.task_id, seen, (failed.raw, following.raw))
 
 
 def _results(life: TaskRecords, journaled_until: float) -> Iterator[Violation]:

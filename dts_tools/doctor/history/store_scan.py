@@ -8,6 +8,7 @@ from pathlib import Path
 from redis import Redis
 
 from common.store.keys import Keys
+from common.store.tasks import TaskStore
 from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.checker import CheckSettings, HistoryChecker, InvariantResult
 from dts_tools.doctor.history.client_log import ClientLog
@@ -68,6 +69,8 @@ def check_all_histories(
         terms, now=lives.now(), agents=lives.agents(), holds=read_holds(*place), owners=read_owner_log(*place)
     )
     terms = replace(terms, revocations=read_revocations(*place), lookup=lives.fields, read_tasks=lives.task_fields)
+    jump = TaskStore(*place).last_clock_jump()
+    terms = replace(terms, clock_jumped=jump.before if jump else 0.0)
     if archive:
         terms = replace(terms, archived=True, retention=max(terms.retention, archive.retention))
     told("reading the journal and the client's log …")

@@ -7,11 +7,13 @@ from functools import partial
 
 from common.domain.errors import Rejected
 from common.domain.formatting import json_object
+from common.domain.function_names import tasks_by_path
 from common.domain.schedules.schedule import Schedule
 from common.domain.versions import JOBS
 from common.process.settings import Settings
 from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
+from common.store.writing import Limits
 from dts_tools.doctor.verdicts import CheckResult, ok, warn
 from stage5_ops.agents.dependencies.stored_projects import project_findings
 from stage5_ops.automation.jobs.flows.doctor import changed_references
@@ -22,10 +24,24 @@ from stage5_ops.automation.jobs.protection import current_job, raised_roles
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
 
 SECTION = "jobs"
+
+
+def _longer_retry_waits(_: TaskStore, definition: Job | Schedule) -> Iterator[str]:
+    """Yield the tasks whose `retryDelay` was cut to the default cap. Other waits have about doubled on average."""
+    cap = Limits().longest_backoff
+    for path, task in tasks_by_path(definition.task, definition.workflow).items():
+        if task.retries and task.backoff != "fixed" and task.max_retry_delay is None and task.retry_delay > cap:
+            yield (
+                f"{'.'.join(path)}.retryDelay: a retry waits at least {task.retry_delay:g} s, and older versions "
+                f"waited at most {cap:g} s. To confirm it, add `backoff: fixed` or a `maxRetryDelay`"
+            )
+
+
 CHANGED_RULES: tuple[Callable[[TaskStore, Job | Schedule], Iterable[str]], ...] = (
     lambda _, definition: [mistake.message for mistake in mistakes_in(definition)],
     changed_references,
     raised_roles,
+    _longer_retry_waits,
 )
 """Each function says what this release would refuse, warn of or treat differently in a stored definition.
 

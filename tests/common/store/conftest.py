@@ -14,7 +14,7 @@ from tests.support.task_driver import TaskDriver
 
 @pytest.fixture
 def store(redis: Redis, keys: Keys) -> TaskStore:
-    # A random delay before a retry can be zero, and then the task does not wait.
+    # The random delay after an error of the agent can be zero, and then the task does not wait.
     return TaskStore(redis, keys, jitter=lambda: 0.5)
 
 

@@ -275,10 +275,13 @@ class Model:
                 return self._again(task, task.asked.retry_delay * 1000)
             longest = task.asked.max_retry_delay
             wait = task.asked.retry_delay * 2 ** (task.failures - 1)
-            wait = min(wait, self.limits.longest_backoff if longest is None else longest)
-        elif not result.handed_back:
+            if longest is None:
+                wait = max(task.asked.retry_delay, min(wait, self.limits.longest_backoff))
+            wait += wait * jitter / 4
+            return self._again(task, 1000 * (wait if longest is None else min(wait, longest)))
+        if not result.handed_back:
             return result.status, 0
-        elif result.reason == "AGENT_ERROR":
+        if result.reason == "AGENT_ERROR":
             task.lost += 1
             if task.lost >= self.limits.lost and not task.cancel_requested:
                 return result.status, 0

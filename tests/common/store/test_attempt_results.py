@@ -108,7 +108,7 @@ def test_an_agent_that_can_not_run_a_task_counts_as_a_lost_one(redis: Redis, dri
 
 
 @pytest.mark.parametrize(
-    ("jitter", "failures", "wait"), [(1.0, 0, 10), (1.0, 1, 20), (1.0, 3, 80), (1.0, 4, 100), (0.5, 1, 10), (0.0, 2, 0)]
+    ("jitter", "failures", "wait"), [(0, 0, 10), (0, 1, 20), (0, 3, 80), (0, 4, 100), (1, 1, 25), (1, 8, 125)]
 )
 def test_the_delay_before_retries_grows_up_to_its_bound(
     jitter: float, failures: int, wait: int, redis: Redis, driver: TaskDriver
@@ -118,10 +118,6 @@ def test_the_delay_before_retries_grows_up_to_its_bound(
     redis.hset(f"task:{task_id}", "failures", failures)
     driver.report(task_id, FAILED)
     entry = driver.store.history(task_id)[-1]
-    if not wait:
-        assert "retryAt" not in entry
-        assert redis.zscore("queue:pending", task_id)
-        return
     due = redis.zscore("queue:delayed", task_id)
     assert due == millis(entry["at"]) + wait * 1000 == millis(entry["retryAt"])
 
@@ -129,9 +125,14 @@ def test_the_delay_before_retries_grows_up_to_its_bound(
 @pytest.mark.parametrize(
     ("asked", "failures", "wait"),
     [
-        ({"max_retry_delay": 30}, 1, 10),
-        ({"max_retry_delay": 30}, 3, 15),
-        ({"max_retry_delay": 1000}, 5, 160),
+        ({"max_retry_delay": 30}, 1, 22.5),
+        ({"max_retry_delay": 21}, 1, 21),
+        ({"max_retry_delay": 30}, 3, 30),
+        ({"max_retry_delay": 1000}, 5, 360),
+        ({"retry_delay": 60}, 0, 67.5),
+        ({"retry_delay": "6h"}, 0, 6.75 * 3600),
+        ({"retry_delay": "6h"}, 5, 6.75 * 3600),
+        ({"retry_delay": 0}, 5, 0),
         ({"max_retry_delay": 0}, 5, 0),
         ({"backoff": "fixed"}, 0, 10),
         ({"backoff": "fixed"}, 5, 10),
@@ -140,7 +141,7 @@ def test_the_delay_before_retries_grows_up_to_its_bound(
     ],
 )
 def test_a_task_can_set_the_delays_of_its_retries(
-    asked: dict[str, Any], failures: int, wait: int, redis: Redis, driver: TaskDriver
+    asked: dict[str, Any], failures: int, wait: float, redis: Redis, driver: TaskDriver
 ) -> None:
     """In this store, the default bound is 100 s, and random values are always half of their range."""
     driver.store = TaskStore(redis, limits=Limits(longest_backoff=100), jitter=lambda: 0.5)

@@ -55,3 +55,12 @@ def test_agents_that_let_masked_values_pass_are_named(redis: Redis) -> None:
         redis.hset(store.keys.agent(name), "version", version)
     (found,) = [result for result in checks(store, Settings()) if result.name == "older agents"]
     assert found.seen.endswith(": old")
+
+
+def test_a_job_whose_retries_now_wait_much_longer_is_named(redis: Redis) -> None:
+    store, task = Store(redis), {"content": "true", "retries": 1, "retryDelay": "6h"}
+    for name, fields in {"slow": {}, "fixed": {"backoff": "fixed"}, "quick": {"retryDelay": "1m"}}.items():
+        store.jobs.put_job(name, Job.of({"task": task | fields}), ANN)
+    (found,) = [result for result in checks(store.store, Settings()) if result.verdict == "warn"]
+    assert found.name == "job slow"
+    assert "waits at least 21600 s" in found.seen

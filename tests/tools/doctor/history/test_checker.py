@@ -22,6 +22,7 @@ from tests.tools.doctor.history.notation import (
     SUBMIT,
     TWICE,
     outcomes,
+    stamp,
     task,
     violations_of,
 )
@@ -107,6 +108,9 @@ BAD: dict[str, tuple[TaskRecords, ...]] = {
     "I9 t: attempt 1 is stored as a success, but did not end": (task(SUBMIT, *RUN, DONE, journal=ONCE[:1]),),
     "I10 t: 1 failures were retried, but it has only 0 retries": (
         task(SUBMIT, *RUN, FAILED, *AGAIN, DONE_AGAIN, journal=TWICE),
+    ),
+    "I10 t: attempt 2 was assigned before its wait was over": (
+        task(SUBMIT, *RUN, f"{FAILED} retryAt={stamp(12)}", *AGAIN, DONE_AGAIN, journal=TWICE, retries=1),
     ),
     "I10 t: it ran again after 3 lost agents": (
         task(SUBMIT, *RUN, LOST, *AGAIN, LOST.replace("PENDING 1", "PENDING 2"),
@@ -255,3 +259,9 @@ def test_changes_after_the_other_records_were_read_are_no_violations() -> None:
     assert violations_of(young, now=DAWN + 4.5) == []
     asked = task(SUBMIT, *RUN, DONE, journal=ONCE, request_id="r", calls=["-1 submit fail - r"])
     assert violations_of(asked, now=DAWN - 0.5) == []
+
+
+@pytest.mark.parametrize(("due", "jumped"), [(11, 0), (60, 55)])
+def test_a_retry_is_not_early_at_its_time_or_if_the_clock_was_set_back(due: int, jumped: int) -> None:
+    retried = task(SUBMIT, *RUN, f"{FAILED} retryAt={stamp(due)}", *AGAIN, DONE_AGAIN, journal=TWICE, retries=1)
+    assert violations_of(retried, clock_jumped=DAWN + jumped) == []
