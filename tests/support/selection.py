@@ -35,6 +35,7 @@ IN_MAKE_TEST = {
     "house/test_links.py": True,
     "reference": True,
     "simulation/test_guards.py": True,
+    "stage5/automation/test_every_field.py": True,
     "upgrade/test_moved.py": True,
 } | {test.partition("::")[0].removeprefix("tests/"): True for test in GUARD_TESTS}
 """Paths below tests/. The longest one that matches a file counts. Tests with the mark `long` are always left out."""

@@ -6,6 +6,7 @@ from itertools import islice
 
 from common.domain.mistakes.fields import field_mistakes, label_mistakes
 from common.domain.mistakes.mistake import COMMENT, Mistake, Path
+from common.domain.mistakes.steps import step_mistakes
 from common.domain.phrases import phrase
 from common.domain.stage5.references import ITEM, Condition
 from common.domain.task import TaskSpec
@@ -44,6 +45,7 @@ def task_mistakes(tasks: Mapping[Path, TaskSpec], parameters: Collection[str] = 
         data: dict[str, object] = {"content": task.content, "args": task.args, "kwargs": task.kwargs, "env": task.env}
         sources = {"task": steps.difference(path[-1:]), "from": parameters}
         if isinstance(task, WorkflowTaskSpec):
+            yield from step_mistakes(path, task, tasks)
             data |= {"params": task.constants, "forEach": task.for_each}
             data |= {
                 ".".join((*place, "default")): to.default for place, to in task.references.items() if not to.fallback

@@ -14,6 +14,7 @@ from common.domain.schedules.schedule import Schedule
 from common.domain.stage5.files import nearest_files
 from common.domain.task import TaskSpec
 from common.domain.workflows.workflow import WorkflowTaskSpec
+from stage5_ops.automation.jobs.field_mistakes import job_field_mistakes
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.parameter_uses import script_and_words
 from stage5_ops.automation.jobs.values import variable_of
@@ -51,6 +52,7 @@ def _mistakes(definition: Job | Schedule) -> Iterator[Mistake]:
             own = task.param_names if isinstance(task, WorkflowTaskSpec) else []
             yield from _of_task(path, task, [variable_of(name) for name in (*definition.params, *own)])
     yield from _unused_files(definition)
+    yield from job_field_mistakes(definition) if isinstance(definition, Job) else ()
     parameters = definition.params if isinstance(definition, Job) else {}
     yield from task_mistakes(tasks_by_path(definition.task, definition.workflow), parameters)
     for name, parameter in parameters.items():

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from common.domain.schedules.schedule import Schedule
 from common.domain.stage5.references import Reference
-from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.domain.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.checks import stored_jobs
@@ -22,15 +22,11 @@ def changed_references(store: TaskStore, definition: Job | Schedule) -> Iterator
 
 def _of_workflow(lookup: Lookup, workflow: Workflow) -> Iterator[str]:
     for name, step in workflow.tasks.items():
-        warns = step.when != "success" and step.references and step.only_if is not False
-        skippable = _skippable(workflow, step) if warns else ()
         for place, reference in step.references.items():
             if reference.has_default or place[-1] == "default":
                 continue
             where = ".".join(("workflow", "tasks", name, *place))
-            if reference.task in skippable:
-                yield f"{where}: if {reference.task!r} is skipped, so is this step, with a warning; add a `default`"
-            elif inner := _skippable_inside(lookup, workflow, reference):
+            if inner := _skippable_inside(lookup, workflow, reference):
                 yield f"{where}: if {inner} is skipped, this step is skipped instead of failing; add a `default`"
 
 
@@ -57,14 +53,13 @@ def _skippable_inside(lookup: Lookup, workflow: Workflow, reference: Reference) 
     return next((f"{name!r} of the job {job_id!r}" for job_id, inner, name in path if name in _skippable(inner)), "")
 
 
-def _skippable(workflow: Workflow, user: WorkflowTaskSpec | None = None) -> set[str]:
-    """Return the steps that can be skipped in a run that succeeds, except by a condition that `user` shares."""
-    only_if, when = (user.only_if, user.when) if user else (None, "")
+def _skippable(workflow: Workflow) -> set[str]:
+    """Return the steps that can be skipped in a run that succeeds."""
     found = set[str]()
     for name in workflow.in_order():
         step = workflow.tasks[name]
         follows = any(to.task in found and not to.has_default for to in step.references.values())
-        if follows or step.when not in ("success", "always", when) or step.only_if not in (None, True, only_if):
+        if follows or step.when == "failure" or step.only_if not in (None, True):
             found.add(name)
     return found
 

@@ -164,7 +164,7 @@ def test_a_follower_of_too_large_a_value_names_the_size_and_starts_with_a_consta
 
 def test_the_doctor_looks_into_child_jobs_and_accepts_a_shared_condition(office: Nesting) -> None:
     wanted = {"onlyIf": {"task": "a"}}
-    clean_up = {"when": "always", "params": {"x": {"task": "s"}}, **wanted}
+    clean_up = {"when": "always", "params": {"x": {"task": "s", "default": ""}}, **wanted}
     office.flow("inner", {"a": RETURNS, "s": RETURNS | wanted, "clean": clean_up})
     assert "is skipped" not in doctor(office)
     users = {name: {"params": {"x": {"task": "c", "at": f"/{name}"}}} for name in "as"}
