@@ -15,7 +15,7 @@ from dts_client.errors import InvalidTask
 from dts_client.names import call_of, exception_names, options_of
 from dts_client.options import COUNTERPARTS, json_name, keep_running_code, merged
 from dts_client.options import Selection as Selection  # noqa: PLC0414
-from dts_client.times import interval_text, time_text
+from dts_client.times import interval_text, time_text, zone_name
 
 _DURATIONS = frozenset({"timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter", "jitter"})
 _INTERVALS = frozenset({"every", "offset", "within"})
@@ -95,7 +95,7 @@ def schedule_document(fields: Mapping[str, Any]) -> dict[str, Any]:
     if isinstance(named.get("workflow"), Mapping):
         named["workflow"] = workflow_document(named["workflow"], "workflow.", params)
     if isinstance(zone := named.get("timezone"), tzinfo):
-        named["timezone"] = str(zone)
+        named["timezone"] = zone_name(zone)
     return {name: _value(name, value, "") for name, value in named.items()}
 
 

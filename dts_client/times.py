@@ -1,6 +1,6 @@
 """Converts `datetime` and `timedelta` to the text and the seconds that the API takes. Internal."""
 
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta, tzinfo
 
 from dts_client.errors import InvalidTask
 
@@ -39,6 +39,22 @@ def interval_text(interval: timedelta, name: str) -> str:
     if interval < timedelta() or interval.microseconds:
         raise InvalidTask(f"{name}: must be whole seconds and not negative, but is {interval.total_seconds():g} s")
     return next(f"{interval // size}{unit}" for unit, size in _UNITS.items() if not interval % size)
+
+
+def zone_name(zone: tzinfo) -> str:
+    """Return the name of a time zone for a server. Raises InvalidTask.
+
+    tzlocal calls a zone `local` if /etc/localtime is a copy, as in containers. It gets the name of an equal zone.
+    """
+    if str(zone) != "local":
+        return str(zone)
+    from zoneinfo import ZoneInfo, available_timezones
+
+    weeks = [datetime.fromtimestamp(time, zone) for time in range(0, 2**31, 7 * 86_400)]
+    for place in map(ZoneInfo, ["UTC", *sorted(name for name in available_timezones() if "/" in name)]):
+        if all(time.astimezone(place).utcoffset() == time.utcoffset() for time in weeks):
+            return place.key
+    raise InvalidTask('timezone: no known zone has the times of the zone `local`; pass a name like "Europe/Berlin"')
 
 
 def _aware(time: object, name: str) -> datetime:

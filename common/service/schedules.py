@@ -233,7 +233,7 @@ class StoreSchedules(Operations):
         """Start an additional run now, by the same rules. OK comes with its `taskId`, and whether it `waits`.
 
         CONFLICT if the run before it has not ended and the schedule's overlap is `skip`. Calls with the same `at`, in
-        seconds since 1970, start the same run.
+        seconds since 1970, start the same run; all but the first return `repeated`.
         """
         (record,) = self._store.schedules([schedule_id])
         if record is None:
@@ -245,7 +245,8 @@ class StoreSchedules(Operations):
             return ChangeResult(Answer.CONFLICT if done.answer.done else done.answer, self.schedule(schedule_id))
         run_id = turn.run_of(schedule_id)
         waits = self._store.run_states([run_id])[run_id].status is None
-        return ChangeResult(Answer.OK, {"workflowId" if is_workflow else "taskId": run_id, "waits": waits})
+        repeated = {"repeated": True} if done.answer is Answer.SAME else {}
+        return ChangeResult(Answer.OK, {"workflowId" if is_workflow else "taskId": run_id, "waits": waits, **repeated})
 
     @changes("schedule.backfill", Role.OPERATOR, f"POST {PATH}/backfill", project=From.NAME, first="id", result=CHANGED)
     def backfill_schedule(self, schedule_id: str, first: str, last: str, by: str) -> ChangeResult:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Self
 import click
 
 from common.domain.errors import InvalidTask, Unavailable
+from common.domain.schedules.unfinished import how_to_drop
 from common.domain.status import Status
 from common.domain.task_limits import TASK_ID_PATTERN
 from common.domain.workflows.steps import Entry, step_name
@@ -218,7 +219,9 @@ def _unknown(place: TaskConnection, text: str, kind: str) -> click.ClickExceptio
             f"{text!r} is not a valid task id, a run like release#42, or the name of a recent task."
         )
     schedule_id = text.removesuffix(".run").rpartition(".")[0]
-    if schedule_id and text in (read_schedule(place, schedule_id) or {}).get("waiting", ()):
+    if schedule_id and (schedule := read_schedule(place, schedule_id)) and text in schedule["waiting"]:
+        if click.get_current_context().command.name == "cancel":
+            return NotCreated(f"{text} is not created yet, and will still run; {how_to_drop(schedule)}")
         return NotCreated(f"{text} is not created until its turn comes. `dts schedule get {schedule_id}` shows why")
     job_id, _, step = text.partition(".")
     if step and (runs := (_job_runs(place, job_id) or {}).get("runs")) and runs[0].get("number"):

@@ -194,6 +194,7 @@ class RunStarted(ApiModel):
     task_id: TaskId | None = None
     workflow_id: WorkflowId | None = None
     waits: bool
+    repeated: bool = Field(default=False, description="an earlier request in the same second has started this run")
 
 
 class Filled(ApiModel):

@@ -1,5 +1,8 @@
 """Schedules with the light client."""
 
+from importlib.resources import files
+from zoneinfo import ZoneInfo
+
 import pytest
 
 from dts_client import Client, Refused
@@ -22,3 +25,10 @@ def test_schedules_can_be_created_paused_and_run(backend: ApiBackend) -> None:
             dts.apply_schedule("nightly", cron="30 2 *", task={"content": "backup"})
         dts.delete_schedule("nightly")
         assert dts.schedule("nightly") is None
+
+
+@pytest.mark.parametrize("name", ["UTC", "America/New_York"])
+def test_the_zone_local_of_tzlocal_gets_its_real_name(backend: ApiBackend, name: str) -> None:
+    with files("tzdata.zoneinfo").joinpath(name).open("rb") as file, Client(backend.url) as dts:
+        zone = ZoneInfo.from_file(file, key="local")
+        assert dts.apply_schedule("x", cron="@daily", timezone=zone, task={"content": "backup"})["timezone"] == name

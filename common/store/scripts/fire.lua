@@ -17,7 +17,8 @@
 --         A time is text like 20270328T010000Z; several are separated by blanks. Times requested by a person end in .run,
 --         and times of a backfill in *.
 -- Returns per schedule {answer, fired, skipped, missed, runs that must end before the next one, times accepted}
---         OK; SAME: the schedule has another next time by now; STALE_STATE: it was changed; FENCED: the epoch is old;
+--         OK; SAME: the schedule has another next time by now, or has the run that was asked for already;
+--         STALE_STATE: it was changed; FENCED: the epoch is old;
 --         SHUT: a leader calls while the system is on hold; NOT_FOUND
 local FIXED = 18
 local KEPT = 1000
@@ -90,6 +91,7 @@ end
 local function admit(one, time, how)
   if exists(run_of(one.id, time)) or string.find(one.ran_early, time, 1, true) then
     if how == 'asked' then
+      one.repeated = true
       one.taken[#one.taken + 1] = time
     elseif string.match(time, 'Z$') then
       note(one, 'skipped', time, because('it has run already', 'run.repeated'))
@@ -98,6 +100,7 @@ local function admit(one, time, how)
   end
   for _, waits in ipairs(one.waiting) do
     if run_of(one.id, waits) == run_of(one.id, time) then
+      one.repeated = how == 'asked'
       one.taken[#one.taken + 1] = time
       return
     end
@@ -240,8 +243,8 @@ local function fire(schedule, history, task, task_history)
   if ARGV[3] == '' then
     ring('bell:schedules')
   end
-  return { 'OK', one.fired, one.skipped, one.missed, one.replacing == '1' and table.concat(one.runs, ' ') or '',
-    table.concat(one.taken, ' ') }
+  return { one.repeated and 'SAME' or 'OK', one.fired, one.skipped, one.missed,
+    one.replacing == '1' and table.concat(one.runs, ' ') or '', table.concat(one.taken, ' ') }
 end
 
 while at <= #ARGV do

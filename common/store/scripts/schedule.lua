@@ -1,4 +1,4 @@
--- schedule: creates or replaces a schedule. Its times count from now on, and waiting runs are dropped.
+-- schedule: creates or replaces a schedule. New times count from now on. Waiting runs stay, unless this pauses it.
 -- KEYS    8 schedules:next  9 schedules:outcomes  10 its hash  11 its history
 -- ARGV    from 3 on: id, revision as the caller saw it ('' for any, '0' for none), spec as JSON, its digest, overlap,
 --         paused as JSON, since when its times count, the next time or '', when to check it (ms, or '' for never), its

@@ -10,7 +10,7 @@ from common.domain.status import Answer
 from dts_tools.cli.commands.schedule_add import add
 from dts_tools.cli.commands.schedule_files import apply
 from dts_tools.cli.commands.schedule_import import import_crontab
-from dts_tools.cli.commands.schedule_storing import PAGE, all_schedules, calendar_options, warn_of_days
+from dts_tools.cli.commands.schedule_storing import PAGE, all_schedules, calendar_options, note_unfinished, warn_of_days
 from dts_tools.cli.errors import NotFound, Refused
 from dts_tools.cli.groups import Group
 from dts_tools.cli.options import json_option, tasks_option, wait_option
@@ -177,7 +177,10 @@ def pause(ctx: click.Context, schedule_id: str, until: str | None, redis_url: st
     from dts_tools.cli.connection import open_tasks
 
     with open_tasks(ctx, redis_url) as place:
-        _note_state(place.tasks.pause_schedule(schedule_id, BY, until and to_utc(until)), schedule_id, "paused")
+        before = place.tasks.schedule(schedule_id)
+        changed = place.tasks.pause_schedule(schedule_id, BY, until and to_utc(until))
+    _note_state(changed, schedule_id, "paused")
+    note_unfinished(before, changed.document)
 
 
 @schedule.command(short_help="Resume a paused schedule.")
@@ -224,6 +227,8 @@ def run(ctx: click.Context, schedule_id: str, redis_url: str | None, wait: bool 
     if changed.answer is Answer.CONFLICT:
         raise Refused(f"nothing was started: the previous run has not ended, and {schedule_id} has `overlap: skip`")
     started = _require_schedule(changed.document, schedule_id)
+    if started.get("repeated"):
+        print_note("warning: this run was already requested in the same second. For another run, repeat the command.")
     if started["waits"]:
         print_note(f"It waits: {trouble}." if trouble else "It waits for the previous run to end.")
     _print_or_follow(ctx, [started.get("taskId") or started["workflowId"]], wait=wait)
@@ -280,7 +285,11 @@ def delete(ctx: click.Context, schedule_ids: Sequence[str], redis_url: str | Non
     from dts_tools.cli.connection import open_tasks
 
     with open_tasks(ctx, redis_url) as place:
-        answers = [place.tasks.delete_schedule(one, BY) for one in schedule_ids]
+        answers = []
+        for schedule_id in schedule_ids:
+            before = place.tasks.schedule(schedule_id)
+            answers.append(place.tasks.delete_schedule(schedule_id, BY))
+            note_unfinished(before)
     words = {"OK": "deleted", "NOT_FOUND": "not found"}
     print_table(("schedule", "answer"), zip(schedule_ids, (words[answer] for answer in answers), strict=True))
     ctx.exit(ExitCode.NOT_FOUND if "NOT_FOUND" in answers else ExitCode.OK)

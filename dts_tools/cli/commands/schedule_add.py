@@ -9,6 +9,7 @@ from dts_tools.cli.commands.schedule_storing import (
     calendar_options,
     changed_fields,
     label_option,
+    print_difference,
     put,
     show,
     warn_of_days,
@@ -42,7 +43,7 @@ from dts_tools.output.console import print_note
 @include_option
 @label_option
 @notify_options
-@click.option("--replace", is_flag=True, help="Also change an existing schedule with this id.")
+@click.option("--replace", is_flag=True, help="Replace all fields of an existing schedule, and show what differs.")
 @tasks_option
 @click.pass_context
 def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str | None, **given: Any) -> None:
@@ -85,6 +86,8 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
         warn_of_machines(place.tasks, schedule)
         uploads.send(place)
         done = put(place.tasks, schedule_id, schedule)
+    if before:
+        print_difference(schedule, before)
     show([done], as_json=False)
 
 

@@ -50,6 +50,23 @@ def changed_fields(schedule: "Schedule", stored: dict[str, Any]) -> list[str]:
 
     The values of a receiver's headers don't count, because servers never show them.
     """
+    old, new = _compared(schedule, stored)
+    for fields in (new, old) if old else ():
+        fields |= {f"task.{name}": value for name, value in fields.pop("task", {}).items()}
+    return [name for name in new | old if new.get(name) != old.get(name)]
+
+
+def print_difference(schedule: "Schedule", stored: dict[str, Any]) -> None:
+    """Print the old and new values of the fields that differ, on stderr."""
+    from common.domain import diff
+    from dts_tools.cli.views.diff import print_changes
+
+    if fields := diff.changed_fields(*_compared(schedule, stored)):
+        change = {"action": "change", "kind": "schedule", "id": stored["scheduleId"], "file": "", "fields": fields}
+        print_changes([change], err=True)
+
+
+def _compared(schedule: "Schedule", stored: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
     from common.domain.notify_headers import hide_headers
     from common.domain.schedules.files import schedule_from_document
 
@@ -57,12 +74,10 @@ def changed_fields(schedule: "Schedule", stored: dict[str, Any]) -> list[str]:
     try:
         old = hide_headers(schedule_from_document(stored).document())
     except InvalidSchedule:
-        return list(new)
+        old = {}
     if "paused" not in schedule.model_fields_set:
         old.pop("paused", None)
-    for fields in (new, old):
-        fields |= {f"task.{name}": value for name, value in fields.pop("task", {}).items()}
-    return [name for name in new | old if new.get(name) != old.get(name)]
+    return old, new
 
 
 def all_schedules(schedules: "Tasks") -> list[dict[str, Any]]:
@@ -134,6 +149,7 @@ def delete_all(tasks: "Tasks", schedule_ids: Sequence[str], report: Report) -> N
     """Delete schedules, many with each request. Raises InvalidSchedule if one belongs to a job."""
     from dts_client.http import Refused
 
+    stored = {schedule["scheduleId"]: schedule for schedule in all_schedules(tasks)} if schedule_ids else {}
     for batch in batches(schedule_ids, BATCH):
         report.sent = batch
         try:
@@ -147,6 +163,15 @@ def delete_all(tasks: "Tasks", schedule_ids: Sequence[str], report: Report) -> N
             if schedule_id not in gone:
                 tasks.delete_schedule(schedule_id, BY)
                 report.add([(schedule_id, "deleted", {})])
+            note_unfinished(stored.get(schedule_id))
+
+
+def note_unfinished(before: Mapping[str, Any] | None, after: Mapping[str, Any] | None = None) -> None:
+    """Warn of the runs that go on or are dropped, for a schedule that was just paused or deleted."""
+    from common.domain.schedules.unfinished import schedule_stop_warnings
+
+    for warning in schedule_stop_warnings(before, after):
+        print_note(f"warning: {warning}")
 
 
 @contextmanager

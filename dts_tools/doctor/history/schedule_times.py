@@ -84,11 +84,10 @@ def check_schedule_times(plan: ScheduleHistory, *, now: float, quiet: FaultPerio
             yield Violation(I16, "", f"schedule {name}: its calendar is missing, damaged, or has another revision")
             return
         schedule = schedule.loaded(lambda _: calendar)
-    if schedule.calendar or "rewoundFrom" in fields:
-        # Runs that waited when the calendar or the clock was changed keep their turn. Their times don't count.
-        since = max(since, parse_time(fields["since"]))
-        waiting = [time for time in waiting if time > since]
-        entries = [entry for entry in entries if "time" in entry and parse_time(entry["time"]) > since]
+    # Runs that waited when the schedule, its calendar or the clock was changed keep their turn. They don't count.
+    since = max(since, parse_time(fields["since"]))
+    waiting = [time for time in waiting if time > since]
+    entries = [entry for entry in entries if "time" in entry and parse_time(entry["time"]) > since]
     last = parse_time(fields["last"])
     expected = Counter(takewhile(lambda time: time <= last, schedule.timing.times(since)))
     found = Counter(_noted(schedule, entries))

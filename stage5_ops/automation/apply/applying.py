@@ -10,8 +10,9 @@ from dataclasses import asdict
 from typing import Any
 
 from common.domain.batches import batches
-from common.domain.errors import DtsError, Unanswered, Unavailable
+from common.domain.errors import DtsError, Rejected, Unanswered, Unavailable
 from common.domain.schedules.schedule import Schedule
+from common.domain.schedules.unfinished import schedule_stop_warnings
 from stage4_api.api.problems import APPLY_CONFLICT, INVALID_FILES, Problem
 from stage4_api.api.routes import Context
 from stage5_ops.access.secrets.advice import with_one_command
@@ -24,7 +25,9 @@ from stage5_ops.automation.apply.reader import Definition, FileError, read_files
 from stage5_ops.automation.apply.selections import NOT_SENT
 from stage5_ops.automation.apply.sources import Source
 from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.references.checks import BrokenReference
+from stage5_ops.automation.jobs.unfinished import job_stop_warnings
 
 BATCH = 200
 WAIT_SECONDS = 2 * LOCK_SECONDS
@@ -57,6 +60,7 @@ class Applying:
             if plan.changes and request.plan_id not in ("", plan.digest()):
                 detail = f"the stored objects have changed since the dry run; nothing was changed. {_AGAIN}"
                 raise Problem(APPLY_CONFLICT, detail, done=0)
+            plan.warnings += self._unfinished_runs(plan)
             if not request.dry_run:
                 self._carry_out(plan)
         models = [definition.model for definition in wanted.values()]
@@ -91,6 +95,21 @@ class Applying:
         if errors or plan.errors:
             raise _invalid([*errors, *plan.errors])
         return plan
+
+    def _unfinished_runs(self, plan: Plan) -> Iterator[str]:
+        """Yield warnings about the runs of the jobs and schedules that the plan deletes or pauses."""
+        service = self._context.service
+        for change in plan.changes:
+            kind, name = change.step["kind"], change.step["id"]
+            pauses = any(field["field"] in ("paused", "schedule.paused") and field["new"] for field in change.fields)
+            if kind in ("job", "schedule") and (change.action == "delete" or pauses):
+                self._service.renew_apply(self._id)
+                # A job that can't be read must still be deleted.
+                with suppress(Rejected):
+                    if kind == "schedule" or pauses:
+                        yield from schedule_stop_warnings(service.schedule(name))
+                    elif job := StoreJobs.on(service).job(name):
+                        yield from job_stop_warnings(job, service.schedule(name))
 
     def _refusals(self, plan: Plan) -> Iterator[FileError]:
         steps, problems = [change.step for change in plan.changes], list[str]()

@@ -93,7 +93,8 @@ def _apply(jobs: "JobApi", body: "Document", *, dry_run: bool, quiet: bool) -> "
     from dts_client.apply_commits import send_with_commits
     from dts_client.bundles import Bundles
     from dts_tools.cli.uploads import upload
-    from stage5_ops.automation.apply.views import print_changes, print_summary
+    from dts_tools.cli.views.diff import print_changes
+    from stage5_ops.automation.apply.views import print_summary
 
     prepared, stored = prepare(body, partial(_send, jobs.http)), Bundles(jobs.http)
     result = prepared.completed(_send(jobs.http, prepared.body | {"dryRun": True}), stored)

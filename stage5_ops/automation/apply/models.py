@@ -5,6 +5,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import Field, model_validator
 from typing_extensions import TypedDict
 
+from common.domain.diff import FieldChange
 from dts_client.bundle_format import ID
 from stage4_api.api.routes import ApiModel
 
@@ -63,14 +64,6 @@ class ApplyRequest(ApiModel):
         if not 0 < len(name) <= 400 or "//" in name or name != name.strip() or not name.isprintable():
             raise ValueError("source: write a name like ops, with up to 400 characters and without //")
         return self
-
-
-class FieldChange(TypedDict):
-    """A field that differs; null if it is not set. Passwords and the secret parts of `notify` are shown as ***."""
-
-    field: str
-    old: Any
-    new: Any
 
 
 class AppliedChange(TypedDict):

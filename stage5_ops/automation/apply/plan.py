@@ -6,13 +6,13 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
+from common.domain.diff import FieldChange, changed_fields
 from common.domain.errors import Rejected
 from common.domain.schedules.schedule import Schedule
 from common.domain.tracing import caller
 from common.service.operations import Document
-from stage5_ops.automation.apply.diff import changed_fields
 from stage5_ops.automation.apply.kinds import KINDS, Key, Step, Stored
-from stage5_ops.automation.apply.models import Action, AppliedChange, ApplyRequest, FieldChange
+from stage5_ops.automation.apply.models import Action, AppliedChange, ApplyRequest
 from stage5_ops.automation.apply.reader import Definition, FileError
 from stage5_ops.automation.apply.sources import Source
 from stage5_ops.automation.jobs.graph import paths_from

@@ -8,6 +8,7 @@ from common.domain.errors import InvalidSchedule, Rejected
 from common.domain.phrases import phrase
 from common.domain.responses import ChangeResult
 from common.domain.schedules.schedule import to_utc
+from common.domain.schedules.unfinished import schedule_stop_warnings
 from common.domain.status import Answer
 from common.service.operations import role_of
 from common.service.store_service import StoreService
@@ -39,7 +40,10 @@ def show(visit: PageRequest) -> Response:
 def pause(visit: PageRequest) -> Response:
     """Pause a schedule until it is resumed."""
     schedule_id = id_of(visit)
-    return _done(visit, "pause", retry_once(lambda: visit.context.service.pause_schedule(schedule_id, visit.by)))
+    before = visit.context.service.schedule(schedule_id)
+    changed = retry_once(lambda: visit.context.service.pause_schedule(schedule_id, visit.by))
+    warnings = schedule_stop_warnings(before, changed.document) if changed.answer.done else []
+    return _done(visit, "pause", changed, *visit.warnings(warnings))
 
 
 def resume(visit: PageRequest) -> Response:
@@ -79,10 +83,12 @@ def backfill(visit: PageRequest) -> Response:
 def delete(visit: PageRequest) -> Response:
     """Delete a schedule. Its tasks stay."""
     schedule_id = id_of(visit)
-    refuse_if_applied(visit, visit.context.service.schedule(schedule_id))
+    before = visit.context.service.schedule(schedule_id)
+    refuse_if_applied(visit, before)
     if retry_once(lambda: visit.context.service.delete_schedule(schedule_id, visit.by)) is Answer.NOT_FOUND:
         raise unknown(schedule_id)
-    return visit.then("/jobs", FlashMessage("delete.OK", values={"id": schedule_id}))
+    warnings = visit.warnings(schedule_stop_warnings(before))
+    return visit.then("/jobs", FlashMessage("delete.OK", values={"id": schedule_id}), *warnings)
 
 
 def id_of(visit: PageRequest) -> str:
@@ -95,12 +101,12 @@ def unknown(schedule_id: str) -> Problem:
     return Problem(NOT_FOUND, phrase("page.no-schedule", "there is no schedule {}", repr(schedule_id)))
 
 
-def _done(visit: PageRequest, verb: str, changed: ChangeResult) -> Response:
+def _done(visit: PageRequest, verb: str, changed: ChangeResult, *warnings: FlashMessage) -> Response:
     schedule_id = id_of(visit)
     if changed.answer is Answer.NOT_FOUND:
         raise unknown(schedule_id)
     kind = "good" if changed.answer is Answer.OK else "note"
-    return visit.then(f"/schedules/{schedule_id}", FlashMessage(f"{verb}.{changed.answer}", kind))
+    return visit.then(f"/schedules/{schedule_id}", FlashMessage(f"{verb}.{changed.answer}", kind), *warnings)
 
 
 PAGES = [

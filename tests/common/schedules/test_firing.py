@@ -153,8 +153,9 @@ def test_a_backfill_creates_missing_runs_in_order(harness: ScheduleHarness) -> N
     harness.put(overlap="allow")
     harness.all_due("09:00")
     harness.all_due("10:00")
+    harness.service.pause_schedule("job", "tester")
     harness.at("12:30")
-    harness.put(overlap="allow", task={"content": "date"})
+    harness.service.resume_schedule("job", "tester")
     filled = harness.service.backfill_schedule("job", "2027-03-01T08:00Z", "2027-03-01T12:00Z", "tester").document
     expected = [f"job.20270301T{hour}0000Z" for hour in ("08", "11", "12")]
     assert filled == {"taskIds": expected}
@@ -184,7 +185,7 @@ def test_a_manual_run_follows_the_same_rules(harness: ScheduleHarness) -> None:
     harness.put()
     started = harness.service.run_schedule("job", "tester", harness.now)
     assert started.document == {"taskId": "job.20270301T000000Z.run", "waits": False}
-    assert harness.service.run_schedule("job", "tester", harness.now).document == started.document
+    assert harness.service.run_schedule("job", "tester", harness.now).document == started.document | {"repeated": True}
     assert harness.service.run_schedule("job", "tester", harness.now + 1).answer is Answer.CONFLICT
     assert harness.service.run_schedule("none", "tester").answer is Answer.NOT_FOUND
 

@@ -126,3 +126,10 @@ def test_runs_by_hand_are_marked_and_no_count_contradicts_them(browser: Browser)
     response = browser.get("/schedules/nightly").text
     assert "<td>Manual</td>" in response
     assert "fired" not in response.lower()
+
+
+@pytest.mark.usefixtures("nightly")
+def test_pausing_and_deleting_name_the_run_that_goes_on(browser: Browser) -> None:
+    run_id = browser.post("/schedules/nightly/run").headers["Location"].removeprefix("/tasks/")
+    for verb in ("pause", "delete"):
+        assert f"dts cancel {run_id}" in browser.followed(browser.post(f"/schedules/nightly/{verb}")).text

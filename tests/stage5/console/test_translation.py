@@ -173,7 +173,7 @@ def test_a_schedule_says_why_it_skipped_a_run(browser: Browser, backend: Console
     backend.service.put_schedule("nightly", Schedule.of(nightly), "tester")
     for at in (1_800_000_000, 1_800_000_001):
         backend.service.run_schedule("nightly", "tester", at=at)
-    backend.service.put_schedule("nightly", Schedule.of(nightly | {"cron": "@hourly"}), "tester")
+    backend.service.pause_schedule("nightly", "tester")
     assert "定时计划已被修改" in browser.get("/schedules/nightly", **CHINESE).text
 
 

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from dts_tools.lab.until import until
 from dts_tools.output.exit_codes import ExitCode
 from tests.stage5.projects import add_projects
 from tests.tools.cli.conftest import Dts
@@ -131,3 +132,57 @@ def test_a_run_that_waits_for_a_quota_and_a_refused_retry_name_the_quota(dts: Dt
     assert "maxWaiting: 1" in dts("schedule", "run", "nightly").stderr
     refused = dts("retry", old)
     assert (refused.exit_code, "maxWaiting: 1" in refused.stderr) == (ExitCode.REFUSED, True)
+
+
+def test_replacing_shows_the_fields_that_are_dropped_but_no_password(dts: Dts) -> None:
+    options = ("--timezone", "Europe/Berlin", "--label", "role=db", "-e", "DB_PASSWORD=hunter2hunter2")
+    dts("schedule", "add", "x", "--cron", "0 2 * * *", *options, "backup")
+    line = ("schedule", "add", "x", "--replace", "--cron", "0 3 * * *", "backup")
+    assert {text.strip() for text in dts(*line).stderr.splitlines()} >= {
+        '- cron: ["0 2 * * *"]',
+        '+ cron: ["0 3 * * *"]',
+        "- timezone: Europe/Berlin",
+        "- task.labels.role: db",
+        "- task.env.DB_PASSWORD: ***",
+    }
+    assert "~ schedule" not in dts(*line).stderr
+
+
+def backfilled(dts: Dts) -> list[str]:
+    """Return the ids of a run that is created, and of one that waits for it."""
+    span = ("--from", "2026-11-01T00:00Z", "--until", "2026-11-02T12:00Z")
+    return dts("schedule", "backfill", "nightly", *span).stdout.split()
+
+
+@pytest.mark.parametrize("verb", ["pause", "remove"])
+def test_stopping_a_schedule_names_the_runs_that_go_on_or_are_dropped(dts: Dts, verb: str) -> None:
+    dts("schedule", "apply", "-", stdin=FILE)
+    first, second = backfilled(dts)
+    notes = dts("schedule", verb, "nightly").stderr
+    assert f"`dts cancel {first}`" in notes
+    assert f"1 in all, from {second} on" in notes
+    assert dts("cancel", first).exit_code == ExitCode.OK
+    assert "warning" not in dts("schedule", verb, "often").stderr
+
+
+@pytest.mark.parametrize("state", ["pause", "resume"])
+def test_cancel_names_the_commands_that_drop_a_waiting_run(dts: Dts, state: str) -> None:
+    dts("schedule", "apply", "-", stdin=FILE)
+    dts("schedule", state, "nightly")
+    for command in dts("cancel", backfilled(dts)[1]).stderr.split("`")[1].split("&&"):
+        dts(*command.split()[1:])
+    found = json.loads(dts("schedule", "get", "nightly", "--json").stdout)
+    assert (found["waiting"], found["paused"]) == ([], state == "pause")
+
+
+def test_a_second_run_in_one_second_is_reported_as_the_same(dts: Dts) -> None:
+    dts("schedule", "apply", "-", stdin="{scheduleId: x, every: 1d, overlap: allow, task: {content: poll}}")
+    ids: list[str] = []
+
+    def repeats() -> bool:
+        run = dts("schedule", "run", "x")
+        assert ("same second" in run.stderr) == (run.stdout in ids)
+        ids.append(run.stdout)
+        return "same second" in run.stderr
+
+    until(repeats, within=60)

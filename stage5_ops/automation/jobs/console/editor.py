@@ -19,6 +19,7 @@ from stage5_ops.automation.jobs.console.new_job import DEFAULTS, JobForm, choice
 from stage5_ops.automation.jobs.console.preview import preview_job
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.errors import NeedsAdmin
+from stage5_ops.automation.jobs.unfinished import job_stop_warnings
 from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 from stage5_ops.console.sources import refuse_if_applied
@@ -110,6 +111,7 @@ def delete(visit: PageRequest) -> Response:
     job = find_job(visit)
     refuse_if_applied(visit, job)
     job_id, revision = job["jobId"], _sent_revision()
+    warnings = visit.warnings(job_stop_warnings(job, visit.context.service.schedule(job_id)))
     try:
         answer = retry_once(lambda: jobs_of(visit).delete_job(job_id, visit.by, revision, visit.may("admin")))
     except Rejected as error:
@@ -121,7 +123,7 @@ def delete(visit: PageRequest) -> Response:
         raise unknown(job_id)
     if not answer.done:
         return visit.then(f"/jobs/{job_id}/definition", FlashMessage("jobs.not-deleted", "note"))
-    return visit.then("/jobs", FlashMessage("jobs.deleted", values={"id": job_id}))
+    return visit.then("/jobs", FlashMessage("jobs.deleted", values={"id": job_id}), *warnings)
 
 
 def _sent_revision() -> str:

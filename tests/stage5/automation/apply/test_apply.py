@@ -244,3 +244,17 @@ def test_the_older_commands_leave_managed_schedules_alone(site: Site, tmp_path: 
         refused = site.dts("schedule", *words)
         assert refused.returncode == 2
         assert "`dts apply`" in refused.stderr
+
+
+@pytest.mark.long
+def test_pausing_and_pruning_name_the_runs_that_have_retries_left(site: Site, client: Client) -> None:
+    schedule = "---\nscheduleId: left-s\ncron: '@yearly'\ntask: {content: 'false', retries: 99}\n"
+    text = job("left-j", "false", "  retries: 99\n") + schedule
+    post(site, "left", text)
+    client.run_job("left-j")
+    run_id = client.run_schedule("left-s")
+    paused = post(site, "left", text + "paused: true\n").json()["warnings"]
+    pruned = post(site, "left", job("left-other"), prune=True).json()["warnings"]
+    assert site.dts("cancel", run_id, "left-j#1").returncode == 0
+    assert [warning.split("`")[1] for warning in paused] == [f"dts cancel {run_id}"]
+    assert {warning.split("`")[1] for warning in pruned} == {f"dts cancel {run_id}", "dts cancel left-j#1"}

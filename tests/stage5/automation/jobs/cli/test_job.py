@@ -80,3 +80,9 @@ def test_runs_are_listed_by_the_status_that_people_see(dts: Dts, client: Client)
     counts = {"WAITING for approval": 1, "waits-for-approval": 1, "with warnings": 0, "PENDING (late)": 0, "failed": 0}
     for command in (["list"], ["workflow", "list"], ["job", "history", "deploy"]):
         assert {word: len(rows(dts, *command, "--status", word)) for word in counts} == counts
+
+
+def test_removing_a_job_names_the_run_that_goes_on(dts: Dts, client: Client) -> None:
+    client.run_job("report", DAY)
+    assert "`dts cancel report#1`" in dts("job", "remove", "report").stderr
+    assert dts("cancel", "report#1").exit_code == ExitCode.OK

@@ -193,3 +193,9 @@ def test_a_preview_finds_what_saving_refuses(browser: Browser, backend: ConsoleB
     for path in ("/jobs/tidy/edit/preview", "/jobs/tidy/edit"):
         (error,) = findings(browser.post(path, text=text, revision="1").text)
         assert error.startswith(f"Line {line} ")
+
+
+def test_deleting_a_job_names_the_run_that_goes_on(browser: Browser, backend: ConsoleBackend) -> None:
+    put(backend, "tidy", {**PLAIN, "schedule": {"cron": "@yearly"}})
+    browser.post("/schedules/tidy/run")
+    assert "dts cancel tidy#1" in browser.followed(browser.post("/jobs/tidy/delete", revision="1")).text

@@ -3,15 +3,24 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from typing_extensions import TypedDict
+
 from common.domain.notify import HIDDEN
 from common.domain.notify_headers import hide_headers
 from common.domain.notify_urls import hide_urls
 from common.domain.passwords import hide_passwords, is_password
-from stage5_ops.automation.apply.models import FieldChange
 
 Path = tuple[str, ...]
 _NULL = object()
 """A null that a task gets as a value. In any other field, null is the same as leaving the field out."""
+
+
+class FieldChange(TypedDict):
+    """A field that differs; null if it is not set. Passwords and the secret parts of `notify` are shown as ***."""
+
+    field: str
+    old: Any
+    new: Any
 
 
 def changed_fields(old: Mapping[str, Any], new: Mapping[str, Any]) -> list[FieldChange]:
