@@ -2,6 +2,7 @@
 
 import json
 from contextlib import suppress
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from redis import Redis
@@ -14,6 +15,7 @@ from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.transports.redis.client import redis_errors
 from stage5_ops.history.archive.keys import ArchiveKeys
+from stage5_ops.history.archive.objects.names import LASTING
 
 if TYPE_CHECKING:
     from stage5_ops.history.archive.opening import Archive
@@ -34,9 +36,14 @@ def bound_id(redis: Redis, keys: Keys) -> str:
 
 
 def check_binding(redis: Redis, keys: Keys, archive: "Archive | None") -> None:
-    """Raise BadSetting if the store has an archive, and it is not this one. Does nothing if a server is away."""
+    """Raise BadSetting if the store has another archive, or a new one would share its files.
+
+    Does nothing if a server is away.
+    """
     with suppress(Unavailable):
         if not (wanted := bound_id(redis, keys)):
+            if archive:
+                _refuse_foreign_files(archive)
             return
         if archive is None:
             raise BadSetting(
@@ -119,6 +126,20 @@ def managers_with_archive(redis: Redis, keys: Keys) -> list[str]:
         for name, one in processes.items()
         if name.startswith("manager ") and one["expires"] > 1000 * seconds and ARCHIVE in one["features"].split(",")
     )
+
+
+def _refuse_foreign_files(archive: "Archive") -> None:
+    """An archive deletes the files that its database does not name, so a new database needs an unused place."""
+    database, place = archive.tables.connections.path, archive.objects.place
+    # The files beside a lost SQLite database, as in a data directory, are this system's own.
+    if database and database.parent == Path(place).parent:
+        return
+    # The files are listed first, because another task-manager of this system may begin the archive meanwhile.
+    if any(next(archive.objects.list(prefix), None) for prefix in LASTING) and not archive.tables.identify()[0]:
+        raise OtherArchive(
+            f"DTS_ARCHIVE_FILES: {place} has the files of another archive, which this new one would delete. "
+            "Name an empty folder or prefix, or set DTS_ARCHIVE_URL to the database of those files"
+        )
 
 
 def _require_same(wanted: str, found: str) -> None:

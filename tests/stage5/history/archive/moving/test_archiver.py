@@ -18,6 +18,7 @@ from common.store.tasks import TaskStore
 from stage5_ops.history.archive.commands import off
 from stage5_ops.history.archive.moving.archiver import Archiver
 from stage5_ops.history.archive.moving.mover import Timing
+from stage5_ops.history.archive.opening import opened_archive
 from stage5_ops.history.archive.store.backlog import Backlog, read_backlog
 from stage5_ops.history.archive.store.binding import check_binding, switch_off
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, KEEP_ALL, LONG, World
@@ -189,3 +190,20 @@ def test_the_command_asks_first_and_refuses_while_a_manager_runs(world: World, r
     assert json.loads(run("--yes", "--json").stdout)["switchedOff"]
     assert not world.plain.used_features()
     assert not json.loads(run("--json").stdout)["switchedOff"]
+
+
+def test_a_new_database_is_refused_the_files_of_another_system(world: World, tmp_path: Path) -> None:
+    def start(database: str) -> None:
+        settings = Settings(archive_url=f"sqlite:///{tmp_path / database}", archive_files=str(tmp_path / "disk/files"))
+        with opened_archive(settings) as archive:
+            check_binding(world.redis, world.keys, archive)
+            archive.tables.prepare()
+            archive.objects.put("bundles/a", b"1")
+
+    switch_off(world.redis, world.keys)
+    (tmp_path / "disk/files").mkdir(parents=True)
+    start("production.db")
+    with pytest.raises(BadSetting, match="files of another archive"):
+        start("staging.db")
+    start("production.db")
+    start("disk/in-place-of-a-lost.db")
