@@ -37,6 +37,18 @@ class _MaskedInput(str):
     __slots__ = ()
 
 
+class _IncompleteInput(str):
+    """A warning that the command reads output or files of which a part is missing. The run gets it, too."""
+
+    __slots__ = ()
+
+
+def incomplete_input(name: str, part: str, why: str, command: str) -> str:
+    """Return the warning about $TASK_NEEDS/name/part. It reaches the run only if the command names that path."""
+    warning = f"$TASK_NEEDS/{name}/{part} is incomplete: {why}"
+    return _IncompleteInput(warning) if f"/{name}/{part}" in command or f"*/{part}" in command else warning
+
+
 def granted_results(task: Task) -> list[NeededResult]:
     """Return the results that came with the task, for executors that run without a store."""
 
@@ -52,6 +64,8 @@ def with_warning(result: Result, warnings: Sequence[str]) -> Result:
         return result
     if masked := next((warning for warning in warnings if isinstance(warning, _MaskedInput)), ""):
         result = result.warn("masked-input", f"{masked}; give this task the secret instead")
+    if incomplete := next((warning for warning in warnings if isinstance(warning, _IncompleteInput)), ""):
+        result = result.warn("incomplete-input", str(incomplete))
     more = f" (and {len(warnings) - 1} more)" if len(warnings) > 1 else ""
     return replace(result, error="; ".join(filter(None, (result.error, f"warning: {warnings[0]}{more}"))))
 
@@ -113,7 +127,7 @@ class NeedsWriter:
             used = result.masked and f"{result.name}/returned" in self._command
             return _MaskedInput(f"$TASK_NEEDS/{result.name}/returned has *** in place of a secret") if used else ""
         (directory / "truncated").write_text(f"{missing}\n")
-        return f"$TASK_NEEDS/{result.name}/output is incomplete: {missing}"
+        return incomplete_input(result.name, "output", missing, self._command)
 
     def _copy(self, read: Callable[[int], LogPage], file: BinaryIO) -> str:
         """Copy an output to the file. Returns what is missing, or ''."""

@@ -9,7 +9,7 @@ from common.clock import Clock
 from common.contracts import Cancellation
 from common.domain.errors import Rejected, Unavailable
 from common.domain.task import Task
-from common.executors.needs import unless_cancelled
+from common.executors.needs import incomplete_input, unless_cancelled
 from stage5_ops.agents.artifacts.server import KnownLimits, Server
 from stage5_ops.base.agent_api import artifact_protocol as protocol
 from stage5_ops.base.agent_api.artifact_protocol import REASONS, File, NeededFiles, NeededListAnswer, Own
@@ -39,7 +39,7 @@ class NeededArtifacts:
             (needed / FOLDER).mkdir()
         own = Own(task_id=task.task_id, attempt=task.attempt, boot=task.boot)
         try:
-            return _Download(self._server, own, cancelled, self._clock).into(directory)
+            return _Download(self._server, own, cancelled, self._clock).into(directory, str(task.spec.content))
         except _CancelledError:
             return []
 
@@ -51,13 +51,13 @@ class _Download:
         self._server, self._own, self._cancelled, self._clock = server, own, cancelled, clock
         self._pause, self._answering_since = FIRST_PAUSE, clock.monotonic()
 
-    def into(self, directory: Path) -> list[str]:
+    def into(self, directory: Path, command: str) -> list[str]:
         warnings, there = [], {one.name for one in directory.iterdir()}
         for need in self._ask(protocol.NEEDS, self._own).needs:
             if need.name in there and (missing := self._fetch(need, directory / need.name / FOLDER)):
                 (directory / need.name / MISSING).write_text("".join(f"{line}\n" for line in missing), "utf-8")
                 more = f" (and {len(missing) - 1:,} more)" if len(missing) > 1 else ""
-                warnings.append(f"$TASK_NEEDS/{need.name}/{FOLDER} is incomplete: {missing[0][:400]}{more}")
+                warnings.append(incomplete_input(need.name, FOLDER, missing[0][:400] + more, command))
         return warnings
 
     def _fetch(self, need: NeededFiles, folder: Path) -> list[str]:

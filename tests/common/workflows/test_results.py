@@ -82,6 +82,15 @@ def test_an_output_whose_end_never_arrives_is_marked(
     result, output = run(flow, tmp_path, task)
     assert output == "one\ntw\n... the end of this output did not reach dts ...\n"
     assert "its end did not reach dts" in result.error
+    assert [warning.kind for warning in result.warnings] == ["incomplete-input"]
+
+
+def test_a_step_that_does_not_read_a_cut_output_gives_its_run_no_warning(flow: WorkflowHarness, tmp_path: Path) -> None:
+    start(flow, "cat $TASK_NEEDS/a/status", outputLimit=65_536)
+    stored = TaskOutput(65_536)
+    stored.write(LINES.encode())
+    flow.ends("a", output=stored.finish()[1])
+    assert not run(flow, tmp_path)[0].warnings
 
 
 def test_older_agents_get_whole_lines_after_a_mark(flow: WorkflowHarness) -> None:

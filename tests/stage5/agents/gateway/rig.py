@@ -64,7 +64,7 @@ class Agent:
     def assigned(self, task_id: str, **fields: Any) -> Document:
         """Submit a task, unless it exists, and assign it to this boot. Returns the attempt."""
         store = self.rig.store
-        store.submit([Submission.of(task_id=task_id, content="true", **fields)], "test", self.rig.ids)
+        store.submit([Submission.of(task_id=task_id, **{"content": "true", **fields})], "test", self.rig.ids)
         ((answer, attempt),) = store.assign([Assignment(task_id, self.name, self.boot)], "test", 1)
         assert answer.done
         return {"taskId": task_id, "attempt": attempt}

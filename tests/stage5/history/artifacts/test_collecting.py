@@ -45,6 +45,14 @@ def test_without_an_archive_a_task_gets_no_variable(make_system: MakeSystem) -> 
     assert (machine.given, system.listed("a")["state"]) == ([None], "off")
 
 
+def test_without_an_archive_a_command_that_relies_on_the_variable_gets_a_warning(make_system: MakeSystem) -> None:
+    machine = make_system(None).machine()
+    (warning,) = machine.ran("a", files(), content='df > "$TASK_ARTIFACTS/disks"').warnings
+    assert "no archive" in warning.message
+    assert not machine.ran("b", files(), content='df > "${TASK_ARTIFACTS:-.}/disks"').warnings
+    assert not machine.ran("c", files(), content='test -z "$TASK_ARTIFACTS" || cp a "$TASK_ARTIFACTS"').warnings
+
+
 def test_links_and_special_files_are_reported_and_not_followed(system: System, tmp_path: Path) -> None:
     (tmp_path / "private").mkdir()
     (tmp_path / "private" / "key").write_text("secret")
