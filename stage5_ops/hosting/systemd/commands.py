@@ -125,7 +125,8 @@ def install_server(
         if url and token:
             record = run_join(server.applicant(options), url, token)
             final = replace(options, listen=record.listen, names=record.names)
-        for note in server.agent_notes(final):
+        as_typed = replace(final, separate_agent=given["separate_agent"])
+        for note in (*server.option_notes(as_typed), *server.agent_notes(final)):
             print_note(note)
         if not final.separate_agent:
             uninstall_local_agent(scope)

@@ -52,6 +52,14 @@ class ServerOptions:
             names += ["no_agent", "separate_agent"]
         return replace(self, **{name: getattr(self, name) or getattr(earlier, name) for name in names})
 
+    def dropped_by(self, later: "ServerOptions") -> list[str]:
+        """Return those of these options that the later ones neither repeat nor replace, as arguments."""
+        given: dict[str, Any] = {name: None for name in (*_VALUES, *_FLAGS) if getattr(later, name)}
+        given |= {"separate_agent": None, "names": [name for name in self.names if name not in later.names]}
+        if later.separate_agent is not None:
+            given["no_agent"] = False
+        return replace(self, **given).words()[2:]
+
     @property
     def files(self) -> list[Path]:
         """The files that the server must be able to read."""

@@ -1,5 +1,6 @@
 """ServerService: the units of a server, and what the installation reads from its data directory. Internal."""
 
+import shlex
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -44,6 +45,13 @@ class ServerService:
         if joins:
             return given.keeping(ServerOptions(given.data, no_agent=True))
         return given.keeping(earlier) if earlier and given.private_address else given
+
+    def option_notes(self, options: ServerOptions) -> list[str]:
+        """Return a warning if these options leave out some of the installed unit."""
+        earlier = ServerOptions.installed(self.scope.unit_file("server"), options.data)
+        if earlier and (dropped := shlex.join(earlier.dropped_by(options))):
+            return [f"Warning: the service loses options. To keep them, repeat this command with: {dropped}"]
+        return []
 
     def units(self, options: ServerOptions) -> list[Unit]:
         """Return the unit of the server, and that of its agent if it has one."""

@@ -333,3 +333,11 @@ def test_the_directory_decides_whether_a_server_is_a_member(home: Path, monkeypa
     directory.update(private_address="", peers=[])
     assert dts(*install).exit_code == 0
     assert "--private-address" not in unit.read_text()
+
+
+@pytest.mark.usefixtures("home")
+def test_a_second_installation_names_the_options_that_it_drops() -> None:
+    first = ("install", "server", "--listen", "127.0.0.1:8443", "--name", "dts.internal", "--no-agent")
+    assert "loses" not in dts(*first).stderr + dts(*first).stderr
+    assert "with: --name dts.internal --no-agent\n" in dts("install", "server", "--listen", "127.0.0.1:9443").stderr
+    assert "loses" not in dts(*first).stderr + dts(*first[:-1], "--separate-agent").stderr
