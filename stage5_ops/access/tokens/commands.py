@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 from click.core import ParameterSource
 
-from common.domain.errors import NotAllowed, Unanswered
+from common.domain.errors import DtsError, NotAllowed, Unanswered
 from dts_tools.cli.context_keys import API_URL
 from dts_tools.cli.errors import NotFound, Refused, Unreachable
 from dts_tools.cli.groups import Group
@@ -234,12 +234,27 @@ def revoke(name: str, as_json: bool, **where: Any) -> None:
     Exit codes: 0 revoked · 2 the file can't be written · 3 there is no such token · 4 not allowed · 5 no server
     """
     with _open(**where) as place:
+        # Before the revocation, because the caller may revoke its own token.
+        created = _created_with(name, place)
         if not place.revoke(name):
             raise NotFound(f"{place.title} has no token named {name!r}")
+    if created:
+        print_note(f"Tokens that {name} created stay valid until you revoke them too: {', '.join(created)}")
     if as_json:
         print_json({"name": name})
     else:
         click.echo(f"{name}\t{'removed' if click.get_current_context().command is remove else 'revoked'}")
+
+
+def _created_with(name: str, place: "Place") -> list[str]:
+    """Return the valid tokens that the token `name` has created; none if the list can't be read."""
+    try:
+        tokens = [row for row in place.read()[0] if row["name"] != name and not row.get("expired")]
+    except DtsError:
+        return []
+    # A creator is API/TOKEN, or cli/USER for a command that opened the store itself.
+    creator = re.compile(rf"(?!cli/).+/{re.escape(name)}")
+    return [row["name"] for row in tokens if creator.fullmatch(row.get("createdBy") or "")]
 
 
 remove = token.add_copy(revoke, "remove", "The same as revoke.")

@@ -74,3 +74,11 @@ def test_the_data_directory_is_enough_to_create_an_admin_token(tmp_path: Path) -
     DataDirectory(tmp_path / "data").create()
     assert dts(f"new me --role admin --data {tmp_path}/data").stdout.startswith("dts_st_")
     assert json.loads(dts(f"list --json --data {tmp_path}/data").stdout)["tokens"][0]["name"] == "me"
+
+
+def test_revoking_an_admin_names_the_tokens_that_it_created(api: ConsoleApp, admin: str) -> None:
+    env = {"DTS_API_URL": api.serve(), "DTS_API_TOKEN": admin}
+    ann = env | {"DTS_API_TOKEN": dts("add ann --role admin", **env).stdout.strip()}
+    dts("add ci --role admin", **ann)
+    assert dts("revoke ann", **ann).stderr.endswith("until you revoke them too: ci\n")
+    assert dts("revoke ci", **env).stderr == ""
