@@ -17,6 +17,7 @@ from common.domain.workflows.workflow import WorkflowTaskSpec
 from stage5_ops.automation.jobs.field_mistakes import job_field_mistakes
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.parameter_uses import script_and_words
+from stage5_ops.automation.jobs.script_mistakes import script_mistakes
 from stage5_ops.automation.jobs.values import variable_of
 
 _REFERENCE = re.compile(r"\$[{(]?(PARAMS?_\w{1,70})[})]?", re.IGNORECASE | re.ASCII)
@@ -49,6 +50,7 @@ def _mistakes(definition: Job | Schedule) -> Iterator[Mistake]:
         if warning := function_warning(task):
             yield Mistake((*path, "content"), str(task.content).strip(), warning)
         if isinstance(definition, Job):
+            yield from script_mistakes(path, task, definition.params)
             own = task.param_names if isinstance(task, WorkflowTaskSpec) else []
             yield from _of_task(path, task, [variable_of(name) for name in (*definition.params, *own)])
     yield from _unused_files(definition)

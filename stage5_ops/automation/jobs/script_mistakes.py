@@ -1,0 +1,39 @@
+"""Finds what the shell commands of a job expect from other tools, but don't get from dts. Internal."""
+
+import re
+from collections.abc import Iterator
+
+from common.domain.mistakes.mistake import COMMENT, Mistake, Path
+from common.domain.phrases import phrase
+from common.domain.task import TaskSpec
+from stage5_ops.automation.jobs.parameter_uses import script_and_words
+from stage5_ops.automation.jobs.values import Parameters, variable_of
+
+_RUNDECK = re.compile(r"@(?:node|job)\.[\w-]{1,40}@|(?<!\\)\$\{?(RD_(?:NODE|JOB)_\w{1,40}+)(?!:?[-+=?])\}?", re.ASCII)
+_SPLITS = (
+    r"\bfor \w{1,80} in \"?\$\{?NAME\b",
+    r"\$\{NAME//,/",
+    r"""\$\{?NAME\}?"? ?\| ?(?:tr |cut -d ?)["']?,""",
+    r"""\bIFS=["']?,["']? read [\w -]{1,80}<<< ?"?\$\{?NAME\b""",
+)
+"""How scripts take the items of the variable NAME, if blanks or commas separate them."""
+
+
+def script_mistakes(path: Path, task: TaskSpec, parameters: Parameters) -> Iterator[Mistake]:
+    """Yield the variables of Rundeck in the command at `path`, and the lists that it splits as plain text."""
+    if task.type != "SHELL":
+        return
+    place, script = (*path, "content"), COMMENT.sub("", script_and_words(task)[0])
+    assigned = {*task.env, *task.secrets, *task.secret_files, *re.findall(r"\b(RD_\w++)=", script)}
+    for found in _RUNDECK.finditer(script):
+        if found[1] not in assigned:
+            english = 'dts does not fill in {}. Write "$DTS_AGENT" for the machine, "$TASK_ID", or a parameter'
+            yield Mistake(place, found[0], phrase("job.rundeck", english, found[0]))
+    for name, parameter in parameters.items():
+        variable = variable_of(name)
+        if parameter.type != "list" or name in getattr(task, "params", ()) or f"{variable}=" in script:
+            continue
+        if re.search("|".join(_SPLITS).replace("NAME", variable), script):
+            english = "${} is JSON, so its parts keep brackets and quotes. For one argument per item, write `{}`"
+            spelling = f"""content: [sh, -c, 'for item in "$@"; do …; done', sh, {{from: {name}}}]"""
+            yield Mistake(place, variable, phrase("job.list-split", english, variable, spelling))
