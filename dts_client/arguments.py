@@ -4,11 +4,12 @@ import json
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from dts_client.encoding import Encoder, check_same, decode, place_of
+from dts_client.conversions import restored
+from dts_client.encoding import Encoder, check_same, decode
 from dts_client.errors import InvalidTask
 from dts_client.hints import Hint
 from dts_client.names import called_function
-from dts_client.objects import EncodingError
+from dts_client.objects import EncodingError, place_of
 
 MAX_BYTES, MAX_ITEMS = 1_000_000, 10_000
 """The server's limits for the arguments of a call, and for the items of `map`."""
@@ -36,7 +37,7 @@ def encode_argument(value: Any, hint: Hint | None, where: str) -> tuple[Any, boo
     try:
         encoded = encoder.encode(value, where)
         if hint and encoder.needs_annotation:
-            check_same(value, decode(encoded, hint, where), where)
+            check_same(value, restored(decode(encoded, hint, where), hint), where)
     except EncodingError as error:
         raise InvalidTask(str(error)) from error.__cause__
     return (encoded, True) if encoder.kinds else (value, False)

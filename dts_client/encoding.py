@@ -1,6 +1,6 @@
 """Carries values like UUIDs and dataclasses in JSON, as marks: `{"$dts": KIND, "value": JSON}`. Internal.
 
-A mark never names a class: enums and objects are rebuilt by an annotation (objects.py). The process of a call loads
+A mark never chooses a class: enums and objects are rebuilt by an annotation (objects.py). The process of a call loads
 this file as it loads outcomes.py, so it needs only the standard library of CPython 3.9.
 """
 
@@ -12,18 +12,21 @@ import sys
 from binascii import a2b_base64, b2a_base64
 from importlib import import_module
 
-from .hints import Hint
+from .conversions import restored
+from .hints import Hint, is_named_tuple
 from .objects import (
     UNSET,
     EncodingError,
+    class_entry,
     fields_of,
     is_address,
     names_of,
+    place_of,
     rebuild_address,
     rebuild_instance,
     rebuild_member,
 )
-from .outcomes import to_json
+from .outcomes import target_of, to_json
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -127,10 +130,12 @@ class Encoder:
         self.kinds: set[str] = set()
         """The kinds that were needed. If it is empty, the value is plain JSON, although it may look like a mark."""
         self.has_lost_enums = False
+        self.classes: set[type] = set()
+        """The classes of its enums, objects, addresses and named tuples."""
 
     @property
     def needs_annotation(self) -> bool:
-        return bool(self.kinds & {"enum", "object", "address"})
+        return bool(self.classes)
 
     def encode(self, value: Any, where: str) -> Any:
         try:
@@ -179,6 +184,8 @@ class Encoder:
             return items if kind == "tuple" else sorted(items, key=repr)
         if kind in ("datetime", "time"):
             zone = getattr(value.tzinfo, "key", None)
+            # tzlocal gives this key to a zone without a name.
+            zone = None if zone == "local" else zone
             if value.tzinfo and not zone and value.utcoffset() is None:
                 raise self._refused(where, "its time zone would be lost", "it with a zoneinfo.ZoneInfo")
             return value.isoformat() + (f"[{zone}]" if zone else "") + ("[fold]" if value.fold else "")
@@ -191,6 +198,9 @@ class Encoder:
     def _of_own_class(self, value: Any, where: str, exact: bool) -> Any:
         base = next((base for base in _AS_BASE if isinstance(value, base)), None)
         is_enum = "enum" in sys.modules and isinstance(value, sys.modules["enum"].Enum)
+        if is_named_tuple(type(value)) and not is_enum:
+            self.classes.add(type(value))
+            return self._any(tuple(value), where, exact)
         # A StrEnum may arrive as its equal text, if the annotation asks for text.
         as_base = (self._with_classes or (self._plain_enums and not exact)) if is_enum else self._result
         if base and as_base and not hasattr(value, "_fields"):
@@ -204,13 +214,21 @@ class Encoder:
         elif is_address(type(value)):
             mark = self._mark("address", str(value))
         elif not base and (fields := fields_of(value, where)) is not None:
-            mark = self._mark("object", {key: self._any(item, f"{where}.{key}", True) for key, item in fields.items()})
+            mark = self._object(type(value), fields, where)
         else:
             raise self._unknown(value, where)
+        self.classes.add(type(value))
         if self._with_classes:
             generic = getattr(value, "__pydantic_generic_metadata__", {}).get("origin")
             mark["class"] = generic or type(value), getattr(value, "__pydantic_private__", None)
         return mark
+
+    def _object(self, kind: type, fields: dict[str, Any], where: str) -> dict[str, Any]:
+        if self._result and not self._with_classes and kind not in self.classes:
+            # Once is enough for a warning, and keeps long lists within the limit of their size.
+            self.classes.add(kind)
+            fields[UNSET] = [*fields.get(UNSET, ()), class_entry(kind)]
+        return self._mark("object", {key: self._any(item, f"{where}.{key}", True) for key, item in fields.items()})
 
     def _mark(self, kind: str, inner: Any) -> dict[str, Any]:
         self.kinds.add(kind)
@@ -242,7 +260,7 @@ _ADVICE = {
     **dict.fromkeys(("bytearray", "memoryview"), "bytes(value)"),
     **dict.fromkeys(("generator", "async_generator"), "a list instead; its code has not run"),
     "PurePath": "Path(value)",
-    "tuple": "list(value) or, for a named tuple, its ._asdict()",
+    "tuple": "tuple(value)",
     # str(value) returns Django's SafeString unchanged.
     "str": '"".join(value)',
 }
@@ -250,9 +268,15 @@ _ADVICE = {
 
 def check_same(value: Any, rebuilt: Any, where: str, *, result: bool = False) -> None:
     """Raise EncodingError unless both have the same classes and contents. Many classes have no useful `==`."""
-    encoder = Encoder(result=result, with_classes=True)
-    if encoder.encode(value, where) != encoder.encode(rebuilt, where):
-        problem = "it would arrive as another class, or without its private attributes"
+    sent, arrived = Encoder(result=result, with_classes=True), Encoder(result=result, with_classes=True)
+    differs = sent.encode(value, where) != arrived.encode(rebuilt, where)
+    if differs or (not result and any(map(is_named_tuple, sent.classes - arrived.classes))):
+        lost, new = (
+            ", ".join(sorted(kind.__name__ for kind in first.classes - second.classes))
+            for first, second in ((sent, arrived), (arrived, sent))
+        )
+        which = f" ({new or 'a plain value'} instead of {lost})" if lost else ", or without its private attributes"
+        problem = f"it would arrive as another class{which}"
         raise EncodingError(where, f"{problem}. Annotate its exact class, not a base class, and keep data in fields")
 
 
@@ -283,6 +307,8 @@ def decode(value: Any, annotation: Any = None, where: str = "value") -> Any:
 def _decode_mark(kind: str, inner: Any, hint: Hint | None, where: str) -> Any:
     if kind in _COLLECTIONS:
         items = decode(inner, hint, where)
+        if kind == "tuple" and hint and any(map(is_named_tuple, hint.classes())):
+            return restored(tuple(items), hint)
         # Objects that have become dicts can't be in a set.
         return items if not hint and dict in map(type, items) and kind != "tuple" else _COLLECTIONS[kind](items)
     if kind == "dict":
@@ -301,7 +327,7 @@ def _decode_mark(kind: str, inner: Any, hint: Hint | None, where: str) -> Any:
 def _time(kind: str, text: str) -> Any:
     iso, *notes = text.replace("]", "").split("[")
     value = getattr(import_module("datetime"), kind).fromisoformat(iso).replace(fold=int("fold" in notes))
-    if not notes or notes[0] == "fold":
+    if not notes or notes[0] in ("fold", "local"):
         return value
     local = value.replace(tzinfo=import_module("zoneinfo").ZoneInfo(notes[0]))
     # If this machine has other rules for the zone, the instant counts.
@@ -329,7 +355,7 @@ _READERS: dict[str, Callable[[Any], Any]] = {
 
 def decode_arguments(function: Any, args: Any, kwargs: Any, encoded: Any) -> tuple[list[Any], dict[str, Any]]:
     """Rebuild the arguments whose positions and names are in `encoded`. Raises EncodingError."""
-    function, offset = _target(function, args)
+    function, offset = target_of(function, args)
 
     def rebuilt(key: int | str, value: Any) -> Any:
         return decode(value, Hint.of_argument(function, key, offset), place_of(key))
@@ -343,17 +369,6 @@ def map_encoded(args: Any, kwargs: Any, encoded: Any, convert: Callable[[Any, An
     return args, {key: convert(key, value) if key in encoded else value for key, value in kwargs.items()}
 
 
-def _target(function: Any, args: Any) -> Any:
-    """Return the function whose annotations count, and the offset of its positions. Django's backend calls another."""
-    find = getattr(function, "__dict__", {}).get("_dts_target")
-    return find(args) if find else (function, 0)
-
-
-def place_of(key: int | str) -> str:
-    """Return the name of an argument in messages."""
-    return f"args[{key}]" if isinstance(key, int) else f"kwargs[{key!r:.50}]"
-
-
 def encode_result(function: Any, args: Any, value: Any) -> Any:
     """Encode what a function has returned. Raises EncodingError, also if its caller would get another value."""
     encoder = Encoder(result=True)
@@ -364,7 +379,7 @@ def encode_result(function: Any, args: Any, value: Any) -> Any:
         forms.insert(0, Encoder(result=True, with_enums=True).encode(value, "value"))
     for form in forms:
         try:
-            rebuilt = decode(form, Hint.of_result(_target(function, args)[0]))
+            rebuilt = decode(form, Hint.of_result(target_of(function, args)[0]))
         except EncodingError:
             # The work is done, and maybe nobody needs the value. `get` reports a missing annotation.
             continue
@@ -375,4 +390,6 @@ def encode_result(function: Any, args: Any, value: Any) -> Any:
 
 def decode_result(value: Any, annotation: Any, task_id: str) -> Any:
     """Rebuild what the function of a task has returned. Raises EncodingError."""
-    return decode(value, annotation, f"task {task_id} succeeded; its returned value") if has_marks(value) else value
+    if has_marks(value):
+        value = decode(value, annotation, f"task {task_id} succeeded; its returned value")
+    return restored(value, annotation)

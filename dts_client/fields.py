@@ -8,6 +8,7 @@ import os
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Mapping
 from datetime import date, datetime, timedelta, tzinfo
+from enum import Enum
 from typing import Any
 
 from dts_client.arguments import encode_arguments
@@ -113,7 +114,7 @@ def job_document(fields: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def params_document(params: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the values for a run of a job. Dates and paths become text."""
+    """Return the values for a run of a job. Dates, paths, decimals and UUIDs become text, and enums their values."""
     for name, value in params.items():
         if isinstance(value, datetime):
             raise InvalidTask(f"params.{name}: the day of a datetime depends on the time zone. Pass its .date()")
@@ -161,6 +162,11 @@ def _plain(value: Any, where: str) -> Any:
         return {key: _plain(item, where) for key, item in value.items()}
     if isinstance(value, list | tuple):
         return [_plain(item, where) for item in value]
+    if isinstance(value, Enum):
+        return _plain(value.value, where)
+    # By name, because importing these modules would slow down each command.
+    if (module := type(value).__module__) in ("decimal", "uuid", "ipaddress"):
+        return format(value, "f") if module == "decimal" else str(value)
     if isinstance(value, os.PathLike):
         return os.fspath(value)
     if isinstance(value, datetime):

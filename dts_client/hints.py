@@ -4,10 +4,14 @@ Like encoding.py, it needs only the standard library of CPython 3.9. An annotati
 so names under TYPE_CHECKING in other places do no harm, and most calls import neither `inspect` nor `typing`.
 """
 
+# ruff: noqa: TID252
+
 from __future__ import annotations
 
 import sys
 from functools import lru_cache
+
+from .outcomes import FROM_TEXT
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,6 +31,7 @@ class Hint:
     def __init__(self, read: Callable[[], Iterable[Option]]) -> None:
         self._read = read
         self._options: list[Option] | None = None
+        self._classes: list[type] | None = None
 
     @staticmethod
     def of(annotation: Any, scope: Scope | None = None) -> Hint:
@@ -46,16 +51,32 @@ class Hint:
             self._options = list(self._read())
         return self._options
 
+    def classes(self) -> list[type]:
+        """Return the class of each option, or `object` for an option that `isinstance` can't check."""
+        if self._classes is None:
+            try:
+                self._classes = [_class_of(kind) for kind, _ in self.options()]
+                isinstance(self, tuple(self._classes))
+            except Exception:  # noqa: BLE001 - an annotation may be any expression, and a class may forbid isinstance
+                self._classes = [object]
+        return self._classes
+
     def in_list(self) -> Hint:
         """Return the hint for a list of such values."""
         return Hint(lambda: [(list, [self])])
 
     def item(self, at: int) -> Hint:
         """Return the hint for an item of a list, tuple or set."""
-        return self._inner(lambda kind, args: args[at : at + 1] if kind is tuple and _is_fixed(args) else args[:1])
+
+        def choose(kind: Any, args: list[Hint]) -> Iterable[Hint | None]:
+            if is_named_tuple(kind):
+                return map(field_hints(kind, *args).get, kind._fields[at : at + 1])
+            return args[at : at + 1] if kind is tuple and _is_fixed(args) else args[:1]
+
+        return self._inner(choose)
 
     def key(self) -> Hint:
-        return self._inner(lambda _, args: args[:1])
+        return self._inner(lambda kind, args: [] if hasattr(kind, "__total__") else args[:1])
 
     def entry(self, key: Any) -> Hint:
         """Return the hint for a value of a dict or TypedDict."""
@@ -72,6 +93,25 @@ class Hint:
                     yield from (option for hint in choose(kind, args) if hint for option in hint.options())
 
         return Hint(read)
+
+
+def _class_of(kind: Any) -> Any:
+    if kind is None or isinstance(kind, tuple):
+        kind = type(kind and kind[0])
+    if isinstance(kind, str) and (module := FROM_TEXT.get(name := kind.rpartition(".")[2])):
+        # Linters move these imports under TYPE_CHECKING.
+        return getattr(__import__(module), name) if kind in (name, f"{module}.{name}") else object
+    if not isinstance(kind, type) or getattr(kind, "_is_protocol", False):
+        return object
+    # `inspect` has the class for a missing annotation, and classes like pydantic's EmailStr have no instances.
+    if kind.__module__.partition(".")[0] in ("inspect", "typing", "typing_extensions", "pydantic"):
+        return object
+    return dict if hasattr(kind, "__total__") else kind
+
+
+def is_named_tuple(kind: Any) -> bool:
+    """Return whether it is a class that NamedTuple or namedtuple has made, or a subclass of one."""
+    return isinstance(kind, type) and issubclass(kind, tuple) and hasattr(kind, "_make")
 
 
 def signature_of(function: Any, *, follow_wrapped: bool = True) -> Signature:
@@ -145,7 +185,7 @@ def _options(annotation: Any, scope: Scope) -> Iterator[Option]:
         found = _evaluated(annotation, scope)
         yield from [(found, [])] if found == ast.unparse(annotation) else _options(found, scope)
     elif isinstance(annotation, typing.TypeVar):
-        limits = [annotation.__bound__, *annotation.__constraints__]
+        limits = annotation.__constraints__ or [annotation.__bound__ or object]
         yield from scope[annotation].options() if annotation in scope else _applied(typing.Union, limits, scope)
     else:
         yield from _applied(typing.get_origin(annotation) or annotation, typing.get_args(annotation), scope)
@@ -208,7 +248,8 @@ def field_hints(kind: Any, *args: Hint) -> dict[str, Hint]:
     hints: dict[str, Hint] = {}
     for base in reversed(vars(kind).get("__orig_bases__", kind.__bases__)):
         for parent, parent_args in _options(base, scope):
-            hints.update(field_hints(parent, *parent_args) if hasattr(parent, "__dataclass_fields__") else {})
+            has_fields = hasattr(parent, "__dataclass_fields__") or is_named_tuple(parent)
+            hints.update(field_hints(parent, *parent_args) if has_fields else {})
     own = vars(kind).get("__annotations__", {})
     if sys.version_info >= (3, 14):
         own = __import__("annotationlib").get_annotations(kind, format=_forward_format())

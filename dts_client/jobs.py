@@ -2,9 +2,8 @@
 
 import threading
 import uuid
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
-from datetime import date
 from typing import Any
 
 from dts_client.api import path_of
@@ -67,7 +66,7 @@ class Jobs:
     def run_job(
         self,
         job_id: str,
-        params: Mapping[str, str | float | date | Sequence[str | float | date] | None] | None = None,
+        params: Mapping[str, object] | None = None,
         *,
         request_id: str = "",
     ) -> Run:

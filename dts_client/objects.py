@@ -8,6 +8,7 @@ Like encoding.py, it needs only the standard library of CPython 3.9.
 from __future__ import annotations
 
 import sys
+from contextlib import suppress
 
 from .hints import Hint, field_hints, is_pydantic
 
@@ -20,6 +21,8 @@ if TYPE_CHECKING:
 
 UNSET = "$unset"
 """Lists the fields of a pydantic model that were not set, for `exclude_unset`."""
+CLASS = "$class:"
+"""Begins a further entry of UNSET, with the name of a result's class. Older versions would refuse another key."""
 _CHANGED = "If the class has changed, keep it compatible with the values that were sent before"
 
 
@@ -30,15 +33,30 @@ class EncodingError(ValueError):
         return f"{self.args[0][:200]}: {self.args[1]}"
 
 
+def place_of(key: int | str) -> str:
+    """Return the name of an argument in messages."""
+    return f"args[{key}]" if isinstance(key, int) else f"kwargs[{key!r:.50}]"
+
+
+def warn_of_type(mismatch: str) -> None:
+    """Write a warning to the task's output. The call continues, because the function may handle that type."""
+    sys.stderr.write(f"dts: warning: {mismatch}. Pass that type, or correct the annotation\n")
+
+
 def is_address(kind: type) -> bool:
     """Return whether it is a class of IP addresses or of pydantic's URLs, which is rebuilt from its text."""
-    is_url = kind.__module__.startswith("pydantic") and hasattr(kind, "unicode_string")
-    return is_url or kind.__module__ == "ipaddress"
+    if kind.__module__.startswith("pydantic"):
+        return hasattr(kind, "unicode_string") or kind.__name__.startswith("IPvAny")
+    return kind.__module__ == "ipaddress"
 
 
 def rebuild_address(hint: Hint, text: str, where: str) -> Any:
     """Return the IP address or URL with this text."""
-    return _only(_classes(hint, is_address, "an address", where), where)[0](text)
+    classes, fitting = _classes(hint, is_address, "an address", where), []
+    for option in classes:
+        with suppress(ValueError):
+            fitting += [option] if str(option[0](text)) == text else []
+    return _only(fitting or classes, where)[0](text)
 
 
 def rebuild_member(hint: Hint, names: list[str], value: Any, where: str) -> Any:
@@ -62,9 +80,18 @@ def rebuild_instance(hint: Hint, sent: dict[str, Any], decode: Callable[[Any, Hi
         raise EncodingError(where, f"{'; '.join(_misfit(option, values) for option in classes)}. {_CHANGED}")
     exact = [option for option in fitting if _declared(option[0]).keys() == values.keys()]
     kind, args = _only(exact or fitting, where)
+    unset = {name for name in sent.get(UNSET, ()) if not name.startswith(CLASS)}
+    for other in set(sent.get(UNSET, ())) - unset - {class_entry(kind)}:
+        if where.startswith("kwargs"):
+            warn_of_type(f"{where}: its type was {other.removeprefix(CLASS)}, but it is rebuilt as {kind.__name__}")
     hints = field_hints(kind, *args)
     values = {name: decode(value, hints.get(name, Hint(list)), f"{where}.{name}") for name, value in values.items()}
-    return _model(kind, values, sent.get(UNSET, ())) if is_pydantic(kind) else _dataclass(kind, values)
+    return _model(kind, values, unset) if is_pydantic(kind) else _dataclass(kind, values)
+
+
+def class_entry(kind: type) -> str:
+    """Return the entry of UNSET that names a class, without the arguments of a generic model."""
+    return CLASS + kind.__name__.partition("[")[0]
 
 
 def _classes(hint: Hint, fits: Callable[[type], bool], what: str, where: str) -> list[Option]:
@@ -181,7 +208,23 @@ def _dataclass(kind: Any, values: dict[str, Any]) -> Any:
 
 
 def _model(kind: Any, values: dict[str, Any], unset: Iterable[str]) -> Any:
-    model = kind.model_construct(_fields_set=values.keys() - unset, **values)
-    # An alias may be the name of another field, and model_post_init may have changed a field again.
-    vars(model).update((name, value) for name, value in values.items() if name in kind.model_fields)
+    """Do what model_construct does. That takes no field `cls`, confuses aliases, and repeats model_post_init."""
+    from copy import deepcopy
+
+    model, sent = object.__new__(kind), {name: values[name] for name in kind.model_fields if name in values}
+    fields = vars(model)
+    for name, field in kind.model_fields.items():
+        data = {"validated_data": fields} if hasattr(field, "default_factory_takes_validated_data") else {}
+        fields[name] = sent[name] if name in sent else field.get_default(call_default_factory=True, **data)
+    object.__setattr__(model, "__pydantic_fields_set__", values.keys() - unset)
+    if not kind.__pydantic_root_model__:
+        extra = {name: value for name, value in values.items() if name not in sent}
+        object.__setattr__(model, "__pydantic_extra__", extra if kind.model_config.get("extra") == "allow" else None)
+        object.__setattr__(model, "__pydantic_private__", None)
+    if kind.__private_attributes__ or len(sent) < len(fields):
+        # It sets private attributes, and may compute new fields. Its changes to the other fields are undone.
+        before = deepcopy(sent)
+        model.model_post_init(None)
+        vars(model).update({name: value if value == before[name] else before[name] for name, value in sent.items()})
+        object.__setattr__(model, "__pydantic_fields_set__", values.keys() - unset)
     return model

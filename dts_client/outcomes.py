@@ -23,6 +23,13 @@ WITH_RETURNS = 4 * 1_048_576
 NOT_RETRIED = "The task is not retried, because that would repeat the function's work"
 CANT_GET = "can't get"
 """Follows the function's name in the error about an argument that can't be rebuilt."""
+FROM_TEXT = {
+    "date": "datetime", "datetime": "datetime", "time": "datetime",
+    "Decimal": "decimal", "UUID": "uuid", "Path": "pathlib",
+}  # fmt: skip
+"""The classes that an annotation makes from text, and their modules."""
+_PLAIN = {"str", "int", "float", "bool", "list", "dict", "NoneType", "object"}
+_SPACES = str.maketrans("[],|'\"", "      ")
 _INFINITY = float("inf")
 _CALLERS = (
     *("dts_client.", "_dts_warm.", "importlib.", "asyncio.", "concurrent.futures."),
@@ -39,25 +46,99 @@ class _NotPlain(ValueError):
     """A value is not plain JSON."""
 
 
-def _encoding() -> Any:
-    """Import encoding.py, which most calls don't need. start.py has removed the package of this module."""
+def _module(name: str) -> Any:
+    """Import a neighbour that most calls don't need. start.py has removed the package of this module."""
     package = __name__.rpartition(".")[0]
     if package not in sys.modules:
         sys.modules[package] = type(sys)(package)
         sys.modules[package].__path__ = [__file__.rpartition("/")[0]]
-    return __import__(f"{package}.encoding").encoding
+    return getattr(__import__(f"{package}.{name}"), name)
 
 
 def arguments(name: str, function: Any, call: Mapping[str, Any]) -> tuple[Any, Any]:
-    """Return the `args` and `kwargs` of a call, with those in its `encoded` rebuilt. Raises Refused."""
-    if not call.get("encoded"):
-        return call["args"], call["kwargs"]
-    encoding = _encoding()
+    """Return the `args` and `kwargs` of a call, with the types that the function's annotations name. Raises Refused."""
+    args, kwargs = call["args"], call["kwargs"]
+    if not (args or kwargs):
+        return args, kwargs
+    target, offset = target_of(function, args)
     try:
-        args, kwargs = encoding.decode_arguments(function, call["args"], call["kwargs"], call["encoded"])
-    except encoding.EncodingError as error:
+        if call.get("encoded"):
+            args, kwargs = _module("encoding").decode_arguments(function, args, kwargs, call["encoded"])
+        try:
+            if _fit_already(target, offset, args, kwargs):
+                return args, kwargs
+        except Exception:  # noqa: BLE001, S110 - like a partial, or an unusual annotation
+            pass
+        args, kwargs = _module("conversions").convert_arguments(target, offset, args, kwargs)
+    except _module("objects").EncodingError as error:
         raise Refused(f"{name} {CANT_GET} {error}") from None
     return args, kwargs
+
+
+def target_of(function: Any, args: Any) -> Any:
+    """Return the function whose annotations count, and the offset of its positions. Django's backend calls another."""
+    find = getattr(function, "__dict__", {}).get("_dts_target")
+    return find(args) if find else (function, 0)
+
+
+def _fit_already(function: Any, offset: int, args: Any, kwargs: Any) -> bool:
+    """Return whether the arguments need no conversion. hints.py is exact, but its imports take longer than a call."""
+    while hasattr(function, "__wrapped__") or hasattr(function, "__func__"):
+        offset += hasattr(function, "__self__")
+        function = getattr(function, "__func__", None) or function.__wrapped__
+    if isinstance(function, type(len)):
+        return True
+    code, annotations = function.__code__, function.__annotations__
+    if not annotations:
+        return True
+    # The names of *args and **kwargs follow those of the other parameters. The flags 4 and 8 say that they exist.
+    names, count, has_args = code.co_varnames, code.co_argcount + code.co_kwonlyargcount, bool(code.co_flags & 4)
+    for key, value in (*enumerate(args, offset), *kwargs.items()):
+        if isinstance(key, str):
+            name = names[count + has_args] if code.co_flags & 8 and key not in names[:count] else key
+        else:
+            name = key >= 0 and (names[key] if key < code.co_argcount else has_args and names[count])
+        if (annotation := annotations.get(name, object)) not in (type(value), object, type(value).__name__):
+            found = _class_names(annotation, function.__globals__)
+            if found - _PLAIN or not found & {"object", type(value).__name__, type(value) is int and "float"}:
+                return False
+    return True
+
+
+def _class_names(annotation: Any, scope: dict[str, Any], seen: tuple[Any, ...] = ()) -> set[str]:
+    """Return the names of all classes in an annotation, at any depth. "object" stands for any value."""
+    if annotation in seen:
+        return set()
+    if type(text := getattr(annotation, "__forward_arg__", annotation)) is str:
+        text = " str ".join(text.split("'")[::2]) if "Literal[" in text else text
+        parts = [_named(word, scope) for word in text.translate(_SPACES).split()]
+    elif getattr(getattr(annotation, "__origin__", None), "_name", "") == "Literal":
+        parts = [*map(type, annotation.__args__)]
+    elif hasattr(annotation, "__origin__") or hasattr(annotation, "__args__"):
+        parts = [getattr(annotation, "__origin__", annotation), *getattr(annotation, "__args__", ())]
+    elif hasattr(annotation, "__total__") and sys.version_info < (3, 14):
+        parts, scope = (
+            [dict, *annotation.__annotations__.values()],
+            getattr(sys.modules.get(annotation.__module__), "__dict__", scope),
+        )
+    elif inner := getattr(annotation, "__supertype__", None) or getattr(annotation, "__bound__", None):
+        parts = [inner]
+    elif getattr(annotation, "__module__", "") in ("typing", "collections.abc"):
+        return {"object"}
+    else:
+        return {(annotation if isinstance(annotation, type) else type(annotation)).__name__}
+    return {name for part in parts for name in _class_names(part, scope, (*seen, annotation))}
+
+
+def _named(word: str, scope: dict[str, Any]) -> Any:
+    """Return what a name like `datetime.date` stands for. Under TYPE_CHECKING, only those of FROM_TEXT are known."""
+    first, *rest = word.split(".")
+    found = scope.get(first, getattr(sys.modules["builtins"], first, object))
+    for name in rest:
+        found = getattr(found, name, object)
+    if found is object and (module := FROM_TEXT.get(name := word.rpartition(".")[2])):
+        return getattr(__import__(module), name)
+    return found
 
 
 def returned(name: str, value: Any, most: int, function: Any = None, args: Any = ()) -> dict[str, Any]:
@@ -68,7 +149,7 @@ def returned(name: str, value: Any, most: int, function: Any = None, args: Any =
                 return {"returned": text}
         except _NotPlain:
             pass
-        return {"returned": returned_json(_encoding().encode_result(function, args, value), most)}
+        return {"returned": returned_json(_module("encoding").encode_result(function, args, value), most)}
     except Exception as error:  # noqa: BLE001
         why = str(error) if type(error).__name__ in ("ValueError", "EncodingError") else brief(error)
         return {"done": True, "error": f"{name} returned a value that can't be stored: {why}"}
@@ -210,7 +291,7 @@ def _check(value: Any, depth: int) -> None:
             if not isinstance(key, str):
                 raise _NotPlain("it has a key that is not text")
             _check(item, depth + 1)
-    elif isinstance(value, (list, tuple)) and not hasattr(value, "_fields"):
+    elif isinstance(value, (list, tuple)):
         for item in value:
             _check(item, depth + 1)
     else:

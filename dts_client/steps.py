@@ -6,8 +6,10 @@
 from __future__ import annotations
 
 import re
+import warnings
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from copy import copy, deepcopy
+from enum import Enum
 from itertools import count, islice
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, Unpack, cast
 
@@ -15,7 +17,7 @@ from dts_client.arguments import MAX_ITEMS, Placeholder, encode_argument, encode
 from dts_client.encoding import MARK, encode, has_marks
 from dts_client.errors import InvalidTask
 from dts_client.fields import Composed, task_document
-from dts_client.hints import Hint
+from dts_client.hints import Hint, is_named_tuple, is_pydantic
 from dts_client.list_params import MAX_PARAMS, argument_of
 from dts_client.names import call_of, called_function, options_of
 from dts_client.options import StepOptions, check_options, merged
@@ -260,9 +262,26 @@ def _checked(value: object, hint: Hint | None, where: str) -> object:
     if isinstance(value, _WithDefault) and hint:
         _checked(value.default, hint if value.step._items is None else hint.item(0), where)
     if isinstance(value, Placeholder):
+        for step in _steps_in(value)[:1]:
+            returns = Hint.of_result(step._called)
+            if hint and (other := _other_class(returns if step._items is None else returns.in_list(), hint)):
+                text = f"{where}: {step._function} returns {other}. Convert it in a step, or correct the annotation"
+                warnings.warn(text, stacklevel=1)
         return value
     encode_argument(value, hint, where)
     return deepcopy(value)
+
+
+def _other_class(returns: Hint, takes: Hint, depth: int = 3) -> str:
+    """Name both classes if a result would be rebuilt as another class of the application; otherwise return ''."""
+    sent, wanted = ([kind for kind in hint.classes() if _is_rebuilt(kind)] for hint in (returns, takes))
+    if wanted and (others := [kind for kind in sent if not any(issubclass(kind, to) for to in wanted)]):
+        return f"{others[0].__name__}, but the annotation is {' | '.join(kind.__name__ for kind in wanted)}"
+    return _other_class(returns.item(0), takes.item(0), depth - 1) if depth and list in returns.classes() else ""
+
+
+def _is_rebuilt(kind: type) -> bool:
+    return hasattr(kind, "__dataclass_fields__") or is_pydantic(kind) or is_named_tuple(kind) or issubclass(kind, Enum)
 
 
 def _as_constant(value: object) -> object:

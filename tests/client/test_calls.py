@@ -24,7 +24,6 @@ from dts_client.errors import InvalidTask
 from dts_client.names import call_of
 from tests.client.backend import ApiBackend
 
-Point = collections.namedtuple("Point", "x y")
 Level = enum.IntEnum("Level", "LOW HIGH")
 Colour = enum.StrEnum("Colour", "RED")
 CIRCLE: list[Any] = []
@@ -92,7 +91,6 @@ def test_a_tuple_becomes_a_list_as_documented(dts: Any) -> None:
     [
         ([{"a": {range(1): 1}}], r"\[0\]\['a'\], a key: .* no type range"),
         (float("nan"), "JSON has no number nan"),
-        (Point(1, 2), "no type Point.*_asdict"),
         (collections.defaultdict(list), r"no type defaultdict. Pass dict\(value\)"),
         (bytearray(b"a"), r"no type bytearray. Pass bytes\(value\)"),
         (Path("/tmp/\udcff"), "not valid Unicode"),

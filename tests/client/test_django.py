@@ -45,6 +45,10 @@ def pay(bill: Bill, note=None) -> Bill:
     return Bill(bill.amount, State.PAID)
 
 @task(takes_context=True)
+def label(context, states: tuple[State, ...]):
+    return [type(states).__name__, states[0].label]
+
+@task(takes_context=True)
 def add(context, first: Bill, second: Bill):
     return context.task_result.args[0].amount + first.amount + second.amount
 """
@@ -54,7 +58,7 @@ from django.contrib.auth.models import User
 from django.tasks.exceptions import TaskResultDoesNotExist
 from django.utils import timezone
 from dts_client import Client, Rejected, TaskFailed
-from mysite.tasks import Bill, State, add, by_id, flaky, pay, totals, welcome
+from mysite.tasks import Bill, State, add, by_id, flaky, label, pay, totals, welcome
 from django.db.models import IntegerChoices, TextChoices
 from django.utils.safestring import mark_safe
 
@@ -86,6 +90,7 @@ typed = [{1: 1, "1": 2}, {2: b"a"}, bytes([255]), uuid.uuid4(), timezone.localti
 assert repr(ended(by_id.enqueue(typed)).return_value) == repr({7: typed})
 assert ended(by_id.enqueue([red, typed[-1]])).return_value == {7: ["RED", typed[-1]]}
 assert [state.label for state in ended(totals.enqueue({State.PAID: decimal.Decimal(1)})).return_value] == ["Paid"]
+assert ended(label.enqueue((State.PAID,))).return_value == ["tuple", "Paid"]
 bill = Bill(decimal.Decimal("1.10"))
 paid = ended(pay.enqueue(bill, note=typed[2]))
 assert (paid.args, paid.kwargs, paid.return_value.state.label) == ([bill], {"note": typed[2]}, "Paid"), paid

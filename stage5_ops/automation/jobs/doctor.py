@@ -63,6 +63,8 @@ def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
             for rule in rules:
                 for finding in rule(store, definition):
                     yield warn(name, finding, "if that is not what you mean, correct it and store it again")
+            if isinstance(stored, StoredJob) and not stored.is_typed:
+                yield from _converted_parameters(name, stored.job)
     leases = store.leases(store.agents()) if by_name else {}
     if old := [name for name, lease in leases.items() if re.match(r"0\.\d\.", lease.get("version", ""))]:
         seen = f"these agents let masked values pass to later steps, and ignore pylock.toml: {listed(old)}"
@@ -70,6 +72,18 @@ def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
     if JOBS in store.used_features():
         untrusted = [name for name, stored in by_name.items() if not (stored.trusted or _only_starts_a_job(stored))]
         yield ok("trust", f"not stored by an admin: {listed(untrusted)}" if untrusted else "all were stored by admins")
+
+
+def _converted_parameters(name: str, job: Job) -> Iterator[CheckResult]:
+    """Only agents see annotations. So this is for jobs from before the upgrade, and is not one of CHANGED_RULES."""
+    names = [key for key, to in job.params.items() if to.kind in ("date", "choice") or to.optional]
+    if names and any(task.type == "CALL" for task in job.tasks.values()):
+        seen = (
+            f"params {listed(names)}: a function now gets a date or an enum if its annotation names one, "
+            "and its default for a parameter that is left out"
+        )
+        advice = "where it needs text or None, annotate `str` or `| None`. The next change of the job ends this warning"
+        yield warn(name, seen, advice)
 
 
 def _only_starts_a_job(stored: StoredJob | StoredSchedule) -> bool:

@@ -32,6 +32,8 @@ class JobHash:
     last_skip_json = text_field("lastSkip")
     needs_admin = flag_field("secrets")
     """Whether it has secrets, an approval or a hook."""
+    is_typed = flag_field("typed")
+    """Whether it was stored by a release in which functions get parameters as their annotated types."""
     trusted_digest = optional_field("trusted")
     """The digest that an admin has stored. None if an earlier release wrote the job, which did not record this."""
 

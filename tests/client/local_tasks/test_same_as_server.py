@@ -145,7 +145,7 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
     "a default is not JSON": (lambda shop: shop.same.step(1).value_or(range(1)), "InvalidTask.*value_or"),
     "typed steps": (typed_steps, r"^Price\(amount=Decimal\('3.50'\)\)$"),
     "enums beside marks": (lambda shop: shop.by_size.step(shop.by_size.step({shop.Size.BIG: b""})).submit(), "^{<Size"),
-    "enums in plain JSON": (lambda shop: shop.by_size.submit({shop.Size.BIG: 1}), "^{'big': 1}"),
+    "enums in plain JSON": (lambda shop: shop.by_size.submit({shop.Size.BIG: 1}), "^{<Size.BIG: 'big'>: 1}"),
     "enums without a class": (lambda shop: shop.any_size.submit(Decimal(1)), "^{'big': Decimal"),
     "a task as an argument": (lambda shop: shop.same.step([shop.share.submit(1)]), r"InvalidTask.*\.step\("),
     "a set as items": (lambda shop: shop.share.map(shop.same.step({1})).submit(), "not a set"),

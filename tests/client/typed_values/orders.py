@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import sys
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
 from decimal import Decimal
 from enum import Enum
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -48,5 +48,49 @@ def same(*values: object) -> object:
     return values
 
 
-def loaded() -> list[str]:
+class Mode(str, Enum):  # noqa: UP042
+    DRY = "dry"
+    LIVE = "live"
+
+
+class Point(NamedTuple):
+    x: int
+    mode: Mode
+
+
+@dataclass
+class Eur:
+    cents: int
+
+
+@dataclass
+class Usd:
+    cents: int
+
+
+def report(day: date, mode: Mode, amount: Decimal = Decimal(0), n: int = 50) -> list[object]:
+    return [day.year, mode is Mode.DRY, str(amount.normalize()), n]
+
+
+def modes() -> list[Mode]:
+    return list(Mode)
+
+
+def point(mode: Mode) -> Point:
+    return Point(int(mode is Mode.DRY), mode)
+
+
+def shown(points: tuple[Point, ...]) -> str:
+    return repr(points)
+
+
+def price() -> Eur:
+    return Eur(1)
+
+
+def charge(amount: Usd) -> int:
+    return amount.cents
+
+
+def loaded(a: float, b: Sequence[int] | None, *c: dict[str, Any], d: Literal["time"]) -> list[str]:  # noqa: ARG001
     return [name for name in sys.modules if name.endswith((".encoding", ".hints"))]

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import functools
+import io
 import json
 import random
+import struct
 from dataclasses import InitVar, dataclass, field, make_dataclass
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum, Flag, IntEnum, IntFlag, StrEnum
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 from typing import (
     TYPE_CHECKING,
@@ -32,16 +34,18 @@ import pytest
 from pydantic import BaseModel, Field, HttpUrl, RootModel, SecretStr
 
 from dts_client.arguments import encode_arguments
-from dts_client.encoding import decode, decode_arguments, encode, plain
+from dts_client.encoding import decode, encode, plain
 from dts_client.errors import InvalidTask
-from dts_client.fields import task_document
-from tests.client.typed_values.orders import Order, RushOrder, State
+from dts_client.fields import schedule_document, task_document
+from dts_client.outcomes import Refused, arguments
+from tests.client.typed_values.orders import Order, Point, RushOrder, State
 
 if TYPE_CHECKING:
     pass
 
 T = TypeVar("T")
 BERLIN = ZoneInfo("Europe/Berlin")
+ONE_HOUR_EAST = struct.pack(">4s32x3l2x4s", b"TZif", 1, 4, 3600, b"CET")
 ORDER = Order(UUID(int=7), Decimal("1.10"))
 Colour, Level = StrEnum("Colour", "RED BLUE"), IntEnum("Level", "LOW HIGH")
 Right, Mode = Flag("Right", "READ WRITE"), IntFlag("Mode", "R W")
@@ -110,10 +114,23 @@ class Swapped(BaseModel):
     b: int = Field(alias="a")
 
 
+class Tagged(BaseModel):
+    cls: list[str]
+    count: int = 0
+
+    def model_post_init(self, _: object) -> None:
+        self.cls.append("new")
+        self.count += 1
+
+
+class PrivatelyTagged(Tagged):
+    _seen: int = 0
+
+
 def call(function: Any, *args: Any, **kwargs: Any) -> Any:
     """Return the arguments as the function would get them."""
-    sent = json.loads(json.dumps(encode_arguments(function, args, kwargs), allow_nan=False))
-    return decode_arguments(function, **sent) if sent else (list(args), kwargs)
+    sent = encode_arguments(function, args, kwargs) or {"args": args, "kwargs": kwargs}
+    return arguments("f", function, json.loads(json.dumps(sent, allow_nan=False)))
 
 
 def arrived(value: Any, annotation: Any) -> Any:
@@ -177,6 +194,11 @@ def test_random_values_arrive_as_they_were_sent(seed: int) -> None:
         (Page[State](items=[State.OPEN]), Page[State]),
         (RootModel[list[State]]([State.OPEN]), "RootModel[list[State]]"),
         (Swapped(a=1, b=2), "Swapped"),
+        (Tagged(cls=[]), Tagged),
+        (PrivatelyTagged(cls=[]), PrivatelyTagged),
+        (IPv4Address(7), pydantic.IPvAnyAddress),
+        (IPv6Address(7), IPv4Address | IPv6Address),
+        (Box(Point._make([1, None])), Box[Point]),
     ],
 )
 def test_each_form_of_annotation_is_understood(value: Any, annotation: Any) -> None:
@@ -193,6 +215,54 @@ def test_a_model_is_not_validated_twice_and_keeps_what_was_set() -> None:
 
 def test_a_choice_arrives_as_text_if_the_function_takes_text() -> None:
     assert repr(arrived(Colour.RED, str)) == "'red'"
+
+
+@pytest.mark.parametrize(
+    ("value", "annotation", "expected"),
+    [
+        (["2027-01-03", None], "list[date | None]", [date(2027, 1, 3), None]),
+        ("2027-01-03", "date | str", "2027-01-03"),
+        (["1", "paid", 2], "list[State]", [State.OPEN, State.PAID, State.PAID]),
+        ({"red": (1, "a")}, "dict[Colour, tuple[float, Path]]", {Colour.RED: (1, Path("a"))}),
+        ([1.1], "set[Decimal]", {Decimal("1.1")}),
+        ("red", "Literal[Colour.RED]", Colour.RED),
+        ("red", "Annotated[Colour, 1]", Colour.RED),
+        (["red"], "Many[Colour]", [Colour.RED]),
+        ("red", "T | State", "red"),
+        ("a@example.com", "pydantic.EmailStr", "a@example.com"),
+    ],
+)
+def test_a_plain_value_gets_its_annotated_type(value: Any, annotation: str, expected: Any, capsys: Any) -> None:
+    for form in (annotation, eval(annotation)):
+        assert repr(arrived(value, form)) == repr(expected)
+    assert not capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("value", "kind"), [("false", bool), ("s3://a/", Path), ("soon", date), ({}, Order)])
+def test_a_value_that_cannot_be_converted_arrives_with_a_warning(value: Any, kind: type, capsys: Any) -> None:
+    assert arrived(value, kind) == value
+    assert f"its type is {type(value).__name__}, but its annotation is {kind.__name__}" in capsys.readouterr().err
+
+
+def test_a_function_does_not_start_with_a_text_that_its_enum_lacks() -> None:
+    with pytest.raises(Refused, match=r"is str, but its annotation is Colour, .* 'red', 'blue'"):
+        arrived("green", Colour)
+
+
+def test_no_argument_gets_the_type_of_its_neighbour_behind_a_decorator() -> None:
+    def save(session: str, path: Path, name: str = "") -> None: ...
+
+    assert call(functools.cache(save), "a", "b") == (["a", "b"], {})
+    assert call(functools.cache(save), path="a") == ([], {"path": Path("a")})
+
+
+def test_a_time_in_the_nameless_zone_of_tzlocal_keeps_its_offset() -> None:
+    zone = ZoneInfo.from_file(io.BytesIO(ONE_HOUR_EAST), key="local")
+    at = datetime(2027, 1, 3, 9, tzinfo=zone)
+    assert arrived(at, datetime).isoformat() == "2027-01-03T09:00:00+01:00"
+    assert task_document({"start_at": at}) == {"startAt": "2027-01-03T08:00:00Z"}
+    with pytest.raises(InvalidTask, match="has no name"):
+        schedule_document({"timezone": zone})
 
 
 def every_kind(first: State, /, second: Order, *others: Level, only: Right, **named: Colour) -> None: ...
@@ -222,8 +292,9 @@ def visited() -> Customer:
     [
         (ORDER, Any, "Annotate its class"),
         ([ORDER], "list[orders.Order]", r"args\[0\]\[0\]: its annotation orders.Order .* TYPE_CHECKING"),
-        (RushOrder(ORDER.id, ORDER.total), Order, "another class"),
+        (RushOrder(ORDER.id, ORDER.total), Order, "Order instead of RushOrder"),
         (ORDER, Order | RushOrder, "could be Order or RushOrder"),
+        (Point._make([1, None]), Any, "a plain value instead of Point"),
         (State.OPEN, int, "another class"),
         (Hidden(), Hidden, "attribute extra of Hidden would be lost"),
         (visited(), Customer, "private attributes"),

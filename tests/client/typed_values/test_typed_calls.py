@@ -14,19 +14,19 @@ import pytest
 from common.domain.result import success
 from common.domain.task import TaskSpec
 from common.domain.versions import FIELDS, features_used, fields_lacking, fields_used
-from dts_client import Client, TaskFailed, submittable
+from dts_client import Client, TaskFailed, param, submittable
 from dts_client.encoding import decode, encode
 from dts_client.fields import task_document
 from dts_tools.cli.views.task import task_details
 from stage5_ops.access.secrets.forms import printed_forms
 from stage5_ops.agents.secrets.results import ResultMasker
 from tests.client.typed_values import orders
-from tests.client.typed_values.orders import Order, State
+from tests.client.typed_values.orders import Mode, Order, Point, State
 from tests.stage5.agents.joined.servers import Site
 
 ORDER = Order(UUID(int=7), Decimal("1.10"))
 AT = datetime(2026, 10, 24, 12, tzinfo=ZoneInfo("Europe/Berlin"))
-PAID = [Order(ORDER.id, Decimal("2.20"), State.PAID, [ORDER]), AT.replace(day=25)]
+PAID = (Order(ORDER.id, Decimal("2.20"), State.PAID, [ORDER]), AT.replace(day=25))
 FILES = {"root": Path(__file__).parents[3], "include": ["tests/client/typed_values/orders.py"]}
 LIKE_A_MARK = {"$dts": "decimal", "value": "1"}
 
@@ -43,6 +43,11 @@ def check_calls(client: Client, **options: Any) -> None:
         task(orders.unannotated).submit(ORDER).get(120)
     with pytest.raises(TaskFailed, match=r"another class.* not retried"):
         task(orders.rush).submit(ORDER).get(120)
+    points = (Point(1, Mode.DRY), Point(0, Mode.LIVE))
+    assert repr(task(orders.point).submit(Mode.DRY).get(120)) == repr(points[0])
+    assert task(orders.shown).submit(points).get(120) == repr(points)
+    mapped: Any = task(orders.point).map(task(orders.modes).step())
+    assert task(orders.shown).step(mapped).submit().get(120) == repr(points)
     older = {"$dts": "object", "value": {"number": 7}}
     with pytest.raises(TaskFailed, match=r"rush can't get args\[0\]: Order has no field number"):
         client.result_of(client.submit(orders.rush, args=[older], encoded=[0], **options), 120)
@@ -58,7 +63,12 @@ def test_values_keep_their_types_in_the_test_mode() -> None:
 @pytest.mark.parametrize("options", [{}, {"reuse": True}], ids=str)
 def test_values_keep_their_types_on_a_server(site: Site, options: dict[str, Any]) -> None:
     with Client(site.url, token=site.server.token) as client:
-        assert client.result_of(client.submit(orders.loaded, files=FILES, **options), 120) == []
+        assert (
+            client.result_of(
+                client.submit(orders.loaded, args=[1, [2], {}], kwargs={"d": "time"}, files=FILES, **options), 120
+            )
+            == []
+        )
         check_calls(client, files=FILES, **options)
 
 
@@ -69,6 +79,30 @@ def test_a_job_keeps_typed_arguments_and_the_value_of_a_command_is_never_decoded
         assert client.result_of(client.run_job("typed-pay"), 120, annotation=tuple[Order, datetime]) == PAID
         command = client.submit(f"echo '{json.dumps(LIKE_A_MARK)}' > $TASK_RETURN", returns="json")
         assert client.result_of(command, 120) == LIKE_A_MARK
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("reuse", [False, True])
+def test_a_function_gets_the_parameters_of_a_job_as_it_has_annotated_them(site: Site, reuse: bool) -> None:
+    report = submittable(files=FILES, reuse=reuse)(orders.report)
+    params = {"day": {"type": "date"}, "mode": {"choices": ["dry", "live"]}, "amount": {"type": "number"}}
+    optional = {"type": "integer", "optional": True}
+    given = {"day": AT.date(), "mode": Mode.DRY, "amount": Decimal("1.10")}
+    with Client(site.url, token=site.server.token) as client:
+        client.put_job(job := f"typed-{reuse}", params=params | {"n": optional}, task=report)
+        assert client.result_of(client.run_job(job, given), 120) == [2026, True, "1.1", 50]
+        assert client.result_of(client.call(report, "2026-01-01", "live", n=None), 120) == [2026, False, "0", None]
+        for name in ("n", "most"):
+            client.put_job(job, params=params | {name: optional}, workflow=report.step(*map(param, [*params, name])))
+            assert client.result_of(f"{client.run_job(job, given).run_id}.report", 120) == [2026, True, "1.1", 50]
+
+
+@pytest.mark.usefixtures("dts_tasks")
+def test_a_result_for_another_class_gives_warnings_with_both_names(capsys: pytest.CaptureFixture[str]) -> None:
+    price: Any = submittable(orders.price).step()
+    with pytest.warns(UserWarning, match="price returns Eur, but the annotation is Usd"):
+        submittable(orders.charge).step(price).submit().get()
+    assert "kwargs['amount']: its type was Eur, but it is rebuilt as Usd" in capsys.readouterr().err
 
 
 def test_only_a_task_with_encoded_arguments_needs_new_processes() -> None:

@@ -17,7 +17,6 @@ from tests.common.executors.conftest import Attempt, task_of
 APP = """
 import atexit, collections, datetime, decimal, enum, os, signal, threading
 
-Point = collections.namedtuple("Point", "x y")
 Level = enum.IntEnum("Level", "LOW HIGH")
 circle = []
 circle.append(circle)
@@ -66,7 +65,6 @@ def test_a_value_that_json_can_hold_is_returned(returning: Returning, expression
     [
         ("{'at': [object()]}", "value['at'][0]: values are sent as JSON, which has no type object. Return plain"),
         ("[float('nan')]", "value[0]: JSON has no number nan"),
-        ("Point(1, 2)", "for a named tuple, its ._asdict()"),
         ("(one for one in 'ab')", "Return a list instead; its code has not run"),
         ("'\\udcff'", "it has text that is not valid Unicode"),
         ("'x' * 70_000", "it is 70,002 bytes of JSON"),

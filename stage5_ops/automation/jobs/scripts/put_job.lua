@@ -17,6 +17,7 @@ local source = ARGV[9] == '1' and ARGV[10] or old_source or ''
 -- Before the check of the revision, because the first of two equal calls has changed it.
 if revision and old_digest == digest and old_source == source then
   note_trust(job, old_digest, digest, admin)
+  redis.call('HSET', job, 'typed', '1')
   return { 'SAME', '' }
 elseif admin ~= '1' and (secrets == '1' or old_secrets == '1') then
   return { 'FENCED', '' }
@@ -34,7 +35,7 @@ elseif old_digest ~= digest then
   drop_own_schedule(12, id)
 end
 
-redis.call('HSET', job, 'source', source)
+redis.call('HSET', job, 'source', source, 'typed', '1')
 note_trust(job, old_digest, digest, admin)
 if revision and old_digest == digest then
   return { 'OK', '' }

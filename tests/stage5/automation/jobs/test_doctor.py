@@ -10,6 +10,7 @@ from dts_tools.cli.views.doctor import show
 from dts_tools.doctor.report import Report
 from stage5_ops.automation.jobs.doctor import checks
 from stage5_ops.automation.jobs.model import Job
+from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.system.problems.doctor import checks as problem_checks
 from tests.stage5.automation.approvals.conftest import ANN, Store
 
@@ -39,6 +40,17 @@ def test_a_likely_mistake_in_a_stored_job_is_named(redis: Redis) -> None:
     (found,) = [result for result in checks(store.store, Settings()) if result.verdict == "warn"]
     assert found.name == "job greet"
     assert found.seen.endswith("did you mean PARAM_NAME?")
+
+
+def test_only_an_older_job_is_named_for_the_types_that_its_function_gets(redis: Redis) -> None:
+    store = Store(redis)
+    job = Job.of({"params": {"day": {"type": "date"}}, "task": {"type": "CALL", "content": "app:report"}})
+    for name in ("old", "new"):
+        store.jobs.put_job(name, job, ANN)
+    redis.hdel(JobKeys(store.store.keys).job("old"), "typed")
+    assert [found.name for found in checks(store.store, Settings()) if found.verdict == "warn"] == ["job old"]
+    store.jobs.put_job("old", job, ANN)
+    assert all(found.verdict != "warn" for found in checks(store.store, Settings()))
 
 
 def test_a_pipe_gets_all_mistakes_of_one_job(redis: Redis, capsys: pytest.CaptureFixture[str]) -> None:
