@@ -12,7 +12,7 @@ from contextlib import suppress
 from enum import Enum
 from importlib import import_module
 
-from .hints import Hint, is_named_tuple, signature_of
+from .hints import Hint, field_hints, is_named_tuple, signature_of
 from .objects import EncodingError, place_of, warn_of_type
 from .outcomes import FROM_TEXT
 
@@ -61,7 +61,17 @@ def _takes_default(parameter: Any) -> bool:
 def restored(value: Any, annotation: Any) -> Any:
     """Return a decoded value with the tuples and enums that JSON has made plain. `annotation` is as for `decode`."""
     hint = annotation if isinstance(annotation, Hint) else Hint.of(annotation)
-    return value if annotation is None or value is None else Converter(only_restore=True).convert(value, hint)
+    return value if value is None or _is_plain(hint) else Converter(only_restore=True).convert(value, hint)
+
+
+def _is_plain(hint: Hint, depth: int = 4) -> bool:
+    """Return whether it certainly names no tuple or enum, so that a large result need not be visited."""
+    if object in hint.classes():
+        return True
+    if not depth or any(issubclass(kind, (tuple, Enum)) for kind in hint.classes()):
+        return False
+    inner = (field_hints(kind, *args).values() if hasattr(kind, "__total__") else args for kind, args in hint.options())
+    return all(_is_plain(part, depth - 1) for parts in inner for part in parts)
 
 
 class Converter:

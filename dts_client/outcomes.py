@@ -100,7 +100,13 @@ def _fit_already(function: Any, offset: int, args: Any, kwargs: Any) -> bool:
             name = key >= 0 and (names[key] if key < code.co_argcount else has_args and names[count])
         if (annotation := annotations.get(name, object)) not in (type(value), object, type(value).__name__):
             found = _class_names(annotation, function.__globals__)
-            if found - _PLAIN or not found & {"object", type(value).__name__, type(value) is int and "float"}:
+            # The `str` of list[str] does not allow a text.
+            is_item = isinstance(value, (str, int, float)) and found & {"list", "dict"}
+            if (
+                is_item
+                or found - _PLAIN
+                or not found & {"object", type(value).__name__, type(value) is int and "float"}
+            ):
                 return False
     return True
 
@@ -117,10 +123,8 @@ def _class_names(annotation: Any, scope: dict[str, Any], seen: tuple[Any, ...] =
     elif hasattr(annotation, "__origin__") or hasattr(annotation, "__args__"):
         parts = [getattr(annotation, "__origin__", annotation), *getattr(annotation, "__args__", ())]
     elif hasattr(annotation, "__total__") and sys.version_info < (3, 14):
-        parts, scope = (
-            [dict, *annotation.__annotations__.values()],
-            getattr(sys.modules.get(annotation.__module__), "__dict__", scope),
-        )
+        parts = [dict, *annotation.__annotations__.values()]
+        scope = getattr(sys.modules.get(annotation.__module__), "__dict__", scope)
     elif inner := getattr(annotation, "__supertype__", None) or getattr(annotation, "__bound__", None):
         parts = [inner]
     elif getattr(annotation, "__module__", "") in ("typing", "collections.abc"):

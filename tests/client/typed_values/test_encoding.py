@@ -238,7 +238,9 @@ def test_a_plain_value_gets_its_annotated_type(value: Any, annotation: str, expe
     assert not capsys.readouterr().err
 
 
-@pytest.mark.parametrize(("value", "kind"), [("false", bool), ("s3://a/", Path), ("soon", date), ({}, Order)])
+@pytest.mark.parametrize(
+    ("value", "kind"), [("false", bool), ("s3://a/", Path), ("soon", date), ({}, Order), ("a", list[str])]
+)
 def test_a_value_that_cannot_be_converted_arrives_with_a_warning(value: Any, kind: type, capsys: Any) -> None:
     assert arrived(value, kind) == value
     assert f"its type is {type(value).__name__}, but its annotation is {kind.__name__}" in capsys.readouterr().err
