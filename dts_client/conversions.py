@@ -10,11 +10,9 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 from enum import Enum
-from importlib import import_module
 
 from .hints import Hint, field_hints, is_named_tuple, signature_of
 from .objects import EncodingError, place_of, warn_of_type
-from .outcomes import FROM_TEXT
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -33,13 +31,15 @@ def convert_arguments(function: Any, offset: int, args: Any, kwargs: Any) -> tup
     # If a position is free, a decorator may add an argument, and shift the others.
     free = [name for name, to in parameters.items() if "POSITIONAL" in to.kind.name and name not in kwargs]
     may_shift = is_decorated and len(free) != len(args) + offset
+    # Only a job names the types of plain values. Another caller's text may be parsed by the function itself.
+    in_job = any(name.startswith("PARAM_") for name in os.environ)
 
     def converted(key: int | str, value: Any) -> Any:
         hint, where = Hint.of_argument(function, key, offset), place_of(key)
         # pydantic's validate_call, which sets raw_function, converts by its own rules.
         if hasattr(inner, "raw_function") or (isinstance(key, int) and (may_shift or key + offset < 0)):
             return value
-        converter = Converter(strict=not is_decorated)
+        converter = Converter(only_restore=not in_job, strict=in_job and not is_decorated)
         value = converter.convert(value, hint, where)
         name = key if isinstance(key, str) else dict(enumerate(parameters)).get(key + offset, "")
         if converter.mismatch and value is None and _takes_default(parameters.get(name)):
@@ -136,13 +136,9 @@ def _converted(kind: Any, value: Any) -> Any:
         return getattr(kind, "_make", kind)(value)
     if type(value) in (str, int, float) and issubclass(kind, Enum):
         return _member(kind, value)
-    module = FROM_TEXT.get(kind.__name__)
-    if type(value) in (str, int, float) and module and kind is getattr(import_module(module), kind.__name__):
-        if module == "datetime" and isinstance(value, str):
-            return kind.fromisoformat(value.replace("Z", "+00:00"))
-        # Path would change "", "s3://bucket" and "folder/".
-        if module != "pathlib" or str(kind(value)) == value:
-            return kind(str(value))
+    name = f"{kind.__module__}.{kind.__name__}"
+    if type(value) in (str, int, float) and name in ("datetime.date", "decimal.Decimal"):
+        return kind.fromisoformat(value) if name == "datetime.date" else kind(str(value))
     raise TypeError
 
 

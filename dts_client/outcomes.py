@@ -27,7 +27,7 @@ FROM_TEXT = {
     "date": "datetime", "datetime": "datetime", "time": "datetime",
     "Decimal": "decimal", "UUID": "uuid", "Path": "pathlib",
 }  # fmt: skip
-"""The classes that an annotation makes from text, and their modules."""
+"""The classes that are often sent as text, and their modules."""
 _PLAIN = {"str", "int", "float", "bool", "list", "dict", "NoneType", "object"}
 _SPACES = str.maketrans("[],|'\"", "      ")
 _INFINITY = float("inf")

@@ -36,7 +36,7 @@ from pydantic import BaseModel, Field, HttpUrl, RootModel, SecretStr
 from dts_client.arguments import encode_arguments
 from dts_client.encoding import decode, encode, plain
 from dts_client.errors import InvalidTask
-from dts_client.fields import schedule_document, task_document
+from dts_client.fields import task_document
 from dts_client.outcomes import Refused, arguments
 from tests.client.typed_values.orders import Order, Point, RushOrder, State
 
@@ -125,6 +125,11 @@ class Tagged(BaseModel):
 
 class PrivatelyTagged(Tagged):
     _seen: int = 0
+
+
+@pytest.fixture
+def _in_job(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PARAM_DAY", "2027-01-03")
 
 
 def call(function: Any, *args: Any, **kwargs: Any) -> Any:
@@ -223,7 +228,7 @@ def test_a_choice_arrives_as_text_if_the_function_takes_text() -> None:
         (["2027-01-03", None], "list[date | None]", [date(2027, 1, 3), None]),
         ("2027-01-03", "date | str", "2027-01-03"),
         (["1", "paid", 2], "list[State]", [State.OPEN, State.PAID, State.PAID]),
-        ({"red": (1, "a")}, "dict[Colour, tuple[float, Path]]", {Colour.RED: (1, Path("a"))}),
+        ({"red": (1, "2")}, "dict[Colour, tuple[float, Decimal]]", {Colour.RED: (1, Decimal(2))}),
         ([1.1], "set[Decimal]", {Decimal("1.1")}),
         ("red", "Literal[Colour.RED]", Colour.RED),
         ("red", "Annotated[Colour, 1]", Colour.RED),
@@ -232,6 +237,7 @@ def test_a_choice_arrives_as_text_if_the_function_takes_text() -> None:
         ("a@example.com", "pydantic.EmailStr", "a@example.com"),
     ],
 )
+@pytest.mark.usefixtures("_in_job")
 def test_a_plain_value_gets_its_annotated_type(value: Any, annotation: str, expected: Any, capsys: Any) -> None:
     for form in (annotation, eval(annotation)):
         assert repr(arrived(value, form)) == repr(expected)
@@ -239,23 +245,26 @@ def test_a_plain_value_gets_its_annotated_type(value: Any, annotation: str, expe
 
 
 @pytest.mark.parametrize(
-    ("value", "kind"), [("false", bool), ("s3://a/", Path), ("soon", date), ({}, Order), ("a", list[str])]
+    ("value", "kind"),
+    [("false", bool), ("s3://a/", Path), ("2027-01-03", date), ("green", Colour), ({}, Order), ("a", list[str])],
 )
-def test_a_value_that_cannot_be_converted_arrives_with_a_warning(value: Any, kind: type, capsys: Any) -> None:
+def test_outside_a_job_another_type_arrives_with_a_warning(value: Any, kind: type, capsys: Any) -> None:
     assert arrived(value, kind) == value
     assert f"its type is {type(value).__name__}, but its annotation is {kind.__name__}" in capsys.readouterr().err
 
 
+@pytest.mark.usefixtures("_in_job")
 def test_a_function_does_not_start_with_a_text_that_its_enum_lacks() -> None:
     with pytest.raises(Refused, match=r"is str, but its annotation is Colour, .* 'red', 'blue'"):
         arrived("green", Colour)
 
 
+@pytest.mark.usefixtures("_in_job")
 def test_no_argument_gets_the_type_of_its_neighbour_behind_a_decorator() -> None:
-    def save(session: str, path: Path, name: str = "") -> None: ...
+    def save(session: str, price: Decimal, name: str = "") -> None: ...
 
-    assert call(functools.cache(save), "a", "b") == (["a", "b"], {})
-    assert call(functools.cache(save), path="a") == ([], {"path": Path("a")})
+    assert call(functools.cache(save), "1", "2") == (["1", "2"], {})
+    assert call(functools.cache(save), price="1") == ([], {"price": Decimal(1)})
 
 
 def test_a_time_in_the_nameless_zone_of_tzlocal_keeps_its_offset() -> None:
@@ -263,8 +272,6 @@ def test_a_time_in_the_nameless_zone_of_tzlocal_keeps_its_offset() -> None:
     at = datetime(2027, 1, 3, 9, tzinfo=zone)
     assert arrived(at, datetime).isoformat() == "2027-01-03T09:00:00+01:00"
     assert task_document({"start_at": at}) == {"startAt": "2027-01-03T08:00:00Z"}
-    with pytest.raises(InvalidTask, match="has no name"):
-        schedule_document({"timezone": zone})
 
 
 def every_kind(first: State, /, second: Order, *others: Level, only: Right, **named: Colour) -> None: ...

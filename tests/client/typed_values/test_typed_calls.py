@@ -91,7 +91,7 @@ def test_a_function_gets_the_parameters_of_a_job_as_it_has_annotated_them(site: 
     with Client(site.url, token=site.server.token) as client:
         client.put_job(job := f"typed-{reuse}", params=params | {"n": optional}, task=report)
         assert client.result_of(client.run_job(job, given), 120) == [2026, True, "1.1", 50]
-        assert client.result_of(client.call(report, "2026-01-01", "live", n=None), 120) == [2026, False, "0", None]
+        assert client.result_of(client.call(report, AT.date(), "live", n=None), 120) == [2026, False, "0", None]
         for name in ("n", "most"):
             client.put_job(job, params=params | {name: optional}, workflow=report.step(*map(param, [*params, name])))
             assert client.result_of(f"{client.run_job(job, given).run_id}.report", 120) == [2026, True, "1.1", 50]
