@@ -49,11 +49,19 @@ def _inherit(parent: Fields, child: Fields, inherited: tuple[str, ...], place: s
     for name, value in child.items():
         if value and name not in _FREE and (why := _why_refused(name, value, parent.get(name))):
             raise NotAllowed(f"{place}{name}: {why}")
-    return dict(child) | {name: parent[name] for name in inherited if parent.get(name)}
+    fields = dict(child) | {name: parent[name] for name in inherited if parent.get(name)}
+    if "labels" in inherited:
+        # A machine needs all labels of a task, so further ones only narrow the choice.
+        fields["labels"] = {**(child.get("labels") or {}), **(parent.get("labels") or {})}
+        fields.setdefault("priority", parent.get("priority", _USUAL_PRIORITY))
+    return fields
 
 
 def _why_refused(name: str, value: Any, of_parent: Any) -> str:
-    if name in (*_OF_TASK, *_OF_RUN):
+    if name == "labels":
+        changed = ", ".join(f"{key}={own}" for key, own in (of_parent or {}).items() if value.get(key, own) != own)
+        allowed, why = not changed, f"the submitting task has {changed}. A child can add labels, but not change them"
+    elif name in (*_OF_TASK, *_OF_RUN):
         allowed = _is_part(name, value, of_parent)
         why = "is inherited from the task that submits this one. Leave it out, or give that task the same"
     elif name == "dependencies":

@@ -11,6 +11,7 @@ from pydantic_core import ErrorDetails
 from common.domain.coercion import coerce, first_valid, parse_json
 from common.domain.documents import similar_fields
 from common.domain.errors import BadText, InvalidTask
+from common.domain.fields import USUAL
 from common.domain.names import WORKFLOW_FIELDS, ProjectId, RequestId, TaskId, error_message
 from common.domain.notify import NotifyValue
 from common.domain.notify_headers import check_not_hidden
@@ -78,10 +79,16 @@ class Submission(TaskSpec, MayBeRun):
         super()._check_dependencies()
         check_projects({"": self})
 
+    def as_request(self) -> dict[str, Any]:
+        """Return the JSON with which it is submitted. Internal."""
+        return self.model_dump(by_alias=True, exclude_defaults=True) | self.given_priority()
+
     def digest(self) -> str:
         """Return a short hash that is equal for equal requests in the same project."""
         if self.files and self.is_by_task:
             return self.model_copy(update={"files": ""}).digest()
+        if self.priority != USUAL and self._inherits_priority(self.task_id):
+            return self.model_copy(update={"priority": USUAL}).digest()
         return f"{super().digest()}@{self.project}" if project_fields(self.project) else super().digest()
 
     @classmethod

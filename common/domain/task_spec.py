@@ -301,6 +301,10 @@ class TaskSpec(BaseModel):
         _set(spec, "__pydantic_private__", None)
         return spec
 
+    def given_priority(self) -> dict[str, int]:
+        """Return that field if it was given, even as the default. A child inherits it otherwise. Internal."""
+        return {"priority": self.priority} if "priority" in self.model_fields_set else {}
+
     def digest(self) -> str:
         """Return a short hash that is equal for equal requests, even if their JSON differs (F-MGR-03)."""
         if self.when == "success" and not any(_later(self.__dict__)):

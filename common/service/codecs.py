@@ -84,7 +84,7 @@ PAGE = Codec(
 LOG = Codec(_log, _log_of)
 PROGRESS = Codec(read=lambda payload: payload and Progress(Status(payload[0]), *payload[1:]))
 COUNTS = Codec(dict, lambda payload: {Status(status): count for status, count in payload.items()})
-SUBMISSION = Codec(lambda one: one.model_dump(by_alias=True, exclude_defaults=True), _submission)
+SUBMISSION = Codec(Submission.as_request, _submission)
 SUBMITTED = Codec(
     lambda one: [one.task_id, one.answer, one.reason] if one.reason else [one.task_id, one.answer],
     lambda payload: Submitted(payload[0], Answer(payload[1]), *payload[2:3]),
@@ -100,7 +100,7 @@ TUPLE = Codec(read=tuple)
 QUERY = Codec(_query, _query_of)
 SCHEDULE = Codec(_schedule, Schedule.of)
 SCHEDULES = many(Codec(lambda pair: [pair[0], _schedule(pair[1])], lambda pair: (pair[0], Schedule.of(pair[1]))))
-WORKFLOW = Codec(lambda one: one.document() | ({"project": one.project} if one.project else {}), Workflow.of)
+WORKFLOW = Codec(lambda one: one.as_request() | ({"project": one.project} if one.project else {}), Workflow.of)
 AUDIT_QUERY = Codec(asdict, lambda payload: AuditQuery(**payload))
 # Older task-managers would refuse `projects`, and newer ones look them up.
 AUDIT_ENTRY = Codec(

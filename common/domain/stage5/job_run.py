@@ -117,6 +117,10 @@ class MayBeRun(BaseModel):
         """Whether a task submits it. Its digest then omits the files, so a parent with new ones finds it again."""
         return bool(self.trust and self.trust.submitter)
 
+    def _inherits_priority(self, name: str | None) -> bool:
+        """Digests omit an inherited priority, so that they match those from before it was inherited."""
+        return bool(self.trust and self.trust.submitter and name in self.trust.submitter.inherit_priority)
+
     def with_trust(self, trust: Trust | None) -> Self:
         """Return a copy with this mark. With None, return it as it is."""
         return self._marked("_trust", trust)

@@ -23,6 +23,8 @@ class Submitter:
 
     task_id: str
     attempt: int
+    inherit_priority: frozenset[str] = frozenset()
+    """The ids of the tasks, or the names of the steps, that were submitted without a priority."""
 
 
 @dataclass(frozen=True, slots=True)

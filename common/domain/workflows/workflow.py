@@ -177,6 +177,13 @@ class Workflow(MayBeRun):
         own |= {"project": self.project} if project_fields(self.project) else {}
         return {"tasks": tasks, **{name: value for name, value in own.items() if value}}
 
+    def as_request(self) -> dict[str, Any]:
+        """Return the `document` with which it is submitted. Internal."""
+        document = self.document()
+        for name, task in self.tasks.items():
+            document["tasks"][name] |= task.given_priority()
+        return document
+
     def check_size(self) -> None:
         """Raise InvalidWorkflow if it is too large to be stored."""
         _READER.check_size(self.document())
@@ -187,6 +194,8 @@ class Workflow(MayBeRun):
         if self.is_by_task:
             for part in (document, *document["tasks"].values()):
                 part.pop("files", None)
+            for name in filter(self._inherits_priority, self.tasks):
+                document["tasks"][name].pop("priority", None)
         return hashlib.blake2b(json.dumps(document, sort_keys=True).encode(), digest_size=12).hexdigest()
 
 

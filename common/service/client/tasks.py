@@ -48,4 +48,4 @@ class ApiTasks(Api[Task], ApiSchedules, ApiWorkflows, ApiNotifications, Audit):
 
 
 def _document(submission: Submission) -> Document:
-    return submission.model_dump(by_alias=True, exclude_defaults=True)
+    return submission.as_request()

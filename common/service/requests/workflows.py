@@ -38,7 +38,7 @@ class ApiWorkflows(Workflows):
         """Create all its tasks, or none: OK, SAME, CONFLICT or FULL. An API uses the token's name instead of `by`."""
         check_calls(workflow.tasks.values())
         try:
-            made = self._submit_workflow({"workflowId": workflow_id, **workflow.document()})
+            made = self._submit_workflow({"workflowId": workflow_id, **workflow.as_request()})
         except Refused as refused:
             answer = _refusal(refused)
             return Submitted(workflow_id, answer, str(refused) if answer is Answer.FULL else "")

@@ -1,7 +1,7 @@
 """The operations behind the token of an attempt. Each one checks the token again, in the store. Internal."""
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import cached_property
@@ -12,7 +12,7 @@ from common.domain.ids import IdGenerator
 from common.domain.notify import NotifyValue
 from common.domain.stage5.job_run import Origin
 from common.domain.stage5.trust import Submitter, Trust, trust_of
-from common.domain.task import Submission
+from common.domain.task import Submission, TaskSpec
 from common.domain.tracing import called_by, caller
 from common.domain.workflows.workflow import Workflow
 from common.process.tokens import Role
@@ -63,7 +63,8 @@ class StoreSubmitting(Operations):
         with self._as_parent(proof) as (parent, trust):
             children = [Submission.of(**child_task(parent, SUBMISSION.write(task))) for task in submissions]
             self._check_ids(proof, [child.task_id or "" for child in children])
-            return self._service.submit_all([child.with_trust(trust) for child in children], by)
+            marked = _note_priorities(trust, {task.task_id or "": task for task in submissions})
+            return self._service.submit_all([child.with_trust(marked) for child in children], by)
 
     @changes(None, None, forms=_FORMS, result=SUBMITTED)
     def submit_child_workflow(self, proof: Proof, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
@@ -71,7 +72,8 @@ class StoreSubmitting(Operations):
         with self._as_parent(proof) as (parent, trust):
             child = Workflow.of(child_workflow(parent, WORKFLOW.write(workflow) | {"workflowId": workflow_id}))
             self._check_ids(proof, [workflow_id])
-            return self._service.submit_workflow(workflow_id, child.with_trust(trust), by)
+            marked = _note_priorities(trust, workflow.tasks)
+            return self._service.submit_workflow(workflow_id, child.with_trust(marked), by)
 
     def _check_ids(self, proof: Proof, ids: Sequence[str]) -> None:
         """Refuse ids that would hide other work. The store lets a task have that of a workflow, or of an old task."""
@@ -121,3 +123,9 @@ class StoreSubmitting(Operations):
             if notify := json.loads(workflow.spec_json or "{}").get("notify"):
                 return notify, workflow.job_id
         return None, ""
+
+
+def _note_priorities(trust: Trust, children: Mapping[str, TaskSpec]) -> Trust:
+    """Return the trust with the children that inherit their priority, which their digests omit."""
+    names = frozenset(name for name, child in children.items() if not child.given_priority())
+    return replace(trust, submitter=trust.submitter and replace(trust.submitter, inherit_priority=names))

@@ -238,3 +238,34 @@ def test_the_advice_on_ids_gives_each_parent_one_workflow(office: Office, monkey
         advice = office.refused(parent, "POST", "workflows", **steps(a={}), workflowId="k")
         own = eval(advice.partition(", or use ")[2], {"os": os, "uuid": uuid})
         assert [office.post(parent, "workflows", **steps(a={}), workflowId=own) for _ in range(2)] == [own, own]
+
+
+@pytest.mark.parametrize(
+    ("of_parent", "given", "expected"), [(9, None, 9), (1, None, 1), (9, 4, 4), (9, 0, 0), (0, None, 0)]
+)
+def test_the_priority_is_inherited_unless_given(
+    office: Office, of_parent: int, given: int | None, expected: int
+) -> None:
+    parent = running(office, priority=of_parent)
+    task: dict[str, Any] = PLAIN | ({} if given is None else {"priority": given})
+    for child in (office.post(parent, "tasks", **task), office.post(parent, "workflows", **steps(a=task)) + ".a"):
+        assert office.get(f"tasks/{child}")["priority"] == expected
+
+
+def test_further_labels_only_narrow_the_machines(office: Office) -> None:
+    parent = running(office, labels={"a": "1"})
+    task: dict[str, Any] = PLAIN | {"labels": {"gpu": "yes"}}
+    for child in (office.post(parent, "tasks", **task), office.post(parent, "workflows", **steps(a=task)) + ".a"):
+        assert office.get(f"tasks/{child}")["labels"] == {"a": "1", "gpu": "yes"}
+    assert "has a=1" in office.refused(parent, "POST", "tasks", **PLAIN, labels={"a": "2", "gpu": "yes"})
+
+
+def test_a_parent_finds_the_children_from_before_they_inherited_its_priority(office: Office) -> None:
+    parent, flow = running(office, priority=9), uuid.uuid4().hex
+
+    def submit(**fields: Any) -> list[str]:
+        workflow = office.post(parent, "workflows", **steps(a=fields, b={"priority": 9}), workflowId=flow)
+        return [workflow, office.post(parent, "tasks", **PLAIN, **fields, requestId="mail")]
+
+    assert submit(priority=4) == submit()
+    assert office.refused(parent, "POST", "tasks", **PLAIN, priority=9, requestId="mail").startswith("409")
