@@ -146,8 +146,8 @@ class CallExecutor:
 
     def _request(self, task: Task, command: Command) -> bytes:
         spec = task.spec
-        call = {"function": spec.content, "args": spec.args, "kwargs": spec.kwargs, "most": largest_value(spec)}
-        call.update(retry_on=spec.retry_on, encoded=spec.encoded)
+        call: dict[str, Any] = {"function": spec.content, "args": spec.args, "kwargs": spec.kwargs}
+        call.update(most=largest_value(spec), retry_on=spec.retry_on, encoded=spec.encoded, grace=command.grace)
         preload = [] if task.paths.files else self._preload
         new_python = needs_new_python(spec.env) or hides_loaded_module(task)
         return request_for(command, spec.env, preload=preload, new_python=new_python, roots=import_roots(task), **call)

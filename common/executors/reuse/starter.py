@@ -162,6 +162,7 @@ class WorkerStarter:
             "roots": import_roots(task),
             "preload": [] if task.paths.files else list(self._context.preload),
             "most": largest_value(task.spec),
+            "grace": self._context.grace,
             # Sizes from the settings are of a subclass of int, which `marshal` refuses.
             "growth": int(limits.growth),
             "memory": min((int(one) for one in (task.spec.memory, limits.task_memory) if one), default=None),

@@ -64,7 +64,10 @@ class InfoLogging:
 
         def is_enabled_for(logger: Any, level: int) -> bool:
             return is_enabled(logger, level) or (
-                level >= _INFO and level > logger.manager.disable and self._is_default(logger) and self._is_own_code()
+                level >= _INFO
+                and level > logger.manager.disable
+                and self._is_default(logger)
+                and self._is_own_code(sys._getframe())
             )
 
         def set_root_level(root: Any, level: int | str) -> None:
@@ -82,7 +85,7 @@ class InfoLogging:
         logging.Logger.isEnabledFor, logging.RootLogger.setLevel = is_enabled_for, set_root_level
         logging.basicConfig = basic_config
         logging.lastResort.setLevel(_INFO)
-        logging.lastResort.addFilter(lambda record: record.levelno >= _WARNING or self._is_own_code())
+        logging.lastResort.addFilter(lambda record: record.levelno >= _WARNING or self._is_own_code(_log_frame()))
 
     def _is_default(self, logger: Any) -> bool:
         """Return whether the application has set neither a level nor a handler on this logger and its parents."""
@@ -97,10 +100,12 @@ class InfoLogging:
             logger = logger.parent
         return True
 
-    def _is_own_code(self) -> bool:
+    def _is_own_code(self, frame: Any) -> bool:
         """Return whether the code that logs is in the function's package, or outside the installed packages."""
-        frame: Any = sys._getframe()
-        while frame and frame.f_globals.get("__name__") in (__name__, "logging"):
+        # The async methods of structlog log in another thread, and keep their caller in this variable.
+        if caller := getattr(sys.modules.get("structlog.contextvars"), "_ASYNC_CALLING_STACK", None):
+            frame = caller.get(frame)
+        while frame and f"{frame.f_globals.get('__name__')}.".startswith((__name__, "logging.", "structlog.")):
             frame = frame.f_back
         if not (frame and self.function):
             return False
@@ -112,6 +117,14 @@ class InfoLogging:
 
 
 info_logging = InfoLogging()
+
+
+def _log_frame() -> Any:
+    """Return the frame that has made the current record. Libraries like Sentry wrap the calls that follow it."""
+    frame: Any = sys._getframe()
+    while frame and (frame.f_code.co_name, frame.f_globals.get("__name__")) != ("_log", "logging"):
+        frame = frame.f_back
+    return frame or sys._getframe(1)
 
 
 def flush_records() -> bool:

@@ -89,6 +89,7 @@ def outcome_of(
 ) -> tuple[int, dict[str, Any]]:
     """Call the function that `find` returns for its name. Returns the exit code, and what to report to the agent."""
     name = info_logging.function = request["function"]
+    stop_handler.grace = request.get("grace", 0.0)
     options: dict[str, Any] = {}
     try:
         function = find(name)

@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from typing import Any, NoReturn
 
 _TERM = _signal.SIGTERM
+_CHILDS_SHARE = 0.8
+"""Of the grace time. The rest is left for the function's own clean-up."""
 
 
 class StopHandler:
@@ -30,6 +32,8 @@ class StopHandler:
     """
 
     def __init__(self) -> None:
+        self.grace = 0.0
+        """Seconds from the signal until the agent kills the task."""
         self._active = self._received = self._watches_forks = False
         self._task: Task[Any] | None = None
         self._forking_threads: set[int] = set()
@@ -65,6 +69,8 @@ class StopHandler:
         if not self._active or (frame and frame.f_code is StopHandler.__exit__.__code__):
             _die()
         self._received = True
+        if child := _awaited_child(frame):
+            _delay_kill(child, self.grace * _CHILDS_SHARE)
         if self._task is None:
             # The task's Python may have no client, or an older one.
             raise getattr(sys.modules.get("dts_client"), "TaskStopped", SystemExit)(128 + number)
@@ -107,6 +113,33 @@ class StopHandler:
         self._active = self._received = False
         self._uninstall()
         self._unblock()
+
+
+def _awaited_child(frame: FrameType | None) -> Any:
+    """Return the Popen for which `subprocess.run` or `subprocess.call` waits in this stack, or None."""
+    while frame:
+        if frame.f_globals.get("__name__") == "subprocess" and frame.f_code.co_name in ("run", "call"):
+            return next((value for value in frame.f_locals.values() if hasattr(value, "communicate")), None)
+        frame = frame.f_back
+    return None
+
+
+def _delay_kill(child: Any, seconds: float) -> None:
+    """Let the child handle its own SIGTERM first. `subprocess` kills it at any exception."""
+    kill = child.kill
+
+    def wait_and_kill() -> None:
+        import contextlib
+
+        if child.stdin and child.stdin.closed:
+            # `communicate` would try to flush it.
+            child.stdin = None
+        with contextlib.suppress(Exception):
+            # Unlike `wait`, this keeps the child's pipes from filling up.
+            child.communicate(timeout=seconds)
+        kill()
+
+    child.kill = wait_and_kill
 
 
 def _die() -> NoReturn:

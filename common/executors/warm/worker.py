@@ -75,7 +75,7 @@ class Worker:
         self._variables.begin(variables)
         self._descriptors.begin(mark)
         call = {"function": name, "args": args, "kwargs": kwargs, "retry_on": retry_on, "most": self._settings["most"]}
-        call["encoded"] = encoded
+        call["encoded"], call["grace"] = encoded, self._settings.get("grace", 0.0)
         self._exit_code, outcome = outcome_of(call, self._load if first else self._find, self._loop.run)
         self._end_if_unusable(outcome)
         left = self._left_running()

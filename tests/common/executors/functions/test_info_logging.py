@@ -71,3 +71,18 @@ def test_an_installed_django_application_logs_with_the_default_settings(call: St
     code = f"{LOGGER}\nfrom dts_client.django import base\n@base.task\ndef run(): {LINES}"
     (tmp_path / "site-packages/shop.py").write_text(code)
     assert logged(call("", **django_task("shop.run"))) == ["i", "w"]
+
+
+def test_a_library_may_wrap_the_call_of_handlers_as_sentry_2_does(call: Start, tmp_path: Path) -> None:
+    wrap = "old = logging.Logger.callHandlers; logging.Logger.callHandlers = lambda *given: old(*given)"
+    (tmp_path / "site-packages/web.py").write_text(f"{LOGGER}; {wrap}\ndef get(): log.setLevel('INFO'); {LINES}")
+    assert logged(call(f"import web; {LOGGER}\ndef run(): {LINES}; web.get()")) == ["i", "w", "w"]
+
+
+@pytest.mark.long
+def test_structlog_logs_for_its_caller(call: Start, tmp_path: Path) -> None:
+    logger = "import structlog; log = structlog.get_logger()"
+    setup = "structlog.configure([lambda *given: given[2]['event']], logger_factory=structlog.stdlib.LoggerFactory())"
+    (tmp_path / "site-packages/web.py").write_text(f"{logger}\ndef get(): {LINES}")
+    code = f"import web; {logger}; {setup}\nasync def run(): {LINES}; await log.ainfo('a'); web.get()"
+    assert logged(call(code)) == ["i", "w", "a", "w"]

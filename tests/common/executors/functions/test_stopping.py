@@ -110,3 +110,27 @@ def test_an_async_task_of_django_can_call_sync_code_in_its_clean_up(call: Start)
     )
     # Django then logs the failure itself.
     assert stopped(call(code, **django_task("app.run"))).startswith("cleaned\n")
+
+
+CHILD = f"""{HELPERS}import signal
+def clean_up(*_):
+    time.sleep(0.1)
+    print("x" * 100_000)
+    sys.exit("child cleaned")
+signal.signal(15, clean_up)
+os.write(2, b"ready\\n")
+while True: time.sleep(0.05)
+"""
+
+
+@pytest.mark.parametrize("how", ["run({}, stdout=-1, input=b'x')", "check_output({})", "check_call({}, stdout=-3)"])
+def test_a_child_of_subprocess_cleans_up_before_the_function(call: Start, how: str) -> None:
+    body = "import subprocess; subprocess." + how.format(f"[sys.executable, '-c', {CHILD!r}]")
+    assert stopped(call(app(body))) == "child cleaned\ncleaned\n"
+
+
+def test_a_child_that_ignores_the_signal_leaves_time_for_the_function(call: Start) -> None:
+    # Only the function's share is shortened, so a stall can't make the agent kill it.
+    shorten = "import signal, subprocess; signal.getsignal(15).grace /= 1000"
+    body = f"""{shorten}; subprocess.run("trap '' TERM; read x; echo ready; exec sleep 600", shell=True, input=b"x")"""
+    assert stopped(call(app(body))) == "cleaned\n"
