@@ -28,6 +28,11 @@ _ONLY_AT_TOP = "applies only to the top folder, so deeper matches are sent; writ
 _NEVER_MISSED = (".*", "*~", "*.py[co]", "*.log", "*.egg-info", "__pycache__", "node_modules", "htmlcov")
 """Ignored files and folders that are left out without a warning."""
 _CRLF = "has Windows line ends (CRLF), with which a script fails on Linux; convert them to LF"
+_DOTENV = "sent, because git does not ignore it, and every viewer can read it. Add '!**/.env', or name it to send it"
+_SQLITE = (
+    "is an SQLite database. A task changes only its own copy, which is then deleted. Leave it out, and use an absolute "
+    "path on the machine. If tasks only read it, open it as 'file:NAME?mode=ro' with uri=True, or run `chmod a-w` on it"
+)
 _NOT_EXECUTABLE = "is not executable; if a task starts it by its path, run `chmod +x` on it"
 
 
@@ -140,7 +145,9 @@ class _Search:
     def __init__(self, root: Path, ignored: Ignored, exclusions: Sequence[str]) -> None:
         self._root, self._ignored = root, ignored
         self._exclusions = {name: self._pattern(name) for name in exclusions}
-        self._files = set[Path]()
+        self._files, self._named = set[Path](), set[Path]()
+        self._readers: list[bytes] = []
+        """The contents of the files that open a database read-only."""
         self._warned: dict[str, set[str]] = {}
         self.listings: dict[Path, set[str]] = {}
 
@@ -192,6 +199,8 @@ class _Search:
         }
         left_out = (_LEFT_OUT, _LINKED, _LINK_EXCLUDED, _IGNORED, _EMPTY)
         warned = {text: paths - sent if text in left_out else paths for text, paths in self._warned.items()}
+        readers = b"".join(self._readers)
+        warned[_SQLITE] = {path for path in warned.get(_SQLITE, ()) if os.fsencode(PurePath(path).name) not in readers}
         for name, pattern in self._exclusions.items():
             # In .gitignore, such a name applies to all folders.
             if (
@@ -228,6 +237,7 @@ class _Search:
 
     def _add_named(self, path: Path) -> None:
         self._files.add(path)
+        self._named.add(path)
         for place in (_real(path.parent) / path.name, _real(path)):
             try:
                 if self._ignored.by_git(place):
@@ -303,6 +313,12 @@ class _Search:
                 self._warn(path, _CRLF)
             if not entry.executable:
                 self._warn(path, _NOT_EXECUTABLE)
+        if path.name == ".env" and path not in self._named:
+            self._warn(path, _DOTENV)
+        if data.startswith(b"SQLite format 3\0") and path.stat().st_mode & stat.S_IWUSR:
+            self._warn(path, _SQLITE)
+        elif b"mode=ro" in data:
+            self._readers.append(data)
         return entry._replace(size=len(data), sha256=hashlib.sha256(data).hexdigest())
 
     def _warn(self, path: Path, text: str) -> None:

@@ -1,7 +1,9 @@
 """Which files `files` selects, refuses and warns of."""
 
 import os
+import sqlite3
 import subprocess
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -294,3 +296,24 @@ def test_links_neither_bring_excluded_files_back_nor_fail_in_an_excluded_folder(
     (tmp_path / "key").symlink_to("private/key")
     (tmp_path / "private/broken").symlink_to("nothing")
     assert paths([".", "!private/"], tmp_path) == ["a.py"]
+
+
+def test_an_sqlite_database_gets_a_warning_unless_it_is_only_read(tmp_path: Path) -> None:
+    with closing(sqlite3.connect(tmp_path / "seen.db")) as database:
+        database.execute("create table seen (url)")
+    write(tmp_path, "job.py", "other.db", text="sqlite3.connect('seen.db')")
+    for selection in (["."], ["seen.db"]):
+        (warning,) = select(selection, tmp_path).warnings
+        assert warning.startswith("seen.db: is an SQLite database")
+
+    write(tmp_path, "job.py", text="sqlite3.connect('file:seen.db?mode=ro', uri=True)")
+    assert select(["."], tmp_path).warnings == []
+    (tmp_path / "seen.db").chmod(0o444)
+    assert select(["seen.db"], tmp_path).warnings == []
+
+
+def test_a_dotenv_file_that_is_sent_with_its_folder_gets_a_warning(repository: Path) -> None:
+    write(repository, ".gitignore", "src/.env.example")
+    (warning,) = select(["src"], repository).warnings
+    assert warning.startswith("src/.env: sent, because git does not ignore it")
+    assert select(["src", "src/.env"], repository).warnings == select(["src", "!**/.env"], repository).warnings == []
