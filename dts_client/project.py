@@ -24,6 +24,10 @@ EXPORTS = {
     "Pipfile.lock": "`pipenv requirements --hash > requirements.txt`",
 }
 """The locks that uv can't read, and the commands that export them."""
+POETRY_PYLOCK = (
+    f"`poetry export -f {PYLOCK} -o {PYLOCK}` (of poetry-plugin-export), and send that file instead of {REQUIREMENTS}"
+)
+"""Unlike requirements.txt, this export records the index of each package."""
 MALFORMED = (AttributeError, KeyError, TypeError, NotImplementedError)
 """The errors from reading a table that has the wrong structure."""
 _DJANGO_EXTRA = ["django>=5.2", "django-tasks>=0.12; python_version < '3.12'"]
@@ -104,7 +108,7 @@ class Project:
 
     def _unreadable_lock(self) -> str:
         locks = (lock for lock in EXPORTS if (self.root / lock).is_file())
-        return next((f"dts can't install from {lock}. {export_advice(lock)}" for lock in locks), "")
+        return next((f"dts can't install from {lock}. {export_advice(self, lock)}" for lock in locks), "")
 
     def _python_versions(self) -> str:
         wanted = [str(package.metadata.get("requires-python", "")) for package in self.packages.values()]
@@ -270,8 +274,12 @@ def without_client(requirement: str) -> list[str]:
     return _DJANGO_EXTRA if "[django]" in requirement else []
 
 
-def export_advice(lock: str) -> str:
+def export_advice(project: Project, lock: str) -> str:
     """Return the sentence that says how to use one of the locks in `EXPORTS`."""
+    with suppress(OSError):
+        # Poetry calls each index other than PyPI "legacy".
+        if lock == "poetry.lock" and (project.source == PYLOCK or b'"legacy"' in (project.root / lock).read_bytes()):
+            return f"Run {POETRY_PYLOCK}"
     return f"Run {EXPORTS[lock]}, and add {REQUIREMENTS} to `files`"
 
 

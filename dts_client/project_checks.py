@@ -67,10 +67,10 @@ def unused_settings(project: Project) -> Iterator[str]:
         return
     for lock in locks_of(project):
         why = f"dts can't install from {lock}" if lock in EXPORTS else f"{lock} is not in `files`"
-        advice = export_advice(lock) if lock in EXPORTS else "Add it to `files`"
+        advice = export_advice(project, lock) if lock in EXPORTS else "Add it to `files`"
         yield f"{why}, so tasks get other versions than the locked ones. {advice}"
     for tool in _tools_with_sources(project):
-        advice = export_advice(f"{tool}.lock")
+        advice = export_advice(project, f"{tool}.lock")
         yield f"uv ignores the sources in [tool.{tool}], and takes packages of the same names from PyPI. {advice}"
     settings = project.root / "uv.toml"
     if settings.is_file() and not project.has("uv.toml") and re.search(rb"index|find-links", settings.read_bytes()):

@@ -38,7 +38,9 @@ def export_warnings(project: Project, installed: Versions | None = None, indexes
     for lock in locks_of(project):
         with suppress(*_UNREADABLE):
             if lock != project.source and (names := _differences(project, lock, installed)):
-                advice = export_advice(lock) if lock in EXPORTS else "To use that lock, name it in `files` instead"
+                advice = (
+                    export_advice(project, lock) if lock in EXPORTS else "To use that lock, name it in `files` instead"
+                )
                 yield f"tasks get {names[0]} from {project.source}, which does not pin the version in {lock}. {advice}"
 
 

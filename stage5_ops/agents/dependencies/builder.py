@@ -28,6 +28,7 @@ from stage5_ops.agents.dependencies.project_install import (
     client_wheel,
     install_calls,
     install_own_wheels,
+    uv_version_advice,
 )
 from stage5_ops.agents.dependencies.steps import BuildFailed, BuildSteps, HeldOutput, UvCall
 
@@ -136,7 +137,11 @@ class Builder:
                 arguments += [f"--overrides={path}" for path in variables.get("UV_OVERRIDE", "").split()]
             result = steps.run([*uv, *arguments], variables if call.agent_settings else plain, output, paths)
             if result.reason is not None:
-                error = f"{call.problem} ({result.error}); the output has its messages. {call.advice}"
+                advice = call.advice
+                if isinstance(wanted, Project) and call is not calls[0]:
+                    steps.run([uv[0], "--version"], {"PATH": self.path}, version := HeldOutput(), paths)
+                    advice = uv_version_advice(wanted, version.data.decode(errors="replace")) or advice
+                error = f"{call.problem} ({result.error}); the output has its messages. {advice}"
                 raise BuildFailed(replace(failure(Reason.SPAWN_ERROR, error), proof=result.proof))
 
     def _runnable_uv(self, steps: BuildSteps) -> str:

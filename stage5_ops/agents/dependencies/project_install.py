@@ -4,11 +4,14 @@ import io
 import re
 import zipfile
 from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
 from functools import cache
 from pathlib import Path
 
 from packaging.markers import Marker
 from packaging.requirements import Requirement
+from packaging.specifiers import SpecifierSet
 from packaging.version import Version
 
 import dts_client
@@ -17,11 +20,13 @@ from dts_client.project import (
     CLIENT,
     LOCK,
     MALFORMED,
+    POETRY_PYLOCK,
     PYLOCK,
     PYPROJECT,
     REQUIREMENTS,
     LocalPackage,
     Project,
+    setting,
     without_client,
 )
 from stage5_ops.agents.dependencies.project_files import NO_CLIENT, PINNED, files_for_uv, lock_options
@@ -33,6 +38,10 @@ OVERRIDES = "overrides.txt"
 _BOUNDARY = {"uv.toml": b"", "uv/uv.toml": b"", PYPROJECT: b'[project]\nname = "boundary"\nversion = "0"\n'}
 """uv searches the folders above a project for settings and a workspace. These files end that search."""
 _PROBLEM = "uv could not install the project's dependencies"
+_SECOND_INDEX = (
+    "If a version is missing or a hash differs: uv takes each package that the --extra-index-url has only from there. "
+    f"Write `NAME @ URL` for such a package. With Poetry, run {POETRY_PYLOCK}"
+)
 
 
 def build_files(project: Project) -> dict[str, bytes]:
@@ -42,6 +51,9 @@ def build_files(project: Project) -> dict[str, bytes]:
         wheels = {_wheel_name(package): _wheel(package, {}) for package in project.packages.values()}
     except (ValueError, *MALFORMED):
         raise ValueError(f"the lock or [project] in a {PYPROJECT} is not valid. `uv lock` shows the mistake") from None
+    if "uv.toml" in project.files:
+        # uv reads the settings beside the nearest pyproject.toml, which would be that of the boundary.
+        files.setdefault(f"{_FOLDER}/{PYPROJECT}", b"[tool.uv.workspace]\n")
     local = "".join(f"{package.name} @ ../{_wheel_name(package)}\n" for package in project.packages.values())
     return {**_BOUNDARY, **files, **wheels, **client_files(), "local.txt": local.encode()}
 
@@ -67,7 +79,9 @@ def install_calls(project: Project, venv: Path, tmp: Path) -> Iterator[UvCall]:
     if project.source == REQUIREMENTS:
         # The constraints keep uv from taking a local package's name from an index.
         limits = ("-c", "../local.txt", f"--overrides=../{OVERRIDES}")
-        yield UvCall(("pip", "install", *place, "-r", REQUIREMENTS, *limits), _PROBLEM)
+        call = UvCall(("pip", "install", *place, "-r", REQUIREMENTS, *limits), _PROBLEM)
+        has_second_index = any(line.startswith("--extra-index-url") for line in project.requirements)
+        yield replace(call, advice=_SECOND_INDEX) if has_second_index else call
     elif project.source == PYLOCK:
         for part in (PYLOCK, PINNED):
             yield UvCall(("pip", "install", *place, "--no-deps", "-r", part), _PROBLEM)
@@ -80,6 +94,22 @@ def install_calls(project: Project, venv: Path, tmp: Path) -> Iterator[UvCall]:
         skipped = [f"--no-install-package={name}" for name in names]
         yield UvCall(("sync", *(["--frozen"] if lock else []), *chosen, *skipped), _PROBLEM)
     yield install_own_wheels(venv, tmp, *project.packages.values())
+
+
+def uv_version_advice(project: Project, printed: str) -> str:
+    """Return advice if the project requires another uv, or ''. `printed` is the output of `uv --version`."""
+    file, *table = ("uv.toml",) if "uv.toml" in project.files else (PYPROJECT, "tool", "uv")
+    with suppress(ValueError, IndexError, *MALFORMED):
+        version = printed.split()[1]
+        for required in setting(project.table(file), *table, "required-version") if file in project.files else ():
+            if version not in SpecifierSet(f"=={required}" if required[0].isdigit() else required):
+                lowest = min(version, *re.findall(r"\d+(?:\.\d+)*", required), key=Version)
+                return (
+                    f"{file} requires uv {required}, but the agent has {version}. "
+                    f'Write `required-version = ">={lowest}"`, '
+                    "or install that uv on the machine, and restart its agent with the path in DTS_UV"
+                )
+    return ""
 
 
 def install_own_wheels(venv: Path, tmp: Path, *packages: LocalPackage) -> UvCall:

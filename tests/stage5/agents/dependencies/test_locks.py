@@ -229,3 +229,31 @@ def test_a_stored_pylock_that_lacks_a_dependency_runs_with_a_warning(agent: UvAg
     lock = 'lock-version = "1.0"\ncreated-by = "uv"\npackages = []'
     folder = write(tmp_path / "shop", {"pyproject.toml": pyproject("shop", "tally"), "pylock.toml": lock})
     assert "don't get tally" in run(agent, folder, "true")[0].warnings[0].message
+
+
+@pytest.mark.parametrize("file", ["pyproject.toml", "uv.toml"])
+def test_a_required_version_of_uv_is_named(agent: UvAgent, packages: Path, tmp_path: Path, file: str) -> None:
+    table = pyproject("shop", "greeting", more=links(packages))
+    folder = write(tmp_path / "shop", {"pyproject.toml": table})
+    uv(folder, "lock")
+    before = table if file == "pyproject.toml" else links(packages).removeprefix("[tool.uv]")
+    error = run(agent, write(folder, {file: before + 'required-version = "==0.5.1"'}), "greeting")[0].error
+    assert f"{file} requires uv ==0.5.1" in error
+    assert output(agent, write(folder, {file: before + error.split("`")[1]}), "greeting") == "greeting 2.0\n"
+
+
+def test_a_second_index_that_hides_a_locked_version_leads_to_pylock(packages: Path, tmp_path: Path) -> None:
+    for index, version in (("public", "2.0"), ("second", "1.0")):
+        link = f'<a href="lib-{version}-py3-none-any.whl">lib</a>'
+        add_wheel(write(packages / index / "lib", {"index.html": link}), "lib", version)
+    folder = write(tmp_path / "shop", {"requirements.txt": f"--extra-index-url file://{packages}/second\nlib==2.0"})
+    with UvAgent(tmp_path, packages, environ={"UV_DEFAULT_INDEX": f"file://{packages}/public"}) as agent:
+        assert "`poetry export -f pylock.toml -o pylock.toml`" in run(agent, folder, "lib")[0].error
+
+
+def test_a_uv_toml_counts_without_a_pyproject(packages: Path, tmp_path: Path) -> None:
+    link = '<a href="own-1.0-py3-none-any.whl">own</a>'
+    add_wheel(write(packages / "private/own", {"index.html": link}), "own")
+    files = {"requirements.txt": "own", "uv.toml": f'[[index]]\nurl = "file://{packages}/private"'}
+    with UvAgent(tmp_path, packages, environ={"UV_NO_CONFIG": "0"}) as agent:
+        assert output(agent, write(tmp_path / "shop", files), "own") == "own 1.0\n"

@@ -32,6 +32,7 @@ def messages(folder: Path, files: dict[str, str], sent: str) -> tuple[str, str]:
     ("files", "sent", "advice"),
     [
         ({"poetry.lock": LOCKED}, ".", "`poetry export -o requirements.txt`"),
+        ({"poetry.lock": LOCKED + '\n[package.source]\ntype = "legacy"'}, ".", "poetry export -f pylock.toml"),
         ({"poetry.lock": LOCKED, "pyproject.toml": "[tool.poetry]"}, ".", "poetry export"),
         ({"pdm.lock": LOCKED}, "pyproject.toml", "pdm export"),
         ({"Pipfile.lock": "{}"}, "Pipfile.lock", "pipenv requirements"),
