@@ -29,7 +29,7 @@ from dts_client.encoding import decode, map_encoded, plain
 from dts_client.errors import InvalidTask
 from dts_client.hints import Hint
 from dts_client.objects import EncodingError
-from dts_client.options import Options, check_options, keep_running_code, merged
+from dts_client.options import Options, check_options, check_shared, keep_running_code, merged, warn
 from dts_client.outcomes import trim_traceback
 from dts_client.signatures import check_signature
 from dts_client.status import Status
@@ -59,7 +59,7 @@ class Backend(BaseTaskBackend):
     """Runs Django's tasks on agents. Its OPTIONS are those of `submittable`.
 
     Values are converted as in Django, unless they contain a type that JSON lacks. Bytes that are not UTF-8 stay bytes,
-    so put binary data into a dataclass to always get bytes. A task that another one enqueues runs in that task's queue.
+    so put binary data into a dataclass to always get bytes. A task that another one enqueues inherits its queue.
     """
 
     supports_defer = supports_async_task = supports_get_result = supports_priority = True
@@ -68,6 +68,10 @@ class Backend(BaseTaskBackend):
         super().__init__(alias, params)
         self._fields = {name: value for name, value in self.options.items() if name != "client"}
         check_options(self._fields, Options.__optional_keys__, f"TASKS[{alias!r}]")
+        check_shared(self._fields, f"TASKS[{alias!r}]")
+        for name in params:
+            if name.lower() in {"client", *Options.__optional_keys__}:
+                warn(f'TASKS[{alias!r}]: {name} has no effect here. Write "OPTIONS": {{"{name.lower()}": ...}}')
         keep_running_code(self._fields)
 
     def enqueue(self, task: base.Task[..., Any], args: Any, kwargs: Any) -> base.TaskResult[Any]:
@@ -111,8 +115,10 @@ class Backend(BaseTaskBackend):
         if task.queue_name != base.DEFAULT_TASK_QUEUE_NAME:
             own["labels"] = {**(self._fields.get("labels") or {}), "queue": task.queue_name}
         if task.priority:
-            # From -100 ... 100 to 0 ... 9. Only Django's default becomes 4, the default of dts.
-            own["priority"] = 4 + (math.ceil(task.priority / 20) if task.priority > 0 else int(task.priority // 25))
+            # From -100 ... 100 to 0 ... 9. Django's default stands for the priority in OPTIONS, or that of dts.
+            usual = 4 if self._fields.get("priority") is None else int(self._fields["priority"])
+            room, rounded = (9 - usual, math.ceil) if task.priority > 0 else (usual, math.floor)
+            own["priority"] = usual + rounded(task.priority * room / 100)
         if start := task.run_after:
             own["start_at"] = start if timezone.is_aware(start) else start.astimezone()
         return merged(self._fields, own)

@@ -10,7 +10,7 @@ from functools import update_wrapper
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 
 from dts_client.names import Wrapper, call_of, options_of, unwrapped
-from dts_client.options import Options, check_options, keep_running_code, merged
+from dts_client.options import Options, check_options, check_shared, keep_running_code, merged
 
 if TYPE_CHECKING:
     # The agents load this with the functions, and need no HTTP library.
@@ -227,10 +227,11 @@ def submittable(function: Callable[..., Any] | None = None, /, *, client: Client
     DTS_API_URL with DTS_API_TOKEN. To share options: `task = submittable(timeout=60)`, then `@task(retries=3)`.
     """
     if function is not None:
+        check_shared(fields, getattr(function, "__qualname__", "submittable"))
         return Function(function, fields, client)
 
     def decorate(function: Callable[..., Any] | None = None, /, *, client: Client | None = client, **more: Any) -> Any:
-        options = merged(fields, more)
-        return submittable(client=client, **options) if function is None else Function(function, options, client)
+        decorator: Callable[..., Any] = submittable
+        return decorator(function, client=client, **merged(fields, more))
 
     return decorate

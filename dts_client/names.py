@@ -64,12 +64,12 @@ def exception_names(task: Mapping[str, Any], where: str) -> list[str]:
     """Return the `retryOn` of a task's document, with names instead of classes. Raises InvalidTask. Internal."""
     listed, where = task["retryOn"], f"{task.get('content')!s:.200}: {where}retry_on"
     if not isinstance(listed, list | tuple):
-        raise InvalidTask(f"{where}: must be a list, like [ConnectionError]")
+        raise InvalidTask(f"{where}: must be a list, like [OSError]")
     if odd := [name for name in listed if isinstance(name, str) and not is_exception_name(name)]:
         raise InvalidTask(f"{where}: {odd[0]!r:.50} is not a built-in exception. Pass the class, or add its module")
     for kind in (kind for kind in listed if not isinstance(kind, str)):
         if not (isinstance(kind, type) and issubclass(kind, BaseException)):
-            raise InvalidTask(f"{where}: takes classes of exceptions, like [ConnectionError], not {kind!r:.50}")
+            raise InvalidTask(f"{where}: takes classes of exceptions, like [OSError], not {kind!r:.50}")
         if kind.__module__ == "__main__" or "<" in kind.__qualname__:
             raise InvalidTask(f"{where}: agents can't import {kind.__qualname__}: {_AT_THE_TOP}")
         if "retries" not in task:

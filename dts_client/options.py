@@ -77,6 +77,7 @@ COUNTERPARTS = {"startAt": "delay", "delay": "start_at", "startBy": "start_withi
 """The fields that set the same thing, as a time or as a duration. Internal."""
 _UNLISTED = ("type", "scriptEncoding")
 """Fields of a task that are of no use as options, but were always accepted."""
+_MAPPINGS = ("env", "secrets", "secret_files", "labels", "limits", "tags")
 SIMILAR = 0.65
 """How similar to a field a name must be to count as a typing error. At 0.6, `queue` is like `reuse`. Internal."""
 _IN_OTHER_TOOLS = {
@@ -133,6 +134,8 @@ def json_name(name: str) -> str:
 
 def check_options(options: Mapping[str, object], known: frozenset[str], function: str) -> None:
     """Raise InvalidTask if an option has none of the `known` names. The API checks the values. Internal."""
+    if str(options.get("type") or "CALL").upper() != "CALL":
+        warn(f"{function}: type: a function runs as a CALL task; leave the type out")
     for name in options:
         if name in known or json_name(name) in (*map(json_name, known), *_UNLISTED):
             continue
@@ -152,9 +155,37 @@ def check_options(options: Mapping[str, object], known: frozenset[str], function
 
 def merged(defaults: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:
     """Return all fields. A given one replaces its default in either spelling, and its counterpart. Internal."""
+    _warn_of_dropped_entries(defaults, given)
     replaced = set(map(json_name, given))
     replaced |= {json_name(COUNTERPARTS.get(json_name(name), name)) for name in given if given[name] is not None}
     return {name: value for name, value in defaults.items() if json_name(name) not in replaced} | dict(given)
+
+
+def _warn_of_dropped_entries(defaults: Mapping[str, Any], given: Mapping[str, Any]) -> None:
+    for name in filter(given.get, _MAPPINGS):
+        old, new = defaults.get(name) or defaults.get(json_name(name)), given[name]
+        if isinstance(old, Mapping) and isinstance(new, Mapping) and (lost := [key for key in old if key not in new]):
+            advice = f"Repeat what it needs, or first remove the option with {name}=None"
+            warn(f"{name} replaces the earlier option, so the task does not get {', '.join(map(str, lost))}. {advice}")
+
+
+def check_shared(options: Mapping[str, object], where: str) -> None:
+    """Warn of options that can't be the same for all calls of a function. Internal."""
+    for name in filter(options.get, ("task_id", "request_id")):
+        advice = f"Remove it, and give each call its own id: .options({name}=...).submit(...)"
+        warn(f"{where}: all calls share this {name}, so only the first one runs. {advice}")
+
+
+def warn(text: str) -> None:
+    """Warn once for the line of the application that has called dts. Internal."""
+    import warnings
+
+    frame, level = sys._getframe(), 1  # noqa: SLF001
+    while frame.f_back and str(frame.f_globals.get("__name__")).startswith("dts_client."):
+        frame, level = frame.f_back, level + 1
+    # An agent imports the module for each call. The submitting program has had the warnings of that import.
+    if not (hasattr(sys, "_dts_agent") and frame.f_code.co_name == "<module>"):
+        warnings.warn(text, stacklevel=level)
 
 
 def keep_running_code(options: Mapping[str, Any]) -> None:

@@ -20,7 +20,7 @@ from dts_client.fields import Composed, task_document
 from dts_client.hints import Hint, is_named_tuple, is_pydantic
 from dts_client.list_params import MAX_PARAMS, argument_of
 from dts_client.names import call_of, called_function, options_of
-from dts_client.options import StepOptions, check_options, merged
+from dts_client.options import StepOptions, check_options, merged, warn
 from dts_client.signatures import by_keyword, check_signature
 from dts_client.step_marks import item_names
 
@@ -91,6 +91,8 @@ class Step(Placeholder, Composed, Generic[R_co]):
         self._task = task_document(merged(options_of(function), call))
         self._items: Placeholder | list[Any] | None = None
         self._after: tuple[Step[object], ...] = ()
+        self._handled_by = frozenset[str]()
+        """The functions of the steps that were written to follow this one even if it fails."""
         self._last: Step[object] | None = None
         """The last step of the workflow in which this one was sent."""
         self._check_needs()
@@ -166,6 +168,8 @@ class Step(Placeholder, Composed, Generic[R_co]):
         tasks = {name: step._document(names) for step, name in names.items()}
         for step in names:
             step._last = self
+        for name in {name for step in names for name in step._handled_by} - {step._function for step in names}:
+            warn(f"the step {name} will not run, because {self._function} does not need it. Submit that step instead")
         return tasks
 
     def _document(self, names: Mapping[Step[object], str]) -> dict[str, Any]:
@@ -229,6 +233,8 @@ class Step(Placeholder, Composed, Generic[R_co]):
     def _check_needs(self) -> None:
         for step in self._needs():
             step._check_unused()
+            if self._task.get("when") in ("failure", "always"):
+                step._handled_by |= {self._function}
 
     def _check_unused(self, last: Step[object] | None = None) -> None:
         if self._last is not None and self._last is not last:

@@ -7,10 +7,12 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from urllib.request import urlopen
 
+import psycopg
 import pytest
 import redis
 import requests
 import urllib3
+from django.db import OperationalError
 
 from dts_client.outcomes import raised
 from dts_tools.lab.ports import LOOPBACK
@@ -82,3 +84,20 @@ def test_a_library_may_be_installed_in_any_folder(tmp_path: Path, monkeypatch: p
     (tmp_path / "urllib3-2.0.dist-info").mkdir()
     (tmp_path / "urllib3-2.0.dist-info/WHEEL").touch()
     assert retried(error)
+
+
+@pytest.mark.parametrize("library", ["urllib", "requests", "urllib3", "psycopg"])
+def test_the_example_of_the_manual_retries_a_failure_of_dns(
+    library: str, closed_port: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(*_: object, **__: object) -> None:
+        raise socket.gaierror(socket.EAI_AGAIN, "no DNS")
+
+    monkeypatch.setattr(socket, "getaddrinfo", fail)
+    with pytest.raises(Exception, match="no DNS") as caught:
+        CALLS.get(library, lambda port: psycopg.connect(host="localhost", port=port))(closed_port)
+    assert retried(caught.value, "psycopg.OperationalError" if library == "psycopg" else "OSError")
+
+
+def test_the_settings_of_django_can_name_the_error_of_its_database_as_text() -> None:
+    assert retried(OperationalError(), "django.db.OperationalError")

@@ -170,7 +170,7 @@ _LISTED = (
     Field("tags", "main", _pairs, _as_pairs, hint="team:blue night:yes"),
     Field("timeout", "retries", _seconds, hint="3600", seconds=True),
     Field("retries", "retries", _count, hint="0"),
-    Field("retryOn", "retries", _words, " ".join, hint="ConnectionError"),
+    Field("retryOn", "retries", _words, " ".join, hint="OSError"),
     Field("retryDelay", "retries", _seconds, hint="1", seconds=True),
     Field("maxRetryDelay", "retries", _seconds, hint="–", seconds=True),
     Field("backoff", "retries", choices=("exponential", "fixed")),
