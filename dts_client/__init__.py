@@ -27,7 +27,16 @@ if TYPE_CHECKING:
 
     from dts_client.client import Client
     from dts_client.device_login import log_in
-    from dts_client.errors import DtsError, Rejected, TaskFailed, TaskStopped, Unanswered, Unavailable, Untrusted
+    from dts_client.errors import (
+        DtsError,
+        MistakeWarning,
+        Rejected,
+        TaskFailed,
+        TaskStopped,
+        Unanswered,
+        Unavailable,
+        Untrusted,
+    )
     from dts_client.function_task import FunctionTask
     from dts_client.functions import Function, submittable
     from dts_client.http import Refused
@@ -46,6 +55,7 @@ __all__ = [
     "Function",
     "FunctionTask",
     "Match",
+    "MistakeWarning",
     "Options",
     "Query",
     "Refused",
@@ -71,6 +81,7 @@ _MODULES = {
     "Answer": "status",
     "Client": "client",
     "DtsError": "errors",
+    "MistakeWarning": "errors",
     "Function": "functions",
     "FunctionTask": "function_task",
     "Match": "search",

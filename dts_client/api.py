@@ -7,6 +7,7 @@ from urllib.parse import quote
 
 from dts_client.errors import InvalidTask, Unanswered, Unavailable, Unready
 from dts_client.http import Document, Http, Misdirected, Refused, encoded
+from dts_client.mistakes import warn_of_mistakes
 from dts_client.query import Query
 from dts_client.search import Match, unreadable_message
 from dts_client.status import Answer, Submitted
@@ -149,10 +150,10 @@ class Api(Generic[T]):
         answer = self._http.ask("POST", "/api/v1/tasks:batch", {"tasks": [task]}, headers={"Prefer": WITH_TASK})
         (result,) = answer["results"]
         _check_valid([result])
-        return _submitted(result), result.get("task")
+        return _submitted(warn_of_mistakes(result)), result.get("task")
 
-    def _send_with_warnings(self, tasks: Sequence[Document]) -> list[tuple[Submitted, str]]:
-        """Like `_send`. Each answer comes with the API's warning about the task, or ''."""
+    def _send_with_warnings(self, tasks: Sequence[Document]) -> list[tuple[Submitted, Document]]:
+        """Like `_send`. Each answer comes with the API's result, which may have `warning` and `warnings`."""
         again = all(task.get("taskId") or task.get("requestId") for task in tasks)
         results: list[Document] = []
         try:
@@ -164,7 +165,7 @@ class Api(Generic[T]):
                 raise
             raise Unanswered(f"{error}. The first {len(results)} of {len(tasks)} tasks were submitted") from error
         _check_valid(results)
-        return [(_submitted(result), result.get("warning") or "") for result in results]
+        return [(_submitted(result), warn_of_mistakes(result)) for result in results]
 
     def _found(self, query: Query, limit: int, cursor: str) -> tuple[list[T], str]:
         """Return a page of tasks, and the next cursor ('' after the last one). Raises InvalidTask for a bad cursor."""

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 
 from dts_client.apply_files import files_document
 from dts_client.http import Document, Http
+from dts_client.mistakes import warn_of_mistakes
 
 PATH = "/api/v1/apply"
 
@@ -43,7 +44,7 @@ class Apply:
             self._send_apply(prepared.body | {"dryRun": True})
             for selected in prepared.bundles.values():
                 bundles.upload(selected)
-        return prepared.completed(send_with_commits(prepared, self._send_apply), bundles)
+        return warn_of_mistakes(prepared.completed(send_with_commits(prepared, self._send_apply), bundles))
 
     def _send_apply(self, body: Document) -> Document:
         return self._http.ask("POST", PATH, body, again=body["dryRun"])

@@ -106,3 +106,7 @@ class Unanswered(Unavailable):
     """No answer came. The request may have been carried out, so repeat it only if that is safe."""
 
     may_have_happened = True
+
+
+class MistakeWarning(UserWarning):
+    """A task, workflow, schedule or job was stored, but one of its fields probably does not do what was meant."""

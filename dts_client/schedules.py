@@ -6,6 +6,7 @@ from typing import Any
 
 from dts_client.fields import schedule_document
 from dts_client.http import Document, Http
+from dts_client.mistakes import warn_of_mistakes
 from dts_client.resources import item_path, read_all, read_item
 from dts_client.selections import uploader, with_bundle_ids
 from dts_client.times import Time, time_text
@@ -66,7 +67,8 @@ class Schedules:
 
     def _put_schedule(self, schedule_id: str, document: Document, revision: str = "") -> Document:
         query = [("revision", revision)] if revision else []
-        return self._http.ask("PUT", item_path(PATH, schedule_id), document, query=query)
+        stored = self._http.ask("PUT", item_path(PATH, schedule_id), document, query=query)
+        return warn_of_mistakes(stored, f"schedule {schedule_id}: ")
 
     def _run_schedule(self, schedule_id: str) -> Document:
         return self._http.ask("POST", f"{item_path(PATH, schedule_id)}/run", again=False)

@@ -8,6 +8,7 @@ from dts_client.clock import Clock
 from dts_client.errors import Unanswered
 from dts_client.fields import Composed, Selection, TaskLike, workflow_document
 from dts_client.http import Document, Http, repeat_with
+from dts_client.mistakes import warn_of_mistakes
 from dts_client.options import Receivers as Receivers  # noqa: PLC0414
 from dts_client.resources import item_path, read_all, read_item
 from dts_client.selections import uploader, with_bundle_ids
@@ -102,7 +103,7 @@ class Workflows:
         return str(repeated["workflowId"])
 
     def _submit_workflow(self, body: Document) -> Document:
-        return self._http.ask("POST", PATH, body)
+        return warn_of_mistakes(self._http.ask("POST", PATH, body))
 
 
 def last_to_end(steps: Sequence[Document]) -> str:

@@ -21,12 +21,12 @@ def workflow_name(workflow_id: str, spec_json: str) -> str:
     return ", ".join(names if len(names) <= 3 else [names[0], "…", names[-1]])
 
 
-def function_warning(task: TaskSpec, option: str = "`type: CALL`") -> str:
+def function_warning(task: TaskSpec) -> str:
     """Return a warning if the task's shell command looks like MODULE:FUNCTION; otherwise ''."""
     if task.type != "SHELL" or not isinstance(task.content, str) or not _FUNCTION.fullmatch(task.content.strip()):
         return ""
     english = "{} will run as a shell command. If it is a Python function, add {}"
-    return phrase("job.function", english, task.content.strip(), option)
+    return phrase("job.function", english, task.content.strip(), "`type: CALL` (--type CALL)")
 
 
 def tasks_by_path(task: TaskSpec | None, workflow: Workflow | None) -> dict[tuple[str, ...], TaskSpec]:

@@ -6,6 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from common.contracts import Cancellation, Output
+from common.domain.mistakes.shell import background_warning
 from common.domain.result import Reason, Result, signal_name
 from common.domain.task import Task, TaskSpec
 from common.domain.text import interpreter_of, normalize_script
@@ -39,6 +40,13 @@ class ShellExecutor:
         self._sh = shutil.which("sh", path=inherited_environment(context)["PATH"]) or "/bin/sh"
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
+        result = self._run(task, cancelled, output)
+        # Helpers that a program leaves behind, like gpg-agent, are no reason for a warning.
+        if result.background_ended and (why := background_warning(task.spec)):
+            return result.warn("background-killed", f"a process was killed before it had finished: {why}")
+        return result
+
+    def _run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         spec = task.spec
         if not isinstance(spec.content, str):
             return self._commands.run(task, [*spec.content, *spec.args], cancelled, output)

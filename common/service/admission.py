@@ -3,23 +3,25 @@
 What must be atomic is checked by the scripts that store the work: the limit of waiting tasks, and approvals.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
-from common.domain.errors import InvalidSchedule, InvalidTask, InvalidWorkflow
+from common.domain.errors import InvalidSchedule, InvalidTask, InvalidWorkflow, Rejected
+from common.domain.mistakes.checks import mistakes_of, refuse_certain
+from common.domain.mistakes.mistake import Mistake
 from common.domain.phrases import phrase
 from common.domain.schedules.runs import PendingRun, build_run
 from common.domain.schedules.schedule import Schedule
 from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.stage5.scope import callers_project, scope
+from common.domain.stage5.scope import callers_project, in_scope, scope
 from common.domain.status import Answer, Status
-from common.domain.task import Submission, Task
+from common.domain.task import Submission, Task, TaskSpec
 from common.domain.versions import JOBS, STAGE_5_FEATURES, features_used
 from common.domain.work import Way, Work
 from common.domain.workflows.workflow import Workflow
 from common.service import stage5
-from common.store.projects import read_project_of
+from common.store.projects import read_project_of, read_projects
 from common.store.scheduling import DueSchedule
 from common.store.tasks import TaskStore
 from dts_client.status import Submitted
@@ -30,6 +32,8 @@ Admitted = TypeVar("Admitted", bound=Sequence[Submission] | Submission | Workflo
 def admit(store: TaskStore, given: Admitted, way: Way = Way.SUBMIT) -> Admitted:
     """Return the work as it must be stored. Raises Rejected if it may not run, and Unavailable."""
     work = given if isinstance(given, Work) else _work_of(given, way)
+    if work.way is Way.SUBMIT:
+        _refuse_mistakes(store, [given] if isinstance(given, Workflow) else work.tasks, work.refusal)
     features = [*work.features, *features_used(work.notify, work.tasks, work.around)]
     # Features stay in use for ever, so the runs of a stored definition need not check them again.
     if work.way.is_new:
@@ -58,6 +62,12 @@ def with_project(store: TaskStore, workflow: Workflow) -> Workflow:
 
 def admit_schedule(store: TaskStore, schedule_id: str, schedule: Schedule) -> None:
     """Call `admit` for a schedule that is about to be stored."""
+
+    def stored() -> Iterable[Mistake]:
+        (record,) = store.schedules([schedule_id])
+        return mistakes_of(record.schedule) if record else ()
+
+    refuse_certain(mistakes_of(schedule), InvalidSchedule, stored)
     project = read_project_of(store.redis, store.keys, schedule_id)
     admit(store, replace(_work_of(schedule, Way.DEFINE), project=project))
 
@@ -106,6 +116,20 @@ def why_id_is_foreign(store: TaskStore, run_id: str, project: str) -> str:
         return ""
     english = "the id {} begins with the prefix of another project; choose another id, or that project with --project"
     return phrase("project.foreign-id", english, repr(run_id))
+
+
+def visible_projects(store: TaskStore) -> list[str]:
+    """Return the ids of the projects that a warning may name to the caller."""
+    return list(filter(in_scope, read_projects(store.redis, store.keys)))
+
+
+def _refuse_mistakes(store: TaskStore, submitted: Sequence[TaskSpec | Workflow], refusal: type[Rejected]) -> None:
+    """Refuse a certain mistake, unless its id is taken: an older version may have accepted the same request."""
+    for work in submitted:
+        if certain := [mistake for mistake in mistakes_of(work) if mistake.certain]:
+            known_workflow = isinstance(work, Workflow) and store.workflow_digest(work.workflow_id or "")
+            if not (known_workflow or (isinstance(work, Submission) and store.has_id_of(work))):
+                raise refusal(certain[0].message)
 
 
 def _work_of(given: Sequence[Submission] | Submission | Workflow | Schedule, way: Way) -> Work:

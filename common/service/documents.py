@@ -264,6 +264,11 @@ class PlacementCheck:
         return warning
 
 
+def with_warnings(document: Mapping[str, Any], warnings: Sequence[str]) -> dict[str, Any]:
+    """Return an answer with further `warnings` before its own. Without any, the field is not added. Internal."""
+    return {**document, "warnings": [*warnings, *document.get("warnings", ())]} if warnings else dict(document)
+
+
 def placement_warning(task: TaskSpec, agents: Agents) -> str:
     """Return why no live agent can run the task; '' if one can, or if that is unknown."""
     live = [one for one in agents if one["state"] != "gone" and one.get("types")]

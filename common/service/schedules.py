@@ -5,12 +5,14 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 
 from common.domain.errors import InvalidSchedule, Rejected
+from common.domain.mistakes.checks import warnings_about
 from common.domain.phrases import phrase
 from common.domain.responses import ChangeResult
 from common.domain.schedules.decision import backfill_runs, initial_decision, manual_run
 from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import format_time, parse_time
+from common.domain.stage5.projects import name_warnings
 from common.domain.stage5.scope import scope
 from common.domain.status import Answer, Status
 from common.domain.task import Task
@@ -19,10 +21,10 @@ from common.domain.work import Way
 from common.domain.workflows.workflow import Workflow
 from common.process.tokens import Role
 from common.service import stage5
-from common.service.admission import admit_schedule, scheduled_run
+from common.service.admission import admit_schedule, scheduled_run, visible_projects
 from common.service.audit import Audited, is_new
 from common.service.codecs import ANSWER, CHANGED, SCHEDULE, SCHEDULES, TUPLE, many
-from common.service.documents import task_document
+from common.service.documents import task_document, with_warnings
 from common.service.operations import Document, From, Operations, changes, reads
 from common.service.schedule_documents import command_of, outcomes, run_document, schedule_document, written_document
 from common.service.schedule_merging import merged
@@ -63,6 +65,10 @@ def _check_with_jobs(store: TaskStore, schedule_id: str, schedule: Schedule, *_:
         stage5.jobs(store).accept_schedule(schedule_id, schedule)
 
 
+def _with_mistakes(document: Document, schedule: Schedule, projects: Sequence[str]) -> Document:
+    return with_warnings(document, [*name_warnings(document["scheduleId"], projects), *warnings_about(schedule)])
+
+
 def _has_time(arguments: Document) -> bool:
     # Without a time, each call starts another run.
     return arguments["at"] is not None
@@ -87,6 +93,7 @@ class StoreSchedules(Operations):
         If `schedule` does not set `paused`, that stays as it is: applying a file again does not resume a paused
         schedule. With `revision`, the schedule is changed only if it still has that revision.
         """
+        projects = visible_projects(self._store)
         for _ in range(TRIES):
             (record,) = self._store.schedules([schedule_id])
             wanted = merged(schedule, record)
@@ -95,7 +102,9 @@ class StoreSchedules(Operations):
             if answer is Answer.FENCED:
                 raise _owned(schedule_id, "changed", "Change")
             if answer.done or (revision and answer is not Answer.STALE_STATE):
-                return ChangeResult(answer, self.schedule(schedule_id), created=answer is Answer.OK and record is None)
+                found = self.schedule(schedule_id)
+                document = found and _with_mistakes(found, wanted, projects)
+                return ChangeResult(answer, document, created=answer is Answer.OK and record is None)
         return ChangeResult(Answer.CONFLICT, self.schedule(schedule_id))
 
     @changes(
@@ -118,10 +127,10 @@ class StoreSchedules(Operations):
                 break
             seen = record.fields.get("revision", "") if record else ""
             writes.append(ScheduleWrite(schedule_id, wanted, initial_decision(wanted, schedule_id, now), seen))
-        stored = []
+        stored, projects = [], visible_projects(self._store)
         for write, record, answer in zip(writes, records, self._store.put_schedules(writes, by), strict=False):
             if answer.done:
-                stored.append(written_document(write, record, answer, now))
+                stored.append(_with_mistakes(written_document(write, record, answer, now), write.schedule, projects))
             elif answer is Answer.FENCED:
                 problem = str(_owned(write.schedule_id, "changed", "Change"))
             else:

@@ -87,6 +87,9 @@ class Stage5Operations(Protocol):
     def retry_on_machine(self, workflow_id: str, machine: str, by: str) -> dict[str, Any] | None:
         """Add a machine to a run that has left it out. Returns None if the run does not exist."""
 
+    def projects(self) -> Sequence[Mapping[str, Any]]:
+        """Return the caller's projects."""
+
     def receiver_warnings(self, urls: list[str]) -> list[str]:
         """Return a warning for each of these receivers that the task-managers will refuse."""
 

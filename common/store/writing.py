@@ -20,6 +20,7 @@ from common.store.codec import encode_submission
 from common.store.keys import Keys
 from common.store.reading import TaskReader, decode_valid_tasks
 from common.store.reasons import quota_reason, within_quota
+from common.transports.redis.client import redis_errors
 from dts_client.status import Submitted
 
 T = TypeVar("T")
@@ -126,6 +127,14 @@ class TaskWriter(TaskReader):
         return [
             Submitted(task_id, Answer(answer), quota_reason(*why) if why else "") for answer, task_id, *why in answers
         ]
+
+    def has_id_of(self, submission: Submission) -> bool:
+        """Return whether its task_id or request_id is taken, so that submitting it creates no task. Internal."""
+        request = stored_key(submission.project, submission.request_id or "")
+        keys = [self.keys.task(submission.task_id)] if submission.task_id else []
+        keys += [self.keys.request(request)] if request else []
+        with redis_errors():
+            return bool(keys and self._redis.exists(*keys))
 
     def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
         """Cancel tasks.

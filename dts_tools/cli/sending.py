@@ -35,20 +35,20 @@ def open_for(fields: Fields, ctx: click.Context, redis_url: str | None) -> Itera
         yield place
 
 
-def send(place: TaskConnection, fields: Fields, own_id: str) -> tuple[Submitted, str]:
-    """Submit, and repeat if no answer comes. Returns the answer, and a warning if no agent can run the task, or ''.
+def send(place: TaskConnection, fields: Fields, own_id: str) -> tuple[Submitted, Fields]:
+    """Submit, and repeat if no answer comes. Returns the answer, and `warning` and `warnings` as in the API.
 
     `own_id` was made by this command. Raises InvalidTask, and the errors of `submit_with_retries`.
     """
     ids = {"--task-id": fields.get("task_id"), "--request-id": fields.get("request_id")}
-    submitted, warning = _to_api(place.api, fields, ids) if place.api else _to_store(place, fields, ids)
+    submitted, notes = _to_api(place.api, fields, ids) if place.api else _to_store(place, fields, ids)
     if submitted.answer is Answer.SAME and submitted.task_id == own_id:
         # An earlier try of this command has taken the id.
         submitted = replace(submitted, answer=Answer.OK)
-    return submitted, warning
+    return submitted, notes
 
 
-def _to_api(api: "Http", fields: Fields, ids: Ids) -> tuple[Submitted, str]:
+def _to_api(api: "Http", fields: Fields, ids: Ids) -> tuple[Submitted, Fields]:
     from dts_tools.cli.task_client import TaskClient
 
     client = TaskClient(api)
@@ -64,17 +64,17 @@ def _to_api(api: "Http", fields: Fields, ids: Ids) -> tuple[Submitted, str]:
     return submit_with_retries(lambda: client.submit(normalized), ids)
 
 
-def _to_store(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitted, str]:
-    from common.domain.mistakes.fields import strategy_warning
+def _to_store(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitted, Fields]:
+    from common.domain.mistakes.checks import warnings_about
     from common.domain.stage5.projects import DEFAULT_PROJECT
     from common.service.documents import PlacementCheck
 
     store, submission = place.service, validated(fields)
     (submitted,) = submit_with_retries(lambda: store.submit_all([submission], BY), ids)
+    warning = ""
     if submitted.answer.done:
         project = submission.project or DEFAULT_PROJECT
         # The task is stored, so this advice must not fail the command.
         with suppress(DtsError):
             warning = PlacementCheck(store.agents, place.clock).warning(submission, project)
-            return submitted, warning or strategy_warning(submission)
-    return submitted, ""
+    return submitted, {"warning": warning, "warnings": warnings_about(submission)}

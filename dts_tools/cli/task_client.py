@@ -29,8 +29,8 @@ class TaskClient(Api[ApiTask], ApiSchedules, ApiWorkflows, Audit):
         super().__init__(http, ApiTask.of)
         self.http = http
 
-    def submit(self, fields: Mapping[str, Any]) -> tuple[Submitted, str]:
-        """Submit a task, which the API validates. Returns the answer, and a warning if no agent can run it, or ''."""
+    def submit(self, fields: Mapping[str, Any]) -> tuple[Submitted, Mapping[str, Any]]:
+        """Submit a task, which the API validates. Returns the answer, and the API's result with its warnings."""
         return self._send_with_warnings([task_document(fields)])[0]
 
     def find(self, query: Query, limit: int = 50, cursor: str = "") -> ApiPage:

@@ -6,16 +6,13 @@ Internal: use dts_tools.crontab.parsing. Messages never quote a command, because
 import re
 from collections.abc import Iterator
 
+from common.domain.mistakes.shell import unquoted
 from common.domain.schedules.summary import CRON_SCRIPT
 
 SH = ("/bin/sh", "sh")
 _INPUT = "DTS_INPUT"
 """The end mark of the here-document for a command's input, which follows a `%` in crontabs."""
-_QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*"|`[^`]*`|(?<!\S)#.*""")
-_BACKGROUND = re.compile(r"(?<![&<>|])&(?![&>])")
-_DAEMON = re.compile(r"\b(?:setsid|daemonize|start-stop-daemon|screen +-\w*d|tmux +new)")
 _SECOND_JOB = re.compile(r"[0-9*] +[0-9*][-0-9*/,]* +[0-9*][-0-9*/,]* +\* +[0-9*][-0-9*/,]* +\S")
-_TYPOGRAPHIC = re.compile("[\xa0\u200b\u2060\ufeff]|(?<!\\S)[\u2013\u2014\u2018\u201c\u201e]")
 _CONDITION = re.compile(r"(?:^|&&)\s*(?:! +)?(?:\S*/)?(?:\[\[?|test|\(\(|grep -q\w*|mountpoint|pgrep|pidof)[ $].*&&")
 _PERCENT = "cron ends a command at the first % and passes the rest as its input"
 
@@ -26,7 +23,7 @@ def script_of(command: str, shell: str) -> str | list[str]:
     Raises ValueError if the command can't work.
     """
     first, given = _split(command)
-    code = _unquoted(first)
+    code = unquoted(first)
     if not first.strip():
         raise ValueError("there is no command")
     if given is not None and (re.search("['\"`]|[|&] *$", code) or code.count("(") > code.count(")")):
@@ -53,29 +50,17 @@ def command_in(content: object) -> str | None:
     return (found[1] or f"{found[2]}%{found[4]}") if found else None
 
 
-def notes_on(command: str, shell: str) -> Iterator[str]:
-    """Yield a sentence for each part of the command that may not do what its author expects."""
+def notes_on(command: str) -> Iterator[str]:
+    """Yield a sentence for each part of the command that crons, or cron and dts, treat in a special way."""
     first, given = _split(command)
-    code = _unquoted(first)
-    ended = "dts ends all processes of a task when its command ends"
+    code = unquoted(first)
     if given is not None:
         yield rf"{_PERCENT}, and so does this schedule. For a percent sign, write \%"
     if "\\\\" in first:
         yield r"\\ stays as it is, as in cronie. Debian's cron makes one backslash of it: for that, write one"
-    if _BACKGROUND.search(code) and not re.search(r"\bwait\b", _BACKGROUND.split(code)[-1]):
-        yield f"`&` starts a process in the background, but {ended}. Remove the `&`, or end the command with `wait`"
-    elif "&>" in code and shell in SH:
-        yield (
-            f"where /bin/sh is dash, as on Debian, `&>` starts the command in the background, and {ended}. "
-            "Write `> FILE 2>&1`"
-        )
-    elif _DAEMON.search(code):
-        yield f"it seems to start a daemon, but {ended}. Start it with `systemd-run`"
     last = code.rstrip("; ").rpartition(";")[2]
     if _CONDITION.search(last) and "||" not in last:
         yield "whenever the condition before `&&` is false, the run fails. Write `if CONDITION; then COMMAND; fi`"
-    if _TYPOGRAPHIC.search(code):
-        yield "the command has typographic quotes, dashes or blanks, which a shell takes for letters. Retype them"
 
 
 def _split(command: str) -> tuple[str, str | None]:
@@ -88,8 +73,3 @@ def _split(command: str) -> tuple[str, str | None]:
     if end is None:
         return first, None
     return first, re.sub(r"\\?%", lambda found: "\n" if found[0] == "%" else "%", command[end + 1 :])
-
-
-def _unquoted(command: str) -> str:
-    """Replace quoted text, escaped characters and a comment by `_`, so that only the shell's syntax is left."""
-    return _QUOTED.sub("_", command)

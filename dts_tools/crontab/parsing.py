@@ -9,6 +9,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from common.domain.errors import InvalidSchedule
+from common.domain.mistakes.checks import mistakes_of
+from common.domain.mistakes.shell import unexpanded
 from common.domain.schedules.cron_syntax import DAYS, FIVE, normalize_cron
 from common.domain.schedules.schedule import Schedule, check_id
 from common.domain.task import MAX_TIMEOUT
@@ -154,7 +156,7 @@ def _value(name: str, text: str, number: int) -> str:
 def _note_on(name: str, text: str, *, exported: bool) -> str:
     if name == "TZ":
         return "TZ applies to the commands, not to their times, as in cron. For the times, use CRON_TZ or --timezone"
-    if re.search(r"(?:^[\"']?|:)(?:\$[A-Z{(]|~/)", text):
+    if unexpanded(text.strip("\"'")):
         return f"$ and ~ in the value of {name} are not expanded, as in cron. Write the value in full"
     if re.search(r"\s#", text) and not text.startswith(('"', "'")):
         return f"the text from # on is a part of the value of {name}, as in cron. Give a comment its own line"
@@ -212,9 +214,12 @@ def _entry(job: _Job, *, system: bool) -> CrontabEntry:
         }
         if settings.env:
             fields["task"]["env"] = dict(settings.env)
-        message = _ALSO.join([*notes, *notes_on(command, settings.shell)])
+        schedule = Schedule.of(fields)
+        # A variable gets its note in the line that sets it.
+        notes += [mistake.why for mistake in mistakes_of(schedule) if "env" not in mistake.path]
+        message = _ALSO.join([*notes, *notes_on(command)])
         name, user = job.name and check_id(job.name), job.rest.split()[0] if system else ""
-        return CrontabEntry(job.line, name, Schedule.of(fields), message, named=bool(name), user=user)
+        return CrontabEntry(job.line, name, schedule, message, named=bool(name), user=user)
     except (InvalidSchedule, ValueError) as error:
         return CrontabEntry(job.line, message=str(error))
 

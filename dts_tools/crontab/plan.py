@@ -14,7 +14,7 @@ from functools import cached_property
 from typing import Any
 
 from common.domain.errors import InvalidSchedule
-from common.domain.schedules.files import same_as
+from common.domain.schedules.files import same_as, schedule_from_document
 from common.domain.schedules.schedule import Schedule
 from dts_tools.crontab.commands import command_in
 from dts_tools.crontab.ids import free_id, name_of, program_of
@@ -282,7 +282,7 @@ class _Planner:
         if same_as(schedule, stored.document):
             return "keep", ""
         if self._options.replace or same_as(_without(schedule, "source"), stored.document):
-            return "change", ""
+            return "change", _losses(schedule, stored)
         if same_as(_without(schedule, "settings"), stored.document):
             return "keep", f"{stored.schedule_id} lacks $SHELL or the delay of RANDOM_DELAY; --replace adds it"
         return "differs", ""
@@ -339,6 +339,22 @@ class _Planner:
             if one.schedule_id.startswith(self._options.prefix)
             and not (self._may_be_ours(one) or self._other_machine(one))
         ]
+
+
+def _losses(schedule: Schedule, stored: _Job) -> str:
+    """Describe what a change takes from a schedule: added fields, and the options of an earlier import."""
+    try:
+        old, new = schedule_from_document(stored.document).document(), schedule.document()
+    except InvalidSchedule:
+        return ""
+    lost = [name for name in old if name not in (*new, "paused", "timezone", "jitter")]
+    lost += [f"task.{name}" for name in old.get("task", ()) if name not in (*new["task"], "env", "labels")]
+    notes = [f"loses {', '.join(lost)} (to keep such fields, use `dts apply`)"] if lost else []
+    labels = new["task"].get("labels", {})
+    notes += [f"loses --label {name}={value}" for name, value in stored["labels"].items() if name not in labels]
+    if stored.zone != schedule.timezone:
+        notes.append(f"changes from --timezone {stored.zone} to {schedule.timezone}")
+    return f"{stored.schedule_id} {', and '.join(notes)}" if notes else ""
 
 
 def _of_source(stored: _Job) -> str:

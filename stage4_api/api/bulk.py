@@ -5,7 +5,7 @@ from contextlib import suppress
 from typing import Any
 
 from common.domain.errors import DtsError, InvalidTask, Unanswered
-from common.domain.mistakes.fields import strategy_warning
+from common.domain.mistakes.checks import mistakes_of, warnings_about
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import acting_as
@@ -32,8 +32,12 @@ from stage4_api.api.tasks import log_outcomes, read_task, retry_response, with_t
 def submit_batch(context: Context, request: Request) -> Reply:
     """Submit up to 1,000 tasks. `results` has one entry for each, with the status that a single request would get."""
     read = [_read(item, context) for item in request.body.tasks]
-    good = [one for one in read if isinstance(one, Submission)]
+    warnings = [warnings_about(one) if isinstance(one, Submission) else [] for one in read]
     try:
+        read = [
+            _admitted(one, context, request.by) if found else one for one, found in zip(read, warnings, strict=True)
+        ]
+        good = [one for one in read if isinstance(one, Submission)]
         submitted = retry_once(lambda: context.service.submit_all(good, request.by)) if good else []
     except Unanswered as error:
         ids = [one.task_id if isinstance(one, Submission) else None for one in read]
@@ -42,14 +46,13 @@ def submit_batch(context: Context, request: Request) -> Reply:
     log_outcomes("submitted", request, [(one.answer, one.task_id) for one in submitted])
     answers = iter(submitted)
     results = []
-    for one in read:
+    for one, found in zip(read, warnings, strict=True):
         if isinstance(one, Problem):
             results.append(_failed(one, None))
             continue
         answered = next(answers)
         if answered.answer is Answer.OK:
-            warning = context.warning(one) or strategy_warning(one)
-            results.append(_done(201, answered.task_id) | ({"warning": warning} if warning else {}))
+            results.append(_done(201, answered.task_id) | context.warning_fields(one, found))
         elif answered.answer is Answer.SAME:
             results.append(_done(200, answered.task_id))
         else:
@@ -143,6 +146,16 @@ def _read(item: str, context: Context) -> Submission | Problem:
         return with_task_id(Submission.parse(item), context)
     except InvalidTask as error:
         return problem_from_error(error)
+
+
+def _admitted(task: Submission | Problem, context: Context, by: str) -> Submission | Problem:
+    """Send a task with a certain mistake alone, so that it can't fail the batch. Only a repeated request passes."""
+    if isinstance(task, Submission) and any(mistake.certain for mistake in mistakes_of(task)):
+        try:
+            retry_once(lambda: context.service.submit_all([task], by))
+        except InvalidTask as error:
+            return problem_from_error(error)
+    return task
 
 
 def _cancelled(task_id: str, answer: Answer) -> Document:

@@ -31,6 +31,8 @@ class Submitted(ApiModel):
     status: Status
     warning: str | None = None
     """Why no agent can run the task now, or a hint about a misspelt strategy. Otherwise the field is left out."""
+    warnings: list[str] | None = None
+    """Likely mistakes in its fields, if there are any."""
 
 
 class Cancelled(ApiModel):
@@ -296,6 +298,7 @@ class Item(BaseModel):
     taskId: str | None = None  # noqa: N815  the name in JSON
     problem: Problem | None = None
     warning: str | None = None
+    warnings: list[str] | None = None
     task: Task | None = None
 
 

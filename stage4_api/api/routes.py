@@ -27,13 +27,14 @@ from werkzeug.http import parse_etags
 from common.clock import Clock
 from common.domain.errors import DtsError, Unanswered
 from common.domain.ids import IdGenerator
+from common.domain.mistakes.fields import strategy_warning
 from common.domain.notify_urls import hide_urls, receiver_urls
 from common.domain.rights import Rights
 from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.task import TaskSpec
 from common.process.tokens import Role
 from common.service import stage5
-from common.service.documents import PlacementCheck
+from common.service.documents import PlacementCheck, with_warnings
 from common.service.operations import retry_once as retry_once  # noqa: PLC0414  # handlers import it from here
 from common.service.tasks import TaskService
 from common.store.reading import Progress
@@ -96,6 +97,12 @@ class Context:
         except DtsError:
             # The task is stored already, so the request succeeds without the warning.
             return None
+
+    def warning_fields(self, task: TaskSpec, mistakes: Sequence[str]) -> dict[str, Any]:
+        """Return `warning` and `warnings` for the answer to a submitted task, if it has any. Internal."""
+        # Older clients read only `warning`.
+        warning = self.warning(task) or strategy_warning(task)
+        return with_warnings({"warning": warning} if warning else {}, mistakes)
 
     def receiver_warnings(self, *definitions: Mapping[str, Any]) -> list[str]:
         """Return a warning for each receiver of these jobs or schedules that is known to be refused. Internal."""

@@ -1,11 +1,13 @@
 """Routes for schedules."""
 
 from common.domain.errors import Rejected
+from common.domain.mistakes.checks import warnings_about
 from common.domain.responses import ChangeResult
 from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import parse_time
 from common.domain.status import Answer
 from common.process.tokens import Role
+from common.service.documents import with_warnings
 from common.service.schedule_documents import preview_of
 from common.service.schedules import Document
 from common.service.store_service import StoreService
@@ -26,9 +28,7 @@ def put_schedule(context: Context, request: Request) -> Reply:
     changed = retry_once(
         lambda: context.service.put_schedule(schedule_id, request.body, request.by, request.query.revision)
     )
-    document = _document(changed, schedule_id)
-    if refused := context.receiver_warnings(request.body.document()):
-        document = {**document, "warnings": [*document.get("warnings", ()), *refused]}
+    document = with_warnings(_document(changed, schedule_id), context.receiver_warnings(request.body.document()))
     return Reply(document, 201 if changed.created else 200, {"Location": f"/api/v1/schedules/{schedule_id}"})
 
 
@@ -54,7 +54,8 @@ def delete_schedules(context: Context, request: Request) -> Reply:
 def preview_schedule(context: Context, request: Request) -> Reply:
     """Show when a schedule would run, without creating it."""
     after = parse_time(request.body.after) if request.body.after else int(context.clock.time())
-    return Reply(preview_of(context.service, request.body, after, request.body.count))
+    found = preview_of(context.service, request.body, after, request.body.count)
+    return Reply(with_warnings(found, warnings_about(request.body)))
 
 
 def run_schedule(context: Context, request: Request) -> Reply:

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from common.domain.errors import InvalidTask, Unanswered
-from common.domain.mistakes.fields import strategy_warning
+from common.domain.mistakes.checks import warnings_about
 from common.domain.status import Answer, Status
 from common.domain.task import MAX_CONTENT, Submission
 from common.process.logs import log_by_outcome
@@ -61,8 +61,8 @@ def submit_task(context: Context, request: Request) -> Reply:
     new = submitted.answer is Answer.OK or (submitted.task_id == task_id and request.body.task_id is None)
     status = Status.PENDING if new else context.progress(submitted.task_id).status
     location = {"Location": f"/api/v1/tasks/{submitted.task_id}"}
-    warning = (context.warning(submission) or strategy_warning(submission)) if status is Status.PENDING else None
-    document = {"taskId": submitted.task_id, "status": status} | ({"warning": warning} if warning else {})
+    warnings = context.warning_fields(submission, warnings_about(submission)) if status is Status.PENDING else {}
+    document = {"taskId": submitted.task_id, "status": status} | warnings
     return Reply(document, 201 if new else 200, location)
 
 

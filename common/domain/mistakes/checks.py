@@ -1,13 +1,24 @@
-"""Finds likely mistakes in valid tasks and steps. Each may be meant as it is, so none is refused. Internal."""
+"""The one list of checks for valid tasks, workflows and schedules. Jobs add theirs in stage 5. Internal.
+
+Every way in shows these mistakes as warnings. The admission refuses the certain ones in new input.
+"""
 
 import re
-from collections.abc import Collection, Container, Iterator, Mapping
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
+from contextlib import suppress
 from itertools import islice
+from typing import Any
 
+from common.domain.errors import Rejected
+from common.domain.function_names import function_warning, tasks_by_path
 from common.domain.mistakes.fields import field_mistakes, label_mistakes
 from common.domain.mistakes.mistake import COMMENT, Mistake, Path
+from common.domain.mistakes.schedules import schedule_mistakes
+from common.domain.mistakes.shell import shell_mistakes
 from common.domain.mistakes.steps import step_mistakes
 from common.domain.phrases import phrase
+from common.domain.schedules.schedule import Schedule, Timetable
+from common.domain.stage5.files import nearest_files
 from common.domain.stage5.references import ITEM, Condition
 from common.domain.task import TaskSpec
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
@@ -29,12 +40,46 @@ _STEP_TEMPLATE = re.compile(
 """How GitHub Actions, Argo, Tekton, Dagu, Ansible, Kestra and Airflow name the value of a step."""
 
 
-def warnings_about(work: TaskSpec | Workflow | None) -> list[str]:
-    """Return the first warnings about a task or a workflow that is not part of a job."""
-    tasks: dict[Path, TaskSpec] = {(): work} if isinstance(work, TaskSpec) else {}
-    if isinstance(work, Workflow):
-        tasks = {("tasks", name): task for name, task in work.tasks.items()}
-    return list(dict.fromkeys(mistake.message for mistake in islice(task_mistakes(tasks), MOST)))
+def mistakes_of(definition: TaskSpec | Workflow | Timetable) -> Iterator[Mistake]:
+    """Yield all mistakes of a task, workflow or schedule that is not part of a job."""
+    if isinstance(definition, TaskSpec):
+        yield from task_mistakes({(): definition})
+    elif isinstance(definition, Workflow):
+        yield from task_mistakes({("tasks", name): task for name, task in definition.tasks.items()})
+        yield from unused_files(definition.tasks.values(), {(): definition})
+    else:
+        yield from schedule_mistakes((), definition)
+        if isinstance(definition, Schedule):
+            tasks = tasks_by_path(definition.task, definition.workflow)
+            yield from task_mistakes(tasks)
+            yield from unused_files(tasks.values(), {(): definition, ("workflow",): definition.workflow})
+
+
+def warnings_about(definition: TaskSpec | Workflow | Timetable) -> list[str]:
+    """Return the messages of its first mistakes."""
+    return list(dict.fromkeys(mistake.message for mistake in islice(mistakes_of(definition), MOST)))
+
+
+def refuse_certain(
+    mistakes: Iterable[Mistake], refusal: type[Rejected], stored: Callable[[], Iterable[Mistake]] = tuple
+) -> None:
+    """Raise `refusal` for the first certain mistake that is new. `stored` returns those of the stored definition."""
+    if certain := [mistake for mistake in mistakes if mistake.certain]:
+        known = set()
+        # The stored definition may be damaged.
+        with suppress(Rejected):
+            known = set(stored())
+        if new := [mistake for mistake in certain if mistake not in known]:
+            raise refusal(new[0].message)
+
+
+def unused_files(tasks: Iterable[TaskSpec], around: Mapping[Path, Any]) -> Iterator[Mistake]:
+    """Yield the `files` that no task gets. `around` has the tasks' job or schedule, and then their workflow."""
+    used = {nearest_files(task, *reversed(list(around.values()))) for task in tasks}
+    english = "no task gets them: a task gets only the nearest `files`, and a step that names a job only that job's"
+    for path, part in around.items():
+        if part and part.files and part.files not in used:
+            yield Mistake((*path, "files"), "files", phrase("field.files-unused", english))
 
 
 def task_mistakes(tasks: Mapping[Path, TaskSpec], parameters: Collection[str] = ()) -> Iterator[Mistake]:
@@ -42,6 +87,12 @@ def task_mistakes(tasks: Mapping[Path, TaskSpec], parameters: Collection[str] = 
     steps = {path[-1] for path, task in tasks.items() if isinstance(task, WorkflowTaskSpec)}
     for path, task in tasks.items():
         yield from field_mistakes(path, task)
+        yield from shell_mistakes(path, task)
+        if warning := function_warning(task):
+            yield Mistake((*path, "content"), str(task.content).strip(), warning)
+        if not (steps or parameters):
+            # It has nothing to refer to.
+            continue
         data: dict[str, object] = {"content": task.content, "args": task.args, "kwargs": task.kwargs, "env": task.env}
         sources = {"task": steps.difference(path[-1:]), "from": parameters}
         if isinstance(task, WorkflowTaskSpec):
@@ -81,6 +132,8 @@ def _names_in(value: object) -> list[str]:
     # A subclass of str is a real reference, which a job fills in.
     if type(value) is str:
         if not (quoted := _IN_QUOTES.fullmatch(value)):
+            if not any(word in value for word in ("output", ".result", ".stdout", "xcom_pull")):
+                return []
             return [found[1] or found[2] for found in _STEP_TEMPLATE.finditer(COMMENT.sub("", value))]
         value = {quoted[1]: quoted[2]}
     if not isinstance(value, dict) or len(value.keys() - _BESIDE_SOURCE) > 1:

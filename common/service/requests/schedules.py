@@ -13,6 +13,7 @@ from common.domain.status import Answer
 from common.service.requests.calls import check_calls
 from dts_client.fields import schedule_document
 from dts_client.http import Document, Refused
+from dts_client.mistakes import warn_of_mistakes
 from dts_client.resources import read_page
 from dts_client.schedules import PATH, Schedules
 from dts_client.selections import uploader, with_bundle_ids
@@ -40,7 +41,10 @@ class ApiSchedules(Schedules):
         Servers before 0.5.0 refuse it.
         """
         bodies = {schedule_id: _body(schedule) for schedule_id, schedule in schedules}
-        return self._http.ask("POST", f"{PATH}:batch", {"schedules": bodies})
+        answer = self._http.ask("POST", f"{PATH}:batch", {"schedules": bodies})
+        for stored in answer["schedules"]:
+            warn_of_mistakes(stored, f"schedule {stored['scheduleId']}: ")
+        return answer
 
     def apply_schedule(self, schedule_id: str, **fields: Any) -> Document:
         """Validate a schedule, then create or change it. Returns it with its next times."""

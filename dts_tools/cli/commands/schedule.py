@@ -10,7 +10,7 @@ from common.domain.status import Answer
 from dts_tools.cli.commands.schedule_add import add
 from dts_tools.cli.commands.schedule_files import apply
 from dts_tools.cli.commands.schedule_import import import_crontab
-from dts_tools.cli.commands.schedule_storing import PAGE, all_schedules, calendar_options, note_unfinished, warn_of_days
+from dts_tools.cli.commands.schedule_storing import PAGE, all_schedules, calendar_options, note_unfinished
 from dts_tools.cli.errors import NotFound, Refused
 from dts_tools.cli.groups import Group
 from dts_tools.cli.options import json_option, tasks_option, wait_option
@@ -86,7 +86,6 @@ def next(  # noqa: A001  the command's name
     given["onDayOff"] = given.pop("on_day_off")
     fields = {name: value for name, value in {"cron": list(cron) or None, **given}.items() if value is not None}
     timetable = Timetable.of(fields)
-    warn_of_days([timetable])
     print_preview(ctx, timetable, parse_time(to_utc(after)) if after else int(time.time()), count, as_json=as_json)
 
 

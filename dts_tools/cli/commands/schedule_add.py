@@ -8,14 +8,12 @@ import click
 from dts_tools.cli.commands.schedule_storing import (
     calendar_options,
     changed_fields,
+    check_mistakes,
     label_option,
     print_difference,
     put,
     show,
-    warn_of_days,
-    warn_of_functions,
     warn_of_machines,
-    warn_of_mistakes,
 )
 from dts_tools.cli.errors import Refused
 from dts_tools.cli.notify_options import notify_from, notify_options
@@ -71,9 +69,6 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
     check_id(schedule_id)
     uploads = Uploads()
     schedule = Schedule.of(uploads.with_ids(_fields(**given)))
-    warn_of_days([schedule])
-    warn_of_mistakes({schedule_id: schedule})
-    warn_of_functions([] if given["type"] else [schedule], "--type CALL --replace")
     with open_connection(ctx, redis_url) as place:
         if schedule.job and schedule.params:
             schedule = schedule.model_copy(update={"params": _typed(place.tasks, schedule.job, given["params"])})
@@ -83,6 +78,7 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
                 f"the schedule {schedule_id!r} exists with other fields ({', '.join(fields)}); nothing was changed. "
                 f"`dts schedule get {schedule_id}` shows it; --replace changes it"
             )
+        check_mistakes({schedule_id: schedule}, [before] if before else [])
         warn_of_machines(place.tasks, schedule)
         uploads.send(place)
         done = put(place.tasks, schedule_id, schedule)

@@ -12,15 +12,13 @@ from dts_tools.cli.commands.schedule_storing import (
     Done,
     all_schedules,
     changed_fields,
+    check_mistakes,
     join_names,
     put,
     put_all,
     reporting,
     show,
     stored_or_none,
-    warn_of_days,
-    warn_of_functions,
-    warn_of_mistakes,
 )
 from dts_tools.cli.options import json_option, tasks_option
 from dts_tools.output.console import print_json, print_note, print_table
@@ -62,14 +60,15 @@ def apply(ctx: click.Context, files: Sequence[BinaryIO], dry_run: bool, as_json:
 
     uploads = Uploads()
     wanted = _read(files, uploads)
-    warn_of_days(wanted.values())
-    warn_of_mistakes(wanted)
-    warn_of_functions(wanted.values(), "`type: CALL`")
     if dry_run:
-        _preview(wanted, stored_or_none(ctx, redis_url), as_json=as_json)
+        stored = stored_or_none(ctx, redis_url)
+        check_mistakes(wanted, stored or [])
+        _preview(wanted, stored, as_json=as_json)
         return
     with open_connection(ctx, redis_url) as place:
-        _refuse_managed(wanted, all_schedules(place.tasks))
+        stored = all_schedules(place.tasks)
+        check_mistakes(wanted, stored)
+        _refuse_managed(wanted, stored)
         uploads.send(place)
         with reporting(list(wanted), as_json=as_json) as report:
             put_all(place.tasks, list(wanted.items()), report)

@@ -20,7 +20,6 @@ from dts_tools.cli.commands.schedule_storing import (
     label_option,
     reporting,
     stored_or_none,
-    warn_of_days,
     warn_of_machines,
 )
 from dts_tools.cli.commands.schedule_users import for_agents, note_users, put_lines, user_of
@@ -113,7 +112,6 @@ def import_crontab(
     options = _options(given)
     zone = given["timezone"] or _local_zone()
     entries = _entries(crontab, zone, system=given["system"])
-    warn_of_days(entry.schedule for entry in entries if entry.schedule)
     stored = stored_or_none(ctx, redis_url) if dry_run else []
     with nullcontext() if stored is None else open_connection(ctx, redis_url) as place:
         stored, projects = stored or [], [ctx.meta.get(PROJECT) or DEFAULT_PROJECT]
@@ -139,6 +137,7 @@ def import_crontab(
     if zones := dict.fromkeys(step.schedule.timezone for step in plan.steps):
         print_note(f"Times are in the time zone {' or '.join(zones)}.")
     if not dry_run and any(step.action == "create" for step in plan.steps):
+        print_note("Now remove the imported lines from cron, or both cron and dts will run them.")
         print_note(
             "`dts schedule run ID` starts a schedule now. To make jobs for `dts run`, repeat the import with "
             "`--dry-run --jobs > jobs.yaml`, then run `dts apply jobs.yaml --take-over`."
@@ -201,7 +200,12 @@ def _entries(file: Any, zone: str, *, system: bool | None) -> list["CrontabEntry
 
 
 def _note_lines(entries: Sequence["CrontabEntry"], plan: "ImportPlan") -> None:
+    from common.domain.mistakes.checks import warnings_about
+    from dts_tools.cli.views.schedule import mark_printed
+
     steps = {step.line: step for step in plan.steps}
+    # The notes of the lines have these already.
+    mark_printed(f"{step.schedule_id}: {text}" for step in plan.steps for text in warnings_about(step.schedule))
     for entry in entries:
         step = steps.get(entry.line)
         if step and step.action == "refuse":

@@ -6,6 +6,7 @@ from typing import Any
 import click
 
 from common.domain.errors import InvalidSchedule
+from common.domain.mistakes.checks import warnings_about
 from common.domain.schedules.schedule import Timetable
 from common.domain.schedules.timing import format_time
 from common.service.schedule_documents import preview_document, preview_of
@@ -17,6 +18,7 @@ MOST_BY_API = 100
 
 def print_preview(ctx: click.Context, timetable: Timetable, after: int, count: int, *, as_json: bool) -> None:
     """Print the next times on stdout; and on stderr the days that a calendar skips, and warnings."""
+    print_warnings({"warnings": warnings_about(timetable)})
     found = _asked(ctx, timetable, after, count) if timetable.calendar else preview_document(timetable, after, count)
     if as_json:
         click.echo(json.dumps([one["utc"] for one in found["next"]]))

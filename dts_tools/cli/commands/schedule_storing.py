@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 import click
@@ -15,7 +16,7 @@ from dts_tools.cli.options import PairType
 from dts_tools.output.console import print_json, print_note, print_table, waiting
 
 if TYPE_CHECKING:
-    from common.domain.schedules.schedule import Schedule, Timetable
+    from common.domain.schedules.schedule import Schedule
     from common.service.documents import Agents
     from common.service.tasks import Tasks
 
@@ -219,32 +220,23 @@ def show(done: Iterable[Done], *, as_json: bool) -> None:
         print_warnings(now, f"{name}: ")
 
 
-def warn_of_days(timetables: Iterable["Timetable"]) -> None:
-    """Warn about cron expressions that mean other days of the week in the system that they seem to come from."""
-    from common.domain.schedules.cron_syntax import dialect_warning
+def check_mistakes(schedules: Mapping[str, "Schedule"], stored: Iterable[Mapping[str, Any]]) -> None:
+    """Warn about likely mistakes. Raises InvalidSchedule for a certain one that is not in the `stored` schedules."""
+    from common.domain.mistakes.checks import mistakes_of, refuse_certain, warnings_about
+    from common.domain.schedules.files import schedule_from_document
+    from dts_tools.cli.views.schedule import print_warnings
 
-    for warning in dict.fromkeys(dialect_warning(text) for one in timetables for text in one.expressions):
-        if warning:
-            print_note(f"warning: {warning}")
+    before = {document["scheduleId"]: document for document in stored}
 
-
-def warn_of_functions(schedules: Iterable["Schedule"], option: str) -> None:
-    """Warn about shell commands that look like the name of a Python function. `option` makes them one."""
-    from common.domain.function_names import function_warning, tasks_by_path
-
-    for schedule in schedules:
-        for task in tasks_by_path(schedule.task, schedule.workflow).values():
-            if warning := function_warning(task, option):
-                print_note(f"warning: {warning}")
-
-
-def warn_of_mistakes(schedules: Mapping[str, "Schedule"]) -> None:
-    """Warn about likely mistakes in the tasks of these schedules."""
-    from common.domain.mistakes.checks import warnings_about
+    def known(schedule_id: str) -> Iterable[Any]:
+        return mistakes_of(schedule_from_document(before[schedule_id])) if schedule_id in before else ()
 
     for schedule_id, schedule in schedules.items():
-        for warning in warnings_about(schedule.task or schedule.workflow):
-            print_note(f"warning: {schedule_id}: {warning}")
+        try:
+            refuse_certain(mistakes_of(schedule), InvalidSchedule, partial(known, schedule_id))
+        except InvalidSchedule as error:
+            raise InvalidSchedule(f"{schedule_id}: {error}") from None
+        print_warnings({"warnings": warnings_about(schedule)}, f"{schedule_id}: ")
 
 
 def warn_of_machines(tasks: "Tasks", schedule: "Schedule") -> None:

@@ -1,6 +1,7 @@
 """`dts submit`: submits a task and, on request, waits for it or follows its output."""
 
 import sys
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -211,12 +212,12 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
     with open_for(fields, ctx, options["redis_url"]) as place:
         if options["include"]:
             uploads.send(place)
-        submitted, warning = send(place, fields, own_id)
+        submitted, notes = send(place, fields, own_id)
         _refuse(submitted, as_json=options["as_json"])
         with reporting_stored(f"Task {submitted.task_id}", f"dts get {submitted.task_id}"):
             waits, follow, as_json = options["wait"] or options["follow"], options["follow"], options["as_json"]
             if submitted.answer is Answer.OK:
-                _warn(place, submitted.task_id, warning)
+                _warn(place, submitted.task_id, notes)
             elif submitted.answer is Answer.SAME and (known := place.tasks.get(submitted.task_id)):
                 option = "--request-id" if options["request_id"] else "--task-id"
                 note_repeat(known, place.clock.time(), option=option, waits=waits)
@@ -226,13 +227,16 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
             _print_id(place, submitted, as_json=as_json)
 
 
-def _warn(place: "TaskConnection", task_id: str, warning: str) -> None:
-    """Print why the stored task is on hold, or else the warning about its submission."""
+def _warn(place: "TaskConnection", task_id: str, notes: Mapping[str, Any]) -> None:
+    """Print the likely mistakes of the stored task, and why it is on hold or can't be placed."""
+    warning, mistakes = notes.get("warning"), notes.get("warnings") or ()
+    for mistake in mistakes:
+        print_note(f"warning: {mistake}")
     with suppress(DtsError):
         decision = place.tasks.explain(task_id) or {}
         if "hold" in decision:
             print_note(f"Warning: this task waits: {decision['because']}.")
-        elif warning:
+        elif warning and not any(warning in mistake for mistake in mistakes):
             print_note(f"Warning: this task {warning}.")
 
 

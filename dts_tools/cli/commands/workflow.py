@@ -78,7 +78,9 @@ def submit(
     Exit codes: 0 submitted (with --wait: it succeeded) · 1 it failed or was cancelled · 2 the workflow is invalid
       4 refused: the id is taken, or the queue is full · 5 no server
     """
+    from common.domain.errors import InvalidWorkflow
     from common.domain.ids import IdGenerator
+    from common.domain.mistakes.checks import mistakes_of, refuse_certain
     from common.domain.workflows.files import parse_workflow
     from common.domain.workflows.workflow import check_id
     from common.domain.yaml_files import read_file
@@ -90,14 +92,16 @@ def submit(
     uploads = Uploads()
     wanted = parse_workflow(text, name, uploads.beside(name))
     given_id = check_id(workflow_id) if workflow_id else wanted.workflow_id
-    _warn_of_mistakes(wanted)
     if dry_run:
+        refuse_certain(mistakes_of(wanted), InvalidWorkflow)
+        _warn_of_mistakes(wanted)
         _preview(given_id, wanted, as_json=as_json)
         return
     with open_tasks(ctx, redis_url) as place:
         uploads.send(place)
         own_id = given_id or IdGenerator(place.clock).new()
         submitted = submit_with_retries(lambda: place.tasks.submit_workflow(own_id, wanted, BY), {"--id": own_id})
+        _warn_of_mistakes(wanted)
         if submitted.answer is Answer.CONFLICT:
             raise Refused(
                 f"{submitted.task_id} exists and says something else; nothing was submitted. Use another id: --id"

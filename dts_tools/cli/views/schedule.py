@@ -3,6 +3,8 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+import click
+
 from common.domain.schedules.summary import command_of
 from dts_tools.cli.views.task import state_cell
 from dts_tools.output.console import Cell, on_terminal, print_note, print_table, status_cell
@@ -45,9 +47,18 @@ def skipped_days(schedule: Mapping[str, Any]) -> list[tuple[str, str]]:
 
 
 def print_warnings(schedule: Mapping[str, Any], prefix: str = "") -> None:
-    """Print the warnings about the schedule's calendar on stderr."""
-    for warning in schedule.get("warnings", ()):
-        print_note(f"warning: {prefix}{warning}")
+    """Print the `warnings` of a schedule on stderr, except those that this command has printed already."""
+    for warning in mark_printed(f"{prefix}{text}" for text in schedule.get("warnings", ())):
+        print_note(f"warning: {warning}")
+
+
+def mark_printed(warnings: Iterable[str]) -> list[str]:
+    """Record these warnings for the current command, and return the new ones. A server finds the same mistakes."""
+    ctx = click.get_current_context(silent=True)
+    printed = ctx.meta.setdefault("dts.warnings", set()) if ctx else set()
+    new = [warning for warning in warnings if warning not in printed]
+    printed.update(new)
+    return new
 
 
 def result_of(schedule: Mapping[str, Any]) -> Cell:

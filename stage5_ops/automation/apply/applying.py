@@ -13,6 +13,7 @@ from common.domain.batches import batches
 from common.domain.errors import DtsError, Rejected, Unanswered, Unavailable
 from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.unfinished import schedule_stop_warnings
+from common.service import stage5
 from stage4_api.api.problems import APPLY_CONFLICT, INVALID_FILES, Problem
 from stage4_api.api.routes import Context
 from stage5_ops.access.secrets.advice import with_one_command
@@ -21,7 +22,7 @@ from stage5_ops.automation.apply.kinds import KINDS, Key, Stored
 from stage5_ops.automation.apply.models import ApplyRequest, ApplyResult
 from stage5_ops.automation.apply.operations import LOCK_SECONDS, StoreApply
 from stage5_ops.automation.apply.plan import Plan, make_plan
-from stage5_ops.automation.apply.reader import Definition, FileError, read_files
+from stage5_ops.automation.apply.reader import Definition, FileError, read_files, similar_names
 from stage5_ops.automation.apply.selections import NOT_SENT
 from stage5_ops.automation.apply.sources import Source
 from stage5_ops.automation.jobs.model import Job
@@ -63,6 +64,10 @@ class Applying:
             plan.warnings += self._unfinished_runs(plan)
             if not request.dry_run:
                 self._carry_out(plan)
+        # Task-managers before 0.12.0 can't list projects.
+        with suppress(DtsError):
+            projects = stage5.operations(self._context.service).projects()
+            plan.warnings += similar_names(wanted, [project["projectId"] for project in projects])
         models = [definition.model for definition in wanted.values()]
         plan.warnings += self._context.receiver_warnings(
             *(model.document() for model in models if isinstance(model, Job | Schedule))

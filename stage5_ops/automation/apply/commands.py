@@ -135,7 +135,7 @@ def _send(api: "Http", body: dict[str, Any]) -> "Document":
 def _check_offline(body: "Document", *, quiet: bool) -> "Document":
     from dts_client.apply_bundles import invalid_files, prepare
     from stage5_ops.automation.apply.models import AppliedFile
-    from stage5_ops.automation.apply.reader import read_files
+    from stage5_ops.automation.apply.reader import read_files, similar_names
 
     def refuse_unsent(request: "Document") -> None:
         definitions, _ = read_files([AppliedFile.model_validate(file) for file in request["files"]])
@@ -144,7 +144,12 @@ def _check_offline(body: "Document", *, quiet: bool) -> "Document":
 
     prepared = prepare(body, refuse_unsent)
     found, errors = read_files([AppliedFile.model_validate(file) for file in prepared.body["files"]])
-    warnings = prepared.warnings + [text for one in found.values() if one.model for text in one.warnings({})]
+    warnings = list(prepared.warnings)
+    for definition in found.values():
+        refused = [definition.error(mistake.message) for mistake in definition.mistakes() if mistake.certain]
+        errors += refused
+        warnings += definition.warnings({}) if definition.model and not refused else []
+    warnings += similar_names(found)
     for warning in warnings:
         print_note(f"warning: {warning}")
     if not errors and not quiet:

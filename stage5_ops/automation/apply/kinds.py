@@ -14,9 +14,8 @@ from common.domain.errors import Rejected
 from common.domain.notify_headers import restore_headers
 from common.domain.phrases import phrase
 from common.domain.schedules import files, schedule
-from common.domain.schedules.cron_syntax import dialect_warning
 from common.domain.schedules.decision import initial_decision
-from common.domain.schedules.schedule import Schedule, Timetable
+from common.domain.schedules.schedule import Schedule
 from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.scope import scope
 from common.domain.status import Answer
@@ -174,9 +173,6 @@ class Jobs(Kind):
         moved = [name for name in names if name in others] != [name for name in others if name in names]
         return definition | {"order of params": names} if moved else definition
 
-    def warnings(self, parsed: Job, old: Document) -> list[str]:
-        return _about_days(parsed.schedule) if parsed.schedule else []
-
     def ranks(self, definition: Document) -> tuple[int, int]:
         # The plan orders jobs that name each other.
         return 1, 5
@@ -221,8 +217,10 @@ class Schedules(Kind):
         return super().document(parsed, old) | kept
 
     def warnings(self, parsed: Schedule, old: Document) -> list[str]:
+        if old.get("paused") is True and "paused" in parsed.model_fields_set and not parsed.paused:
+            return ["every apply resumes it; to keep a pause from the console, remove `paused: false` from its file"]
         paused = old.get("paused") is True and "paused" not in parsed.model_fields_set
-        return [*_about_days(parsed), *(["it stays paused; `dts schedule resume` ends that"] if paused else [])]
+        return ["it stays paused; `dts schedule resume` ends that"] if paused else []
 
     def ranks(self, definition: Document) -> tuple[int, int]:
         # Deleted before all else, so that a renamed schedule never runs twice.
@@ -368,7 +366,3 @@ def _readable(record: object, attribute: str) -> Any:
     with suppress(Rejected):
         return getattr(record, attribute, None)
     return None
-
-
-def _about_days(timetable: Timetable) -> list[str]:
-    return list(filter(None, map(dialect_warning, timetable.expressions)))

@@ -2,7 +2,7 @@
 
 import re
 from base64 import b64decode
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
@@ -11,8 +11,10 @@ from pydantic.alias_generators import to_snake
 
 from common.domain.coercion import EXTENSION
 from common.domain.errors import BadText, Rejected
+from common.domain.mistakes.mistake import Mistake
 from common.domain.phrases import find_phrase, id_of, values_of
 from common.domain.schedules.schedule import Schedule
+from common.domain.stage5.projects import name_warnings
 from common.domain.syntax.values import BadSyntax, LocatedMapping, line_of, to_plain, without_keys
 from common.domain.syntax.yaml_reader import parse_yaml
 from common.domain.text import decode_text, trimmed
@@ -58,11 +60,14 @@ class Definition:
         line = line or line_of(self.values, tuple(field[1].split(".")) if field else ()) or self.line
         return FileError(self.file.name, line, f"{self.kind.name} {self.id[:100]}: {message}")
 
+    def mistakes(self) -> list[Mistake]:
+        return mistakes_in(self.model) if isinstance(self.model, Job | Schedule) else []
+
     def warnings(self, old: dict[str, Any]) -> list[str]:
         """Return the warnings about a valid one that replaces the definition `old`."""
         name = f"{self.kind.name} {self.id}"
         found = [f"{name}: {text}" for text in self.kind.warnings(self.model, old)]
-        for mistake in mistakes_in(self.model) if isinstance(self.model, Job | Schedule) else ():
+        for mistake in self.mistakes():
             line = mistake.line(self.values, self.file.text or "") or self.line or 1
             found.append(f"{self.file.name}:{line}: {name}: {mistake.message}")
         return found
@@ -82,6 +87,13 @@ def read_files(files: Sequence[AppliedFile]) -> tuple[dict[Key, Definition], lis
     if not found and not errors:
         errors.append(FileError(None, None, _NOTHING))
     return found, errors
+
+
+def similar_names(keys: Collection[Key], stored_projects: Sequence[str] = ()) -> list[str]:
+    """Return the warnings about jobs and schedules whose names resemble a stored project, or one of the files."""
+    projects = {*stored_projects, *(name for kind, name in keys if kind == "project")}
+    named = [(kind, name) for kind, name in keys if kind in ("job", "schedule")]
+    return [f"{kind} {name}: {text}" for kind, name in named for text in name_warnings(name, projects)]
 
 
 def _read(file: AppliedFile) -> Iterator[Definition | FileError]:

@@ -183,6 +183,7 @@ class JobShown(JobFields):
         None, description="the last start that was skipped: `at`, `after`, `reason`"
     )
     hook: dict[str, Any] | None = None
+    warnings: list[str] | None = Field(None, description="likely mistakes; only in the answer to a PUT")
     any_input: bool = False
     keep: str | None = None
     runs: list[JobRunShown]

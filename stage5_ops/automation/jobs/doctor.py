@@ -9,8 +9,10 @@ from common.domain.errors import Rejected
 from common.domain.formatting import json_object
 from common.domain.function_names import tasks_by_path
 from common.domain.schedules.schedule import Schedule
+from common.domain.stage5.projects import name_warnings
 from common.domain.versions import JOBS
 from common.process.settings import Settings
+from common.service.admission import visible_projects
 from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
 from common.store.writing import Limits
@@ -56,7 +58,12 @@ def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
     by_name |= {f"schedule {one.schedule_id}": one for one in store.schedules(sorted(store.schedule_ids())) if one}
     rules = list(CHANGED_RULES)
     rules.append(partial(project_findings, settings))
+    projects = visible_projects(store)
     for name, stored in by_name.items():
+        if isinstance(stored, StoredSchedule) and stored.owned_by_job:
+            continue
+        for finding in name_warnings(name.partition(" ")[2], projects):
+            yield warn(name, finding, "store it under the new name, and remove this one")
         # Another check reports a damaged definition.
         with suppress(Rejected):
             definition = stored.job if isinstance(stored, StoredJob) else stored.schedule

@@ -5,13 +5,13 @@ from collections.abc import Collection, Iterator
 from difflib import get_close_matches
 from itertools import islice
 
-from common.domain.function_names import function_warning, tasks_by_path
-from common.domain.mistakes.checks import MOST, plain_references, task_mistakes
+from common.domain.function_names import tasks_by_path
+from common.domain.mistakes.checks import MOST, mistakes_of, plain_references, task_mistakes, unused_files
 from common.domain.mistakes.fields import label_mistakes
 from common.domain.mistakes.mistake import COMMENT, Mistake, Path
+from common.domain.mistakes.schedules import schedule_mistakes
 from common.domain.phrases import phrase
 from common.domain.schedules.schedule import Schedule
-from common.domain.stage5.files import nearest_files
 from common.domain.task import TaskSpec
 from common.domain.workflows.workflow import WorkflowTaskSpec
 from stage5_ops.automation.jobs.field_mistakes import job_field_mistakes
@@ -41,36 +41,28 @@ class _AnyName:
 
 
 def mistakes_in(definition: Job | Schedule) -> list[Mistake]:
-    """Return the first likely mistakes."""
-    return list(dict.fromkeys(islice(_mistakes(definition), MOST)))
+    """Return the first mistakes, beginning with the certain ones."""
+    found = _mistakes(definition) if isinstance(definition, Job) else mistakes_of(definition)
+    return sorted(dict.fromkeys(islice(found, 50 * MOST)), key=lambda mistake: not mistake.certain)[:MOST]
 
 
-def _mistakes(definition: Job | Schedule) -> Iterator[Mistake]:
-    for path, task in tasks_by_path(definition.task, definition.workflow).items():
-        if warning := function_warning(task):
-            yield Mistake((*path, "content"), str(task.content).strip(), warning)
-        if isinstance(definition, Job):
-            yield from script_mistakes(path, task, definition.params)
-            own = task.param_names if isinstance(task, WorkflowTaskSpec) else []
-            yield from _of_task(path, task, [variable_of(name) for name in (*definition.params, *own)])
-    yield from _unused_files(definition)
-    yield from job_field_mistakes(definition) if isinstance(definition, Job) else ()
-    parameters = definition.params if isinstance(definition, Job) else {}
-    yield from task_mistakes(tasks_by_path(definition.task, definition.workflow), parameters)
+def _mistakes(definition: Job) -> Iterator[Mistake]:
+    tasks, parameters = tasks_by_path(definition.task, definition.workflow), definition.params
+    for path, task in tasks.items():
+        own = task.param_names if isinstance(task, WorkflowTaskSpec) else []
+        yield from _of_task(path, task, [variable_of(name) for name in (*parameters, *own)])
+        yield from script_mistakes(path, task, parameters)
+    yield from job_field_mistakes(definition)
+    yield from unused_files(tasks.values(), {(): definition, ("workflow",): definition.workflow})
+    # For $PARAM_NAME, `_of_task` has the better advice.
+    yield from (mistake for mistake in task_mistakes(tasks, parameters) if not _REFERENCE.fullmatch(mistake.written))
+    if definition.schedule:
+        yield from schedule_mistakes(("schedule",), definition.schedule)
     for name, parameter in parameters.items():
         yield from label_mistakes(("params", name, "labels"), parameter.labels)
-    if isinstance(definition, Job) and (after := definition.after):
+    if after := definition.after:
         constants = {name: value for name, value in after.params.items() if name not in after.references}
         yield from plain_references(("after", "params"), constants, {"from": parameters, "task": _AnyName()})
-
-
-def _unused_files(definition: Job | Schedule) -> Iterator[Mistake]:
-    workflow = definition.workflow
-    used = {nearest_files(task, workflow, definition) for task in tasks_by_path(definition.task, workflow).values()}
-    english = "no task gets them: a task gets only the nearest `files`, and a step that names a job only that job's"
-    for path, part in ((("files",), definition), (("workflow", "files"), workflow)):
-        if part and part.files and part.files not in used:
-            yield Mistake(path, "files", phrase("field.files-unused", english))
 
 
 def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:

@@ -54,6 +54,7 @@ RESPONSE_FIELDS = frozenset(
         "runs",
         "allowedAgents",
         "lastSkip",
+        "warnings",
         "project",
     }
 )

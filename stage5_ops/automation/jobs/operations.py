@@ -9,14 +9,17 @@ from typing import Any, cast
 from common.domain.notify_headers import hide_headers, restore_headers
 from common.domain.responses import ChangeResult
 from common.domain.stage5.job_patterns import matches
+from common.domain.stage5.projects import name_warnings
 from common.domain.stage5.scope import scope
 from common.domain.status import Answer
 from common.domain.tracing import acting_as
 from common.domain.work import Way
 from common.process.tokens import Role
 from common.service import stage5
+from common.service.admission import visible_projects
 from common.service.audit import Audited, AuditRecorder
 from common.service.codecs import ANSWER, CHANGED, Codec
+from common.service.documents import with_warnings
 from common.service.operations import Document, From, Operations, changes, reads
 from common.store.features import only_checking
 from common.store.names import Names
@@ -26,6 +29,7 @@ from stage5_ops.automation.jobs import documents
 from stage5_ops.automation.jobs.agent_values import allowed_agents
 from stage5_ops.automation.jobs.changes import admit_job
 from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.checks import check_job_change
 from stage5_ops.automation.jobs.starting import JobStarter, Start
@@ -126,8 +130,10 @@ class StoreJobs(Operations):
         `source`, that stays as it is. Raises InvalidJob; and NeedsAdmin if the job is protected, or would be.
         """
         job = self._checked(job_id, job, source, admin)
+        warnings = name_warnings(job_id, visible_projects(self._store))
+        warnings += [mistake.message for mistake in mistakes_in(job)]
         answer, created = self._jobs.put(job_id, job, Writer(by, admin, revision), source)
-        return ChangeResult(answer, dict(found) if (found := self.job(job_id)) else None, created)
+        return ChangeResult(answer, with_warnings(found, warnings) if (found := self.job(job_id)) else None, created)
 
     @reads(Role.OPERATOR, project=From.NEW_NAME, forms={"job": JOB})
     def check_job_draft(self, job_id: str, job: Job, admin: bool) -> dict[str, list[documents.AllowedAgent]]:

@@ -2,6 +2,7 @@
 
 from common.domain.schedules.schedule import LARGEST
 from common.domain.status import Answer
+from common.service.documents import with_warnings
 from common.service.operations import role_of
 from stage4_api.api import problems
 from stage4_api.api.operation_routes import plain_route, route_for
@@ -51,7 +52,8 @@ def put_job(context: Context, request: Request) -> Reply:
         raise no_job(job_id)
     if not changed.answer.done:
         raise _changed(job_id, changed.document["revision"])
-    return Reply(changed.document, 201 if changed.created else 200, {"Location": PATH.format(jobId=job_id)})
+    document = with_warnings(changed.document, context.receiver_warnings(request.body.document()))
+    return Reply(document, 201 if changed.created else 200, {"Location": PATH.format(jobId=job_id)})
 
 
 def delete_job(context: Context, request: Request) -> Reply:

@@ -1,6 +1,5 @@
 """Finds what a new project would adopt, and what would break at its border. Internal."""
 
-import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -15,7 +14,7 @@ from common.domain.notify_options import detect_format
 from common.domain.notify_urls import receiver_urls
 from common.domain.schedules.schedule import Schedule
 from common.domain.stage5.job_patterns import matches
-from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, project_of_name
+from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, project_of_name, resembles_project
 from common.domain.task import TaskSpec
 from common.domain.versions import takes_guests
 from common.domain.workflows.expansion import AGENT_LABEL
@@ -164,8 +163,8 @@ class Adoption:
         return found
 
     def _similar_names(self) -> Iterator[str]:
-        similar = re.compile(f"(?!{self._prefix})(?i:{self._project})([^A-Za-z0-9]|$)")
-        if names := sorted(set(filter(similar.match, [*JobStore(self._store).ids(), *self._store.schedule_ids()]))):
+        stored = {*JobStore(self._store).ids(), *self._store.schedule_ids()}
+        if names := sorted(name for name in stored if resembles_project(name, self._project)):
             yield f"these stay in default, because their names don't begin with {self._prefix}: {some_of(names)}"
 
     def _stranded_jobs(self) -> Iterator[str]:

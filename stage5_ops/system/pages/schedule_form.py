@@ -14,6 +14,7 @@ from common.domain.schedules.files import schedule_from_document
 from common.domain.schedules.schedule import Schedule, Timetable, check_id
 from common.domain.text import trimmed, with_unix_lines
 from common.process.tokens import Role
+from common.service.documents import with_warnings
 from common.service.operations import role_of
 from common.service.schedule_documents import preview_of
 from common.service.store_service import StoreService
@@ -69,7 +70,7 @@ def save(visit: PageRequest) -> Response:
     except Rejected as error:
         return _form(visit, given, 403 if isinstance(error, NeedsAdmin) else 422, str(error), stored=found)
     kind = "good" if changed.answer.done else "note"
-    notes = visit.warnings(warnings_about(schedule.task or schedule.workflow))
+    notes = visit.warnings((changed.document or {}).get("warnings", ()))
     return visit.then(f"/schedules/{schedule_id}", FlashMessage(f"save.{changed.answer}", kind), *notes)
 
 
@@ -79,10 +80,11 @@ def preview(visit: PageRequest) -> Response:
     if not (given["cron"].strip() or given["every"].strip()):
         return visit.page("preview.html", wrong="", found=None)
     try:
-        found = preview_of(visit.context.service, Timetable.of(_times(given)), int(visit.context.clock.time()))
+        timetable = Timetable.of(_times(given))
+        found = preview_of(visit.context.service, timetable, int(visit.context.clock.time()))
     except InvalidSchedule as error:
         return visit.page("preview.html", wrong=str(error), found=None)
-    return visit.page("preview.html", wrong="", found=found)
+    return visit.page("preview.html", wrong="", found=with_warnings(found, warnings_about(timetable)))
 
 
 def _form(

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from flask import Response, request
 
-from common.domain.errors import DtsError, Unavailable
+from common.domain.errors import DtsError, InvalidTask, Unavailable
 from common.domain.mistakes.checks import warnings_about
 from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Answer
@@ -45,6 +45,8 @@ def submit(visit: PageRequest) -> Response:
         return _form(visit, given, request_id, wrong, 422)
     try:
         (submitted,) = retry_once(lambda: visit.context.service.submit_all([submission], visit.by))
+    except InvalidTask as error:
+        return _form(visit, given, request_id, {"": str(error)}, 422)
     except Unavailable as error:
         # The form keeps its requestId, so that sending it again can't create a second task.
         wrong = {"unanswered": "yes"} if error.may_have_happened else {"": str(error)}

@@ -92,13 +92,16 @@ def _store(visit: PageRequest, sent: Draft | JobForm, draft: Draft) -> Response:
         return _page(visit, sent, [*draft.errors(about_id(visit.words("jobs.exists", id=job_id)))], 409)
     line = draft.text.partition("notify")[0].count("\n") + 1
     refused = [Finding(text, line, is_warning=True) for text in visit.context.receiver_warnings(job.document())]
+    lines = {found.message: found.line for found in draft.warnings(job)}
+    texts = (saved.document or {}).get("warnings", lines)
+    mistakes = [Finding(text, lines.get(text, 1), is_warning=True) for text in texts]
     warnings = [
         FlashMessage(
             "jobs.mistake",
             "note",
             {"line": found.line, "why": quote_code(translated(found.message, visit.words))[:300]},
         )
-        for found in [*refused, *draft.warnings(job)][:WARNINGS]
+        for found in [*refused, *mistakes][:WARNINGS]
     ]
     if saved.answer is Answer.SAME:
         return visit.then(f"/jobs/{job_id}", FlashMessage("save.SAME", "note"), *warnings)

@@ -160,8 +160,8 @@ def test_the_date_of_yesterday_is_shown(dts: Dts, client: Client) -> None:
 
 def test_a_function_that_is_scheduled_as_a_command_gets_advice_that_works(dts: Dts, client: Client) -> None:
     words = ("schedule", "add", "n", "--cron", "@daily", "shop.tasks:nightly")
-    (options,) = re.findall("Python function, add (.*)", dts(*words).stderr)
-    assert "shell command" not in dts(*words, *options.split()).stderr
+    (options,) = re.findall(r"Python function, add .*\((.*)\)", dts(*words).stderr)
+    assert "shell command" not in dts(*words, *options.split(), "--replace").stderr
     assert (client.schedule("n") or {})["task"]["type"] == "CALL"
 
 

@@ -1,0 +1,51 @@
+"""Commands and variables that a shell would not treat as written, and similar ones that are right."""
+
+from typing import Any
+
+import pytest
+
+from common.domain.mistakes.shell import shell_mistakes
+from common.domain.task import Submission
+
+
+def found(content: Any = "true", **fields: Any) -> list[tuple[str, bool]]:
+    task = Submission.of(content=content, **fields)
+    return [(mistake.written, mistake.certain) for mistake in shell_mistakes((), task)]
+
+
+def test_arguments_are_refused_only_if_the_command_cannot_read_them() -> None:
+    for content in ("./clean.sh", 'cd "$HOME"\n./clean.sh', "find . -delete"):
+        assert found(content, args=["-n"]) == [("args", True)], content
+    for content in (". ./clean.sh", 'eval "$CMD"', "awk '{print $1}' f", "#!/bin/bash\n./clean.sh"):
+        assert found(content, args=["-n"]) == [("args", False)], content
+    for right in ('./a "$@"', """echo "it's ${1}" """, "for f; do rm $f; done", "#!/usr/bin/perl\nprint", ["./a"]):
+        assert found(right, args=["-n"]) == [], right
+
+
+@pytest.mark.parametrize(
+    ("content", "written"),
+    [
+        ("sh -c 'sleep 3; touch done' &> /dev/null", "&>"),
+        (["/bin/sh", "-c", "a &>> log"], "&>"),
+        ("#!/bin/sh -e\nif [[ -f a ]]; then b; fi", "[["),
+        ('[ "$a" == b ] || c', "=="),
+        ("cd /srv; source env; a", "source"),
+        ("mkdir d/{a,b}", "{a,b}"),
+        ("for i in {1..3}; do a; done", "{1..9}"),
+        ("#!/bin/bash\nnohup a &", "&"),
+        ("#!/usr/bin/env bash\na &> log", ""),
+        ("bash -c 'a &> log' # or &>", ""),
+        ("cat <<END\na &> b & c\nEND", ""),
+        ('echo $((1 & 2)) "$(curl "x?a&b")" >&2', ""),
+        ("server & run-tests; kill $!", ""),
+        ("cp source target; tr -d [[:space:]]", ""),
+    ],
+)
+def test_a_command_gets_a_warning_for_what_its_shell_does_differently(content: Any, written: str) -> None:
+    assert found(content) == ([(written, False)] if written else [])
+
+
+def test_a_variable_gets_a_warning_if_it_seems_to_be_written_for_a_shell() -> None:
+    wrong = ["~/bin", "/opt/bin:$PATH", "${HOME}/x", "$(date +%F)"]
+    right = ["pa$SWORD", "$2b$12$ABC", "^a.*$", "5 $", "~1.2", "http://a/~ann/", "$ORIGIN/lib", "$.items"]
+    assert [value for value in wrong + right if found(env={"A": value})] == wrong
