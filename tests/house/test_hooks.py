@@ -28,6 +28,7 @@ from stage5_ops.system.confinement.audit import page_of_projects, with_projects
 from stage5_ops.system.problems.finding.holders import slot_holders
 from stage5_ops.system.problems.project_view import project_overview
 from stage5_ops.system.problems.store import stuck_ids
+from stage5_ops.system.projects.operations import StoreProjects
 
 T = TypeVar("T")
 
@@ -60,7 +61,7 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
     assert checked == {entry.load() for entry in installed_entry_points().select(group="dts.hooks")}
 
 
-class _Plugins(LeftOutMachines, StoreReceivers, StoreJobs, StoreCalendars, stage5.Stage5Operations):
+class _Plugins(StoreProjects, LeftOutMachines, StoreReceivers, StoreJobs, StoreCalendars, stage5.Stage5Operations):
     """mypy compares the methods of these groups with those of the protocol."""
 
 

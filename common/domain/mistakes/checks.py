@@ -43,8 +43,19 @@ _STEP_TEMPLATE = re.compile(
 def mistakes_of(definition: TaskSpec | Workflow | Timetable) -> Iterator[Mistake]:
     """Yield all mistakes of a task, workflow or schedule that is not part of a job."""
     if isinstance(definition, TaskSpec):
-        yield from task_mistakes({(): definition})
-    elif isinstance(definition, Workflow):
+        return _own_mistakes((), definition)
+    return _nested_mistakes(definition)
+
+
+def _own_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
+    yield from field_mistakes(path, task)
+    yield from shell_mistakes(path, task)
+    if warning := function_warning(task):
+        yield Mistake((*path, "content"), str(task.content).strip(), warning)
+
+
+def _nested_mistakes(definition: Workflow | Timetable) -> Iterator[Mistake]:
+    if isinstance(definition, Workflow):
         yield from task_mistakes({("tasks", name): task for name, task in definition.tasks.items()})
         yield from unused_files(definition.tasks.values(), {(): definition})
     else:
@@ -57,7 +68,7 @@ def mistakes_of(definition: TaskSpec | Workflow | Timetable) -> Iterator[Mistake
 
 def warnings_about(definition: TaskSpec | Workflow | Timetable) -> list[str]:
     """Return the messages of its first mistakes."""
-    return list(dict.fromkeys(mistake.message for mistake in islice(mistakes_of(definition), MOST)))
+    return list({mistake.message: None for mistake in islice(mistakes_of(definition), MOST)})
 
 
 def refuse_certain(
@@ -86,13 +97,7 @@ def task_mistakes(tasks: Mapping[Path, TaskSpec], parameters: Collection[str] = 
     """Yield the mistakes in the tasks of one document. `parameters` are those of its job."""
     steps = {path[-1] for path, task in tasks.items() if isinstance(task, WorkflowTaskSpec)}
     for path, task in tasks.items():
-        yield from field_mistakes(path, task)
-        yield from shell_mistakes(path, task)
-        if warning := function_warning(task):
-            yield Mistake((*path, "content"), str(task.content).strip(), warning)
-        if not (steps or parameters):
-            # It has nothing to refer to.
-            continue
+        yield from _own_mistakes(path, task)
         data: dict[str, object] = {"content": task.content, "args": task.args, "kwargs": task.kwargs, "env": task.env}
         sources = {"task": steps.difference(path[-1:]), "from": parameters}
         if isinstance(task, WorkflowTaskSpec):

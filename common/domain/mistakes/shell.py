@@ -36,6 +36,8 @@ _ONLY_IN_BASH = (
     ("{a,b}", re.compile(r"(?<!\$)\{[\w./-]*+,[\w.,/-]*+\}"), "a b"),
 )
 """Each has its name, its pattern, and the spelling for all shells."""
+_WORTH_CHECKING = re.compile(r"[&\[{<\x80-\uffff]|source|setsid|daemon|screen|tmux")
+"""Everything that `_in_script` finds contains one of these. Most commands don't, which keeps a batch fast."""
 _EXPANSION = re.compile(
     r"(?<![^:])~(?=/)|(?<![^\s:=/])\$(?!ORIGIN|LIB\b)[A-Z][A-Z0-9_]++(?![^\s:/@.])"
     r"|\$\{(?!ORIGIN)[A-Z][A-Z0-9_]*+(?:\}|:-)|\$\((?=[a-z]++[ )])"
@@ -48,6 +50,8 @@ def shell_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
         if name != "PS4" and (written := unexpanded(value)):
             english = '~ and $ stay plain text here. Write the full value, or in a shell command: export {}="…"'
             yield Mistake((*path, "env", name), written, phrase("shell.env", english, name))
+    if isinstance(task.content, str) and not (task.args or _WORTH_CHECKING.search(task.content, 0, _CHECKED)):
+        return
     shell, script = _shell_and_script(task)
     if not shell:
         return

@@ -214,7 +214,7 @@ HOSTILE = [
 
 @pytest.mark.parametrize("text", HOSTILE)
 def test_hostile_text_is_escaped(api: ApiClient, backend: ApiBackend, text: str) -> None:
-    body = {"content": text, "requestId": text, "args": [text]}
+    body = {"type": "PYTHON", "content": text, "requestId": text, "args": [text]}
     answer = api("POST", TASKS, body)
     assert answer.status == 201
     assert api("POST", TASKS, body).json == answer.json

@@ -33,7 +33,7 @@ __all__ = ["collector"]
 
 SCRIPT = """
 printf %s "$PASSWORD" | sha256sum; sha256sum < "$KEY"
-echo "marker $PASSWORD"; cat "$KEY" >&2; echo; printf %s "$PASSWORD" | base64
+echo "$1 $PASSWORD"; cat "$KEY" >&2; echo; printf %s "$PASSWORD" | base64
 touch {0}/$TASK_ID; until [ -e {0}/stop ]; do sleep 0.1; done
 echo "$PASSWORD"; exit 3
 """
