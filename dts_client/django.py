@@ -28,8 +28,9 @@ from dts_client.arguments import encode_argument, encode_arguments
 from dts_client.encoding import decode, map_encoded, plain
 from dts_client.errors import InvalidTask
 from dts_client.hints import Hint
+from dts_client.mistakes import warn
 from dts_client.objects import EncodingError
-from dts_client.options import Options, check_options, check_shared, keep_running_code, merged, warn
+from dts_client.options import Options, check_options, check_shared, keep_running_code, merged
 from dts_client.outcomes import trim_traceback
 from dts_client.signatures import check_signature
 from dts_client.status import Status
@@ -71,7 +72,7 @@ class Backend(BaseTaskBackend):
         check_shared(self._fields, f"TASKS[{alias!r}]")
         for name in params:
             if name.lower() in {"client", *Options.__optional_keys__}:
-                warn(f'TASKS[{alias!r}]: {name} has no effect here. Write "OPTIONS": {{"{name.lower()}": ...}}')
+                warn(f'{name} has no effect in TASKS[{alias!r}]. Write "OPTIONS": {{"{name.lower()}": ...}}')
         keep_running_code(self._fields)
 
     def enqueue(self, task: base.Task[..., Any], args: Any, kwargs: Any) -> base.TaskResult[Any]:

@@ -109,4 +109,4 @@ class Unanswered(Unavailable):
 
 
 class MistakeWarning(UserWarning):
-    """A task, workflow, schedule or job was stored, but one of its fields probably does not do what was meant."""
+    """A field or option is valid, but probably does not do what was meant."""

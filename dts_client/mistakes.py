@@ -1,10 +1,10 @@
-"""Turns the API's warnings about a task, workflow, schedule or job into Python warnings."""
+"""Warns of likely mistakes, once for each place in the application's code. Internal."""
 
-import inspect
+import sys
 import warnings
+from typing import Any
 
 from dts_client.errors import MistakeWarning
-from dts_client.http import Document
 
 _LIBRARIES = ("dts_client.", "common.service.", "django.", "django_tasks.")
 _COMMANDS = ("dts_tools.", "stage5_ops.")
@@ -12,19 +12,24 @@ _COMMANDS = ("dts_tools.", "stage5_ops.")
 _warned: set[tuple[str, int, str]] = set()
 
 
-def warn_of_mistakes(answer: Document, prefix: str = "") -> Document:
-    """Issue the `warnings` of an answer, once for each field and line of the caller's code. Returns it. Internal."""
-    if not answer.get("warnings") or not (frame := inspect.currentframe()):
-        return answer
-    level = 1
+def warn(*texts: str, prefix: str = "") -> None:
+    """Issue warnings for the line that has called dts, but not again about a field. Its name precedes ": "."""
+    frame, level = sys._getframe(), 1  # noqa: SLF001
     while (module := frame.f_globals.get("__name__", "")).startswith(_LIBRARIES) and frame.f_back:
         frame, level = frame.f_back, level + 1
+    # An agent imports the module for each call. The submitting program has had the warnings of that import.
+    if module.startswith(_COMMANDS) or (hasattr(sys, "_dts_agent") and frame.f_code.co_name == "<module>"):
+        return
     # Python's own record is by text, which can differ in each call, and is lost whenever a filter changes.
-    places = {
-        text: (frame.f_code.co_filename, frame.f_lineno, prefix + text.split(": ")[0]) for text in answer["warnings"]
-    }
+    places = {text: (frame.f_code.co_filename, frame.f_lineno, prefix + text.split(": ")[0]) for text in texts}
     for text, place in places.items():
-        if place not in _warned and not module.startswith(_COMMANDS):
+        if place not in _warned:
             warnings.warn(prefix + text, MistakeWarning, stacklevel=level)
     _warned.update(places.values())
+
+
+def warn_of_mistakes(answer: dict[str, Any], prefix: str = "") -> dict[str, Any]:
+    """Issue the `warnings` of an answer of the API, and return the answer."""
+    if answer.get("warnings"):
+        warn(*answer["warnings"], prefix=prefix)
     return answer

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Literal, TypedDict
 
 from dts_client.errors import InvalidTask
+from dts_client.mistakes import warn
 from dts_client.times import Duration, Time
 
 Selection = Sequence[str | os.PathLike[str]] | Mapping[str, Any]
@@ -173,19 +174,7 @@ def check_shared(options: Mapping[str, object], where: str) -> None:
     """Warn of options that can't be the same for all calls of a function. Internal."""
     for name in filter(options.get, ("task_id", "request_id")):
         advice = f"Remove it, and give each call its own id: .options({name}=...).submit(...)"
-        warn(f"{where}: all calls share this {name}, so only the first one runs. {advice}")
-
-
-def warn(text: str) -> None:
-    """Warn once for the line of the application that has called dts. Internal."""
-    import warnings
-
-    frame, level = sys._getframe(), 1  # noqa: SLF001
-    while frame.f_back and str(frame.f_globals.get("__name__")).startswith("dts_client."):
-        frame, level = frame.f_back, level + 1
-    # An agent imports the module for each call. The submitting program has had the warnings of that import.
-    if not (hasattr(sys, "_dts_agent") and frame.f_code.co_name == "<module>"):
-        warnings.warn(text, stacklevel=level)
+        warn(f"all calls share this {name}, so only the first one runs. {advice}", prefix=f"{where}: ")
 
 
 def keep_running_code(options: Mapping[str, Any]) -> None:

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import re
-import warnings
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from copy import copy, deepcopy
 from enum import Enum
@@ -19,8 +18,9 @@ from dts_client.errors import InvalidTask
 from dts_client.fields import Composed, task_document
 from dts_client.hints import Hint, is_named_tuple, is_pydantic
 from dts_client.list_params import MAX_PARAMS, argument_of
+from dts_client.mistakes import warn
 from dts_client.names import call_of, called_function, options_of
-from dts_client.options import StepOptions, check_options, merged, warn
+from dts_client.options import StepOptions, check_options, merged
 from dts_client.signatures import by_keyword, check_signature
 from dts_client.step_marks import item_names
 
@@ -272,7 +272,7 @@ def _checked(value: object, hint: Hint | None, where: str) -> object:
             returns = Hint.of_result(step._called)
             if hint and (other := _other_class(returns if step._items is None else returns.in_list(), hint)):
                 text = f"{where}: {step._function} returns {other}. Convert it in a step, or correct the annotation"
-                warnings.warn(text, stacklevel=1)
+                warn(text)
         return value
     encode_argument(value, hint, where)
     return deepcopy(value)

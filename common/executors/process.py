@@ -152,7 +152,8 @@ class _Run:
         self.exited = True
         if self.exit_fd is not None:
             self.poll.unregister(self.exit_fd)
-        if not self.terminator.killed:
+        # A shell dies at SIGTERM at once, but the program that it has started keeps its grace time.
+        if not self.terminator.killed and self.stopped_for is None:
             self._next(self.command.linger, self._kill)
 
     def _on_output(self) -> None:

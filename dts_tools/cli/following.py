@@ -11,16 +11,15 @@ from common.domain.workflows.steps import PAGE, Entry, counts_text, label, liste
 from dts_client.status import Submitted
 from dts_tools.cli.api_task import AnyTask
 from dts_tools.cli.approval_notes import ApprovalNotes
-from dts_tools.cli.commands.submit import watch_task
-from dts_tools.cli.commands.workflow import noting_workflow_continues, require_workflow, watch_workflow
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.run_names import FoundRun, NotCreated, run_to_read, tasks_of
 from dts_tools.cli.steps import LARGE, read_steps, rest_if_large
 from dts_tools.cli.views.output import TaskOutput
 from dts_tools.cli.views.times import format_duration
 from dts_tools.cli.views.workflow import print_log_command, print_run_warnings, tree_of
-from dts_tools.cli.waiting import exit_for
+from dts_tools.cli.waiting import exit_for, watch_task
 from dts_tools.cli.watcher import LogPosition, TaskWatcher
+from dts_tools.cli.workflows import noting_workflow_continues, require_workflow, watch_workflow
 from dts_tools.output.console import on_terminal, one_line, print_note, status_cell
 from dts_tools.output.exit_codes import ExitCode
 

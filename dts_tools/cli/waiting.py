@@ -11,11 +11,13 @@ from common.domain.status import Status
 from common.domain.task_limits import LARGEST_OUTPUT
 from common.domain.timestamps import seconds_between
 from dts_client.encoding import plain_returned
-from dts_tools.cli.api_task import AnyTask
+from dts_client.status import Submitted
+from dts_tools.cli.api_task import AnyTask, json_of
+from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.views.output import TaskOutput
 from dts_tools.cli.views.times import format_duration
 from dts_tools.cli.watcher import LogPosition, TaskWatcher, follow
-from dts_tools.output.console import Cell, print_note, status_cell, waiting
+from dts_tools.output.console import Cell, print_json, print_note, status_cell, waiting
 from dts_tools.output.exit_codes import ExitCode
 
 SHOWN = 1000
@@ -130,3 +132,32 @@ def print_outcome(task: AnyTask) -> ExitCode:
 
 def _brief(text: str) -> str:
     return text if len(text) <= SHOWN else f"{text[:SHOWN]}… (`dts get --json` has all of it)"
+
+
+def watch_task(
+    place: TaskConnection, submitted: Submitted, *, encoding: str, follow: bool, as_json: bool, attempt: int = 1
+) -> int:
+    """Wait until the task has ended, print its output, or the task as JSON, and return the exit code."""
+    watcher = TaskWatcher(place.tasks, place.clock, submitted.task_id)
+    with noting_task_continues(submitted.task_id):
+        print_note(f"task {submitted.task_id}")
+        output = TaskOutput(usual=encoding)
+        if follow:
+            task, reached = follow_output(watcher, attempt, output)
+        else:
+            task = watcher.with_output(wait_for_end(watcher, place.clock))
+            if as_json:
+                print_json({**json_of(task), "answer": submitted.answer})
+                # The output itself is not shown here, but whether all of it was kept.
+                reached = (
+                    watcher.read(task.attempt, 0, lambda _: None, over=True) if _is_truncated(task) else LogPosition(0)
+                )
+            else:
+                reached = print_result(watcher, task, output)
+        if not as_json:
+            print_returned(task, output)
+        return print_outcome(task) or exit_for(reached, task.spec.output_limit)
+
+
+def _is_truncated(task: AnyTask) -> bool:
+    return task.result is not None and task.result.output_bytes > task.spec.output_limit

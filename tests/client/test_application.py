@@ -66,7 +66,7 @@ def test_a_flask_application_grows_from_an_empty_folder(own_site: Site, shell: S
         nightly = client.run_schedule("newsletter")
         assert client.result_of(f"{nightly}.count", timeout=120) == 3
 
-    on_the_server(own_site, "secret set", given="very-secret")
+    on_the_server(own_site, "secret add", given="very-secret")
     (option,) = re.findall(r"`(secrets=.*?)`", FLASK)
     app = tmp_path / "shop/app.py"
     app.write_text(app.read_text().replace("env=", f"{option}, env=").replace("config.ORG", "config.DB_PASSWORD"))

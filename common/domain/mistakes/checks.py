@@ -11,7 +11,7 @@ from typing import Any
 
 from common.domain.errors import Rejected
 from common.domain.function_names import function_warning, tasks_by_path
-from common.domain.mistakes.fields import field_mistakes, label_mistakes
+from common.domain.mistakes.fields import field_mistakes, label_mistakes, notify_mistakes
 from common.domain.mistakes.mistake import COMMENT, Mistake, Path
 from common.domain.mistakes.schedules import schedule_mistakes
 from common.domain.mistakes.shell import shell_mistakes
@@ -58,6 +58,7 @@ def _nested_mistakes(definition: Workflow | Timetable) -> Iterator[Mistake]:
     if isinstance(definition, Workflow):
         yield from task_mistakes({("tasks", name): task for name, task in definition.tasks.items()})
         yield from unused_files(definition.tasks.values(), {(): definition})
+        yield from notify_mistakes(("notify",), definition.notify, unscheduled=not definition.is_by_task)
     else:
         yield from schedule_mistakes((), definition)
         if isinstance(definition, Schedule):

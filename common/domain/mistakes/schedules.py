@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 
 from common.domain.function_names import tasks_by_path
+from common.domain.mistakes.fields import notify_mistakes
 from common.domain.mistakes.mistake import Mistake, Path
 from common.domain.notify import NotifyValue, list_receivers
 from common.domain.phrases import phrase
@@ -13,6 +14,7 @@ from common.domain.schedules.cron_syntax import dialect_warning
 from common.domain.schedules.runs import SCHEDULED_AT, TAG
 from common.domain.schedules.schedule import Schedule, Timetable
 from common.domain.schedules.timing import LAST_DAY, UNITS, Interval, format_time, parse_interval
+from common.domain.task import TaskSpec
 
 _WITHOUT_SUMMER = {"EST": ("America/New_York", "America/Panama"), "MST": ("America/Denver", "America/Phoenix")}
 _SEASONS = [int(datetime(LAST_DAY.year, month, 1, tzinfo=UTC).timestamp()) for month in (1, 7)]
@@ -36,7 +38,22 @@ def schedule_mistakes(path: Path, schedule: Timetable) -> Iterator[Mistake]:
             english = "it acts like `offset: {}`, because whole intervals don't count. To begin later, write `from`"
             yield Mistake((*path, "offset"), "offset", phrase("schedule.long-offset", english, _span(interval.offset)))
     if isinstance(schedule, Schedule):
-        yield from (Mistake((*path, *place), place[-1], why) for place, why in _run_warnings(schedule))
+        yield from _run_mistakes(path, schedule)
+
+
+def _run_mistakes(path: Path, schedule: Schedule) -> Iterator[Mistake]:
+    yield from (Mistake((*path, *place), place[-1], why) for place, why in _run_warnings(schedule))
+    yield from notify_mistakes((*path, "notify"), schedule.notify)
+    for place, task in tasks_by_path(schedule.task, schedule.workflow).items():
+        yield from fixed_times((*path, *place), task)
+
+
+def fixed_times(path: Path, task: TaskSpec) -> Iterator[Mistake]:
+    """Yield the times in a step of a schedule or job, which runs more than once."""
+    for name, time, instead in (("startAt", task.start_at, "delay"), ("startBy", task.start_by, "startWithin")):
+        if time:
+            why = phrase("schedule.one-time", "a fixed time fits only one run; write `{}`", instead)
+            yield Mistake((*path, name), name, why)
 
 
 def zone_warning(name: str) -> str:
@@ -114,8 +131,6 @@ def _run_warnings(schedule: Schedule) -> Iterator[tuple[Path, str]]:
         english = "with startByNext, all late runs except the last expire at once. Write `catchUp: last`"
         yield ("catchUp",), phrase("schedule.all-expire", english)
     work, kind = schedule.task or schedule.workflow, "task" if schedule.task else "workflow"
-    if work and schedule.files and work.files not in ("", schedule.files):
-        yield ("files",), phrase("schedule.own-files", "runs get only `{}.files`; list all files there", kind)
     if work and (warning := notify_warning(schedule.notify, work.notify, f"{kind}.notify")):
         yield ("notify",), warning
     yield from _task_warnings(schedule)
@@ -123,9 +138,6 @@ def _run_warnings(schedule: Schedule) -> Iterator[tuple[Path, str]]:
 
 def _task_warnings(schedule: Schedule) -> Iterator[tuple[Path, str]]:
     for path, task in tasks_by_path(schedule.task, schedule.workflow).items():
-        for name, time, instead in (("startAt", task.start_at, "delay"), ("startBy", task.start_by, "startWithin")):
-            if time:
-                yield (*path, name), phrase("schedule.one-time", "a fixed time fits only one run; write `{}`", instead)
         for field, name, values in (("env", SCHEDULED_AT, task.env), ("tags", TAG, task.tags)):
             if name in values:
                 english = "the schedule needs this name for its runs; choose another one"

@@ -86,9 +86,9 @@ def wait(ctx: click.Context, names: Sequence[str], as_json: bool, redis_url: str
 
 def _wait(place: "TaskConnection", run: "FoundRun", *, as_json: bool) -> int:
     from dts_tools.cli.approval_notes import ApprovalNotes
-    from dts_tools.cli.commands.workflow import watch_workflow
     from dts_tools.cli.waiting import noting_task_continues, print_outcome, wait_for_end
     from dts_tools.cli.watcher import TaskWatcher
+    from dts_tools.cli.workflows import watch_workflow
 
     if not run.is_task:
         return watch_workflow(place, run.workflow_id, as_json=as_json, step=run.step)
@@ -117,7 +117,7 @@ def _show_task(place: "TaskConnection", task: "AnyTask", options: Mapping[str, A
 def _show_steps(place: "TaskConnection", workflow_id: str, step: str, options: Mapping[str, Any]) -> None:
     from common.domain.workflows.steps import PAGE, listed_tasks
     from dts_tools.cli.approval_notes import ApprovalNotes
-    from dts_tools.cli.commands.workflow import print_workflow, read_to_show
+    from dts_tools.cli.workflows import print_workflow, read_to_show
 
     as_json = options["as_json"]
     found = read_to_show(place, workflow_id, step, options["page"], as_json=as_json)

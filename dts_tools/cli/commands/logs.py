@@ -94,8 +94,8 @@ def _note_not_started(task: "AnyTask") -> None:
 
 
 def _all_steps(place: "TaskConnection", workflow_id: str, shown: "Shown", options: Mapping[str, Any]) -> int:
-    from dts_tools.cli.commands.workflow import require_workflow
     from dts_tools.cli.following import print_workflow_output
+    from dts_tools.cli.workflows import require_workflow
 
     if options["attempt"]:
         raise click.UsageError(f"--attempt is for one step, like {workflow_id}.STEP.")

@@ -17,7 +17,6 @@ from dts_tools.output.console import print_json, print_line, print_note
 
 if TYPE_CHECKING:
     from dts_client.status import Submitted
-    from dts_tools.cli.api_task import AnyTask
     from dts_tools.cli.connection import TaskConnection
 
 
@@ -222,6 +221,8 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
                 option = "--request-id" if options["request_id"] else "--task-id"
                 note_repeat(known, place.clock.time(), option=option, waits=waits)
             if waits:
+                from dts_tools.cli.waiting import watch_task
+
                 encoding = options["output_encoding"] or ""
                 ctx.exit(watch_task(place, submitted, encoding=encoding, follow=follow, as_json=as_json))
             _print_id(place, submitted, as_json=as_json)
@@ -266,45 +267,3 @@ def _print_id(place: "TaskConnection", submitted: "Submitted", *, as_json: bool)
     print_line(task_id)
     if sys.stderr.isatty():
         print_note(f"`dts logs -f {task_id}` follows it, `dts get {task_id}` shows it.")
-
-
-def watch_task(
-    place: "TaskConnection", submitted: "Submitted", *, encoding: str, follow: bool, as_json: bool, attempt: int = 1
-) -> int:
-    """Wait until the task has ended, print its output, or the task as JSON, and return the exit code."""
-    from dts_tools.cli.api_task import json_of
-    from dts_tools.cli.views.output import TaskOutput
-    from dts_tools.cli.waiting import (
-        exit_for,
-        follow_output,
-        noting_task_continues,
-        print_outcome,
-        print_result,
-        print_returned,
-        wait_for_end,
-    )
-    from dts_tools.cli.watcher import LogPosition, TaskWatcher
-
-    watcher = TaskWatcher(place.tasks, place.clock, submitted.task_id)
-    with noting_task_continues(submitted.task_id):
-        print_note(f"task {submitted.task_id}")
-        output = TaskOutput(usual=encoding)
-        if follow:
-            task, reached = follow_output(watcher, attempt, output)
-        else:
-            task = watcher.with_output(wait_for_end(watcher, place.clock))
-            if as_json:
-                print_json({**json_of(task), "answer": submitted.answer})
-                # The output itself is not shown here, but whether all of it was kept.
-                reached = (
-                    watcher.read(task.attempt, 0, lambda _: None, over=True) if _is_truncated(task) else LogPosition(0)
-                )
-            else:
-                reached = print_result(watcher, task, output)
-        if not as_json:
-            print_returned(task, output)
-        return print_outcome(task) or exit_for(reached, task.spec.output_limit)
-
-
-def _is_truncated(task: "AnyTask") -> bool:
-    return task.result is not None and task.result.output_bytes > task.spec.output_limit

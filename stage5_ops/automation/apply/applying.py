@@ -107,6 +107,8 @@ class Applying:
         for change in plan.changes:
             kind, name = change.step["kind"], change.step["id"]
             pauses = any(field["field"] in ("paused", "schedule.paused") and field["new"] for field in change.fields)
+            times = [field["new"] for field in change.fields if field["field"] in ("schedule.cron", "schedule.every")]
+            pauses |= change.action == "change" and bool(times) and not any(times)
             if kind in ("job", "schedule") and (change.action == "delete" or pauses):
                 self._service.renew_apply(self._id)
                 # A job that can't be read must still be deleted.

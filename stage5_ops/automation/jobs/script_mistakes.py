@@ -17,10 +17,13 @@ _SPLITS = (
     r"""\bIFS=["']?,["']? read [\w -]{1,80}<<< ?"?\$\{?NAME\b""",
 )
 """How scripts take the items of the variable NAME, if blanks or commas separate them."""
+_AS_FLAG = (
+    r"""\[ (?:-[nz] )?"?\$\{?NAME\}?"? (?:\]|(?:[!=]?=|-eq|-ne) ["']?(?:[01]|yes|no|True|False)\b)|\$\{NAME:?\+"""
+)
 
 
 def script_mistakes(path: Path, task: TaskSpec, parameters: Parameters) -> Iterator[Mistake]:
-    """Yield the variables of Rundeck in the command at `path`, and the lists that it splits as plain text."""
+    """Yield the variables of Rundeck in the command at `path`, and the lists and booleans that it misreads."""
     if task.type != "SHELL":
         return
     place, script = (*path, "content"), COMMENT.sub("", script_and_words(task)[0])
@@ -31,9 +34,12 @@ def script_mistakes(path: Path, task: TaskSpec, parameters: Parameters) -> Itera
             yield Mistake(place, found[0], phrase("job.rundeck", english, found[0]))
     for name, parameter in parameters.items():
         variable = variable_of(name)
-        if parameter.type != "list" or name in getattr(task, "params", ()) or f"{variable}=" in script:
+        if name in getattr(task, "params", ()) or f"{variable}=" in script:
             continue
-        if re.search("|".join(_SPLITS).replace("NAME", variable), script):
+        if parameter.type == "boolean" and re.search(_AS_FLAG.replace("NAME", variable), script):
+            english = '${0} is `true` or `false`, and this test treats both alike; write `[ "${0}" = true ]`'
+            yield Mistake(place, variable, phrase("effect.boolean-test", english, variable))
+        if parameter.type == "list" and re.search("|".join(_SPLITS).replace("NAME", variable), script):
             english = "${} is JSON, so its parts keep brackets and quotes. For one argument per item, write `{}`"
             spelling = f"""content: [sh, -c, 'for item in "$@"; do …; done', sh, {{from: {name}}}]"""
             yield Mistake(place, variable, phrase("job.list-split", english, variable, spelling))

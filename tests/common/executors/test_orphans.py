@@ -158,3 +158,12 @@ def test_many_tasks_at_once_do_not_affect_each_other(context: ExecutorContext) -
     kept = 4 * 8 if isinstance(context.enclosures, ControlGroups) else 0
     assert open_descriptors() <= before + kept
     assert directories_in(context.work_dir) == []
+
+
+def test_a_program_keeps_its_grace_time_when_its_shell_dies(start: Start) -> None:
+    program = "trap 'sleep 0.3; echo cleaned; exit' TERM; echo ready; while :; do sleep 0.05; done"
+    attempt = start(f'sh -c "{program}"; echo never', settings={"linger": 0.01, "grace": 60})
+    attempt.printed("ready\n")
+    attempt.cancel(Reason.CANCELLED)
+    attempt.result()
+    assert attempt.log.endswith("cleaned\n")

@@ -9,10 +9,10 @@ import pytest
 from common.domain.errors import Rejected
 from common.domain.task import Submission
 from common.domain.workflows.workflow import WorkflowTaskSpec
-from tests.stage5.automation.field_rows import jobs, steps, tasks
+from tests.stage5.automation.field_rows import jobs, options, schedules, steps, tasks
 from tests.stage5.automation.field_rows.table import Refused, Table, Warned
 
-TABLES = [*tasks.TABLES, *steps.TABLES, *jobs.TABLES]
+TABLES = [*tasks.TABLES, *steps.TABLES, *jobs.TABLES, *schedules.TABLES, *options.TABLES]
 CASES = [
     pytest.param(table, row, id=f"{table.name}.{row.field}")
     for table in TABLES

@@ -173,8 +173,8 @@ def _note_dates(job: "JobDocument", sent: Mapping[str, Value], started: "Started
 def _note(place: "TaskConnection", started: "Started", *, waits: bool) -> None:
     """Print on stderr if nothing new was started, where the run goes, and what it waits for."""
     from dts_tools.cli.approval_notes import ApprovalNotes
-    from dts_tools.cli.commands.workflow import print_agents
     from dts_tools.cli.steps import read_steps
+    from dts_tools.cli.workflows import print_agents
 
     if started.existed:
         print_note(f"Nothing new was started: run {started.run_id} has this request id, and is {started.status}.")

@@ -44,6 +44,7 @@ JOB: list[Warned | Counts] = [
     Warned("params", task("rsync ${PARAM_DRY:+-n} a b"), "both alike", task("if $PARAM_DRY; then exit; fi")),
     Warned("params", {"params": {"db_password": {}}}, "`secrets`", {"params": {"password_file": {}}}),
     Warned("timezone", ZONE, "{TZ: Asia/Tokyo}", {**ZONE, "params": {"days": {"type": "list", "of": "date"}}}),
+    Warned("timezone", {"timezone": "EST", "params": {"day": {"type": "date"}}}, "America/New_York", {}),
     Warned("files", {**FILES, **task(**OTHER_FILES)}, "no task gets them", FILES),
     Refused("task", task(startAt=TIME), "only one run", task(delay=5)),
     Warned("workflow", step(startAt=TIME), "only one run", step(delay=5)),

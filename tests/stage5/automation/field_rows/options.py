@@ -3,6 +3,7 @@
 import json
 import warnings
 from collections.abc import Callable
+from unittest.mock import patch
 
 from common.domain.mistakes.mistake import Mistake
 from dts_client import submittable
@@ -22,7 +23,10 @@ task = submittable(**EARLIER)
 
 def warnings_of(use: Callable[[Fields], object]) -> Callable[[Fields], list[Mistake]]:
     def check(options: Fields) -> list[Mistake]:
-        with warnings.catch_warnings(record=True, action="always") as caught:
+        with (
+            patch("dts_client.mistakes._warned", set()),
+            warnings.catch_warnings(record=True, action="always") as caught,
+        ):
             use(options)
         assert all(warning.filename == __file__ for warning in caught)
         return [Mistake((), "", str(warning.message)) for warning in caught]

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable
 
+from common.domain.mistakes.checks import mistakes_of
 from common.domain.mistakes.mistake import Mistake
-from common.domain.mistakes.schedules import schedule_mistakes
 from common.domain.schedules.schedule import Schedule
 from tests.stage5.automation.field_rows.table import Counts, Fields, Refused, Table, Warned, fields_of
 
@@ -22,7 +22,7 @@ def step(**fields: object) -> Fields:
 
 
 def check_schedule(fields: Fields) -> Iterable[Mistake]:
-    return schedule_mistakes((), Schedule.of({"cron": None if "every" in fields else "@daily", **task(), **fields}))
+    return mistakes_of(Schedule.of({"cron": None if "every" in fields else "@daily", **task(), **fields}))
 
 
 SCHEDULE: list[Warned | Counts] = [
@@ -56,7 +56,7 @@ SCHEDULE: list[Warned | Counts] = [
     Refused("lateAfter", {"lateAfter": 60, "jitter": 60}, "less than lateAfter", {"lateAfter": 60}),
     Refused("startByNext", {"startByNext": True, **JOB}, "only with `task`", {"startByNext": True}),
     Refused("files", {**FILES, **JOB}, "add them to the job", FILES),
-    Warned("files", {**FILES, **task(**OTHER_FILES)}, "`task.files`", task(**OTHER_FILES)),
+    Warned("files", {**FILES, **task(**OTHER_FILES)}, "no task gets them", task(**OTHER_FILES)),
     Refused("task", task(taskId="a"), "its own id", task(name="a")),
     Refused("task", task(requestId="a"), "stored once", {}),
     Refused("task", task(startAt=TIME), "when it starts", {"from": TIME}),

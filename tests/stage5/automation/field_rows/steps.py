@@ -2,8 +2,7 @@
 
 from collections.abc import Iterable
 
-from common.domain.function_names import tasks_by_path
-from common.domain.mistakes.checks import task_mistakes
+from common.domain.mistakes.checks import mistakes_of
 from common.domain.mistakes.mistake import Mistake
 from common.domain.stage5.references import Condition
 from common.domain.task import TaskSpec
@@ -26,7 +25,7 @@ OTHER_STEPS = {
 
 
 def check_workflow(fields: Fields) -> Iterable[Mistake]:
-    return task_mistakes(tasks_by_path(None, Workflow.of({"tasks": OTHER_STEPS, **fields})))
+    return mistakes_of(Workflow.of({"tasks": OTHER_STEPS, **fields}))
 
 
 def check_step(fields: Fields) -> Iterable[Mistake]:
@@ -74,7 +73,7 @@ REFERENCE: list[Warned | Counts] = [
 WORKFLOW: list[Warned | Counts] = [
     Counts("workflowId", "the same id with other fields is a conflict"),
     Refused("tasks", {"tasks": {"a": {**TRUE, "requestId": "r"}}}, "workflowId", {"workflowId": "r"}),
-    Counts("notify", "a receiver has its own table"),
+    Warned("notify", {"notify": {"url": "mailto:a@example.com", "after": 3}}, "is not reported", {}),
     Counts("lateAfter", "only a shorter one of its job or schedule overrules it; see their rows"),
     Counts("files", "each step without its own gets them; see the row of a job's `files`"),
     Refused("project", {"tasks": {"a": {**TRUE, "project": "shop"}}}, "beside `tasks`", {"project": "shop"}),

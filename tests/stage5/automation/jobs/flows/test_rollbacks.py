@@ -6,7 +6,7 @@ import pytest
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.status import Answer
-from dts_tools.cli.commands.workflow import print_agents
+from dts_tools.cli.workflows import print_agents
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows
 
 MACHINES = ["web3", "web1", "web2"]

@@ -1,0 +1,95 @@
+"""Reads, prints and waits for a workflow, for all commands on runs."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from common.domain.formatting import plural
+from common.domain.status import Status
+from common.domain.workflows.steps import listed_tasks, steps_of
+from dts_client.workflows import last_to_end
+from dts_tools.cli.approval_notes import ApprovalNotes
+from dts_tools.cli.connection import TaskConnection
+from dts_tools.cli.errors import NotFound
+from dts_tools.cli.steps import no_workflow, read_steps, rest_if_large
+from dts_tools.cli.views.workflow import progress_of, show_workflow
+from dts_tools.cli.watcher import TaskWatcher
+from dts_tools.output.console import on_terminal, print_json, print_note, status_cell, waiting
+from dts_tools.output.exit_codes import ExitCode
+
+
+def require_workflow(place: TaskConnection, workflow_id: str) -> dict[str, Any]:
+    """Return the workflow. Raises NotFound."""
+    found = place.tasks.workflow(workflow_id)
+    if found is None:
+        raise no_workflow(workflow_id)
+    return found
+
+
+def read_to_show(
+    place: TaskConnection, workflow_id: str, step: str = "", page: int | None = None, *, as_json: bool
+) -> dict[str, Any]:
+    """Return the workflow with `steps` for people. Programs get `tasks`: all, those of a step, or those of a page."""
+    for_people = on_terminal() and not as_json
+    if not step:
+        return read_steps(place, workflow_id, values=True) if for_people else require_workflow(place, workflow_id)
+    found = read_steps(place, workflow_id, step, page or 1, values=for_people)
+    steps = found.pop("steps")
+    if not (for_people or page):
+        steps = steps_of(require_workflow(place, workflow_id)["tasks"])
+    chosen = next(known for known in steps if known["name"] == step)
+    if page and page > (last := chosen.get("pages", 1)):
+        raise NotFound(f"{step} has no page {page}; its last page is {last}")
+    return found | ({"steps": [chosen]} if for_people else {"tasks": listed_tasks([chosen])})
+
+
+def print_workflow(place: TaskConnection, found: dict[str, Any], step: str = "", *, as_json: bool) -> None:
+    """Print what `read_to_show` has returned. Internal."""
+    if as_json:
+        print_json(found)
+    else:
+        show_workflow(found, place.clock.time(), step)
+
+
+def print_agents(each: dict[str, dict[str, Any]]) -> None:
+    """Print which agents got a task of their own, and which did not."""
+    for name, one in each.items():
+        if step := one.get("reached"):
+            print_note(f"{name} runs only on agents that {step} reaches")
+            continue
+        print_note(f"{name} runs on {plural(len(one['agents']), 'agent')}: {', '.join(one['agents'])}")
+        others = {agent: why for agent, why in one["leftOut"].items() if not why.startswith("has no label")}
+        if count := len(one["leftOut"]) - len(others):
+            print_note(f"{name} does not run on {count} {'agent' if count == 1 else 'agents'} without its labels")
+        for agent, why in others.items():
+            print_note(f"{name} does not run on {agent}: {why}")
+
+
+@contextmanager
+def noting_workflow_continues(workflow_id: str) -> Iterator[None]:
+    """If the user stops waiting, print that the workflow continues."""
+    try:
+        yield
+    except KeyboardInterrupt:
+        print_note(f"The workflow continues: `dts get {workflow_id}` shows it, `dts cancel {workflow_id}` stops it.")
+        raise
+
+
+def watch_workflow(place: TaskConnection, workflow_id: str, *, as_json: bool, step: str = "") -> int:
+    """Wait until the workflow or one of its steps has ended, and show it. Returns the exit code."""
+    print_note(f"workflow {workflow_id}")
+    watcher, approvals = TaskWatcher(place.tasks, place.clock, workflow_id), ApprovalNotes(place)
+    with noting_workflow_continues(workflow_id), waiting() as update:
+        while True:
+            found = watcher.request(lambda: read_steps(place, workflow_id))
+            status = next((known for known in found["steps"] if known["name"] == step), found)["status"]
+            if Status(status).final:
+                break
+            approvals.of_workflow(found)
+            update(status_cell(found["status"]), progress_of(found))
+            rest_if_large(place, found)
+            watcher.await_end(last_to_end(found["steps"]), brief=True)
+    print_workflow(
+        place, watcher.request(lambda: read_to_show(place, workflow_id, step, as_json=as_json)), step, as_json=as_json
+    )
+    return ExitCode.OK if status == Status.SUCCESS else ExitCode.FAILED
