@@ -62,8 +62,8 @@ def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
     for name, stored in by_name.items():
         if isinstance(stored, StoredSchedule) and stored.owned_by_job:
             continue
-        for finding in name_warnings(name.partition(" ")[2], projects):
-            yield warn(name, finding, "store it under the new name, and remove this one")
+        advice = "store it under the new name, and remove this one"
+        yield from (warn(name, finding, advice) for finding in name_warnings(name.partition(" ")[2], projects))
         # Another check reports a damaged definition.
         with suppress(Rejected):
             definition = stored.job if isinstance(stored, StoredJob) else stored.schedule
