@@ -32,7 +32,7 @@ def convert_arguments(function: Any, offset: int, args: Any, kwargs: Any) -> tup
     free = [name for name, to in parameters.items() if "POSITIONAL" in to.kind.name and name not in kwargs]
     may_shift = is_decorated and len(free) != len(args) + offset
     # Only a job names the types of plain values. Another caller's text may be parsed by the function itself.
-    in_job = any(name.startswith("PARAM_") for name in os.environ)
+    in_job = "#" in os.environ.get("TASK_RUN", "") or any(name.startswith("PARAM_") for name in os.environ)
 
     def converted(key: int | str, value: Any) -> Any:
         hint, where = Hint.of_argument(function, key, offset), place_of(key)

@@ -10,7 +10,7 @@ from dts_client.api import path_of
 from dts_client.errors import DtsError, Unanswered, Unavailable
 from dts_client.fields import job_document, params_document
 from dts_client.http import Document, Http, Refused, repeat_with, rest_of
-from dts_client.mistakes import warn_of_mistakes
+from dts_client.mistakes import warn, warn_of_mistakes
 from dts_client.resources import item_path, read_all, read_item, run_id_for
 from dts_client.selections import uploader, with_bundle_ids
 from dts_client.status import RunWarning, Status, warnings_of
@@ -87,6 +87,14 @@ class Jobs:
             run = self._read_run(run_id, is_workflow=is_workflow)
         except DtsError as error:
             raise Unanswered(f"run {run_id} was started, but can't be read now: {error}") from error
+        for name, value in (params or {}).items():
+            decimal: Any = type(value)
+            if (
+                decimal.__name__ == "Decimal"
+                and isinstance(kept := run.params.get(name), float)
+                and decimal(str(kept)) != value
+            ):
+                warn(f"{name}: was rounded, because a `number` has about 15 digits. Give the parameter `type: text`")
         # If an id made here is known, an earlier try of this call has started the run.
         existed = bool(request_id and started.get("existed"))
         return replace(run, existed=existed, warning=started.get("warning") or "")

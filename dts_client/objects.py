@@ -40,7 +40,7 @@ def place_of(key: int | str) -> str:
 
 def warn_of_type(mismatch: str) -> None:
     """Write a warning to the task's output. The call continues, because the function may handle that type."""
-    sys.stderr.write(f"dts: warning: {mismatch}. Pass that type, or correct the annotation\n")
+    sys.stderr.write(f"dts: warning: {mismatch}. Pass that type, or annotate the one that arrives\n")
 
 
 def is_address(kind: type) -> bool:

@@ -216,7 +216,8 @@ def _entry(job: _Job, *, system: bool) -> CrontabEntry:
             fields["task"]["env"] = dict(settings.env)
         schedule = Schedule.of(fields)
         # A variable gets its note in the line that sets it.
-        notes += [mistake.why for mistake in mistakes_of(schedule) if "env" not in mistake.path]
+        reasons = [mistake.why for mistake in mistakes_of(schedule) if "env" not in mistake.path]
+        notes += [why.replace("`timezone: ", "`CRON_TZ=") for why in reasons]
         message = _ALSO.join([*notes, *notes_on(command)])
         name, user = job.name and check_id(job.name), job.rest.split()[0] if system else ""
         return CrontabEntry(job.line, name, schedule, message, named=bool(name), user=user)

@@ -106,7 +106,7 @@ def _grid_warning(schedule: Timetable, interval: Interval) -> str:
         return ""
     if start and start % seconds:
         english = (
-            "it counts from 1970 in UTC, so its first time is {}. "
+            "it counts from 1970 in UTC and ignores clock changes, so its first time is {}. "
             "To count from `from`, add `offset: {}`; `offset: 0s` keeps the times"
         )
         return phrase("schedule.every-from", english, format_time(next(interval.times(start))), _span(start % seconds))

@@ -24,6 +24,7 @@ _END_OF_CODE = re.compile(r"""(?<!<)<<(?!<)|['"]""")
 _READS_ARGUMENTS = re.compile(r"\$\{?[1-9@*#]|\b(?:getopts|shift|BASH_ARGV|argv|for \w++\s*+;?\s*+do)\b")
 _MAY_READ_ARGUMENTS = re.compile(r"(?:^|[\n;&|({]|\b(?:then|else|do))[ \t]*+(?:\.|source|eval)\s|\$\{!|/cmdline")
 _BACKGROUND = re.compile(r"(?<![&<>|;])&(?![&>])")
+_RANDOM = re.compile(r"\$(?:\{|\(\([^()]{0,40}\b)?RANDOM\b(?!:)")
 _DAEMON = re.compile(r"\b(?:setsid(?! -+w)|daemonize|start-stop-daemon|screen +-\w*d|tmux +new)")
 _TYPOGRAPHIC = re.compile("[\xa0\u200b\u2060\ufeff]|(?<!\\S)[\u2013\u2014\u2018\u201c\u201e](?=\\S)")
 _ONLY_IN_BASH = (
@@ -31,12 +32,13 @@ _ONLY_IN_BASH = (
     ("==", re.compile(r"(?<!\S)\[ (?:! )?\S++ == "), "="),
     ("source", re.compile(r"(?:^|[\n;&|({]|\b(?:then|else|do))[ \t]*+source "), ". ./FILE"),
     ("|&", re.compile(r"\|&"), "2>&1 |"),
+    (">& FILE", re.compile(r"(?<!\d)>& ?[A-Za-z./]"), "> FILE 2>&1"),
     ("<<<", re.compile("<<<"), "echo TEXT |"),
     ("{1..9}", re.compile(r"\{\d++\.\.\d++\}"), "$(seq 1 9)"),
     ("{a,b}", re.compile(r"(?<!\$)\{[\w./-]*+,[\w.,/-]*+\}"), "a b"),
 )
 """Each has its name, its pattern, and the spelling for all shells."""
-_WORTH_CHECKING = re.compile(r"[&\[{<\x80-\uffff]|source|setsid|daemon|screen|tmux")
+_WORTH_CHECKING = re.compile(r"[&\[{<\x80-\uffff]|RANDOM|source|setsid|daemon|screen|tmux")
 """Everything that `_in_script` finds contains one of these. Most commands don't, which keeps a batch fast."""
 _EXPANSION = re.compile(
     r"(?<![^:])~(?=/)|(?<![^\s:=/])\$(?!ORIGIN|LIB\b)[A-Z][A-Z0-9_]++(?![^\s:/@.])"
@@ -47,8 +49,8 @@ _EXPANSION = re.compile(
 def shell_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     """Yield the mistakes in the command and the variables of the task or step at `path`."""
     for name, value in task.env.items():
-        if name != "PS4" and (written := unexpanded(value)):
-            english = '~ and $ stay plain text here. Write the full value, or in a shell command: export {}="…"'
+        if not name.endswith(("PS4", "_COMMAND", "_CMD")) and (written := unexpanded(value)):
+            english = '~ and $ stay plain text here. Write the full value, or in a shell command: export {}="$HOME/…"'
             yield Mistake((*path, "env", name), written, phrase("shell.env", english, name))
     if isinstance(task.content, str) and not (task.args or _WORTH_CHECKING.search(task.content, 0, _CHECKED)):
         return
@@ -90,10 +92,14 @@ def _shell_and_script(task: TaskSpec) -> tuple[str, str]:
     return (found[1], script) if (found := _SHELL.fullmatch(program)) else ("", "")
 
 
-def _unread_arguments(path: Path, script: str) -> Iterator[Mistake]:
+def _expanded(script: str) -> str:
+    """Return the parts in which the shell expands variables."""
     # The $1 in awk '{print $1}' is no argument. In a here-document, quotes are plain characters.
-    expanded = script if "<<" in script else _QUOTED.sub(lambda part: "" if part[0][0] in "'#\\" else part[0], script)
-    if not _READS_ARGUMENTS.search(expanded):
+    return script if "<<" in script else _QUOTED.sub(lambda part: "" if part[0][0] in "'#\\" else part[0], script)
+
+
+def _unread_arguments(path: Path, script: str) -> Iterator[Mistake]:
+    if not _READS_ARGUMENTS.search(_expanded(script)):
         unsure = interpreter_of(script) or _READS_ARGUMENTS.search(script) or _MAY_READ_ARGUMENTS.search(script)
         english = (
             "the shell gets them as $1, $2 …, and the command does not use those. "
@@ -121,9 +127,14 @@ def _in_script(shell: str, script: str) -> tuple[tuple[str, str], ...]:
             for name, pattern, portable in _ONLY_IN_BASH
             if name[0] in code and pattern.search(code)
         ]
+        if _RANDOM.search(_expanded(script)) and "RANDOM=" not in script and "<<" not in script:
+            found.append(("RANDOM", phrase("shell.bash", english, "$RANDOM", "$(shuf -i 0-32767 -n 1)")))
     if len(script) <= _CHECKED and not re.search(r"(?<![\w/-])(?:wait|p?kill|killall)(?![\w.-])", script):
         if _BACKGROUND.search(code):
-            english = "`&` starts a process in the background, but {}. Remove the `&`, or end with `wait` or `kill $!`"
+            english = (
+                "`&` starts a process in the background, but {}. "
+                "Remove it, quote it if it is text, or end with `wait $!` or `kill $!`"
+            )
             found.append(("&", phrase("shell.background", english, ended)))
         elif daemon := _DAEMON.search(code):
             english = "it seems to start a daemon, but {}. Start it with `systemd-run`"

@@ -32,7 +32,7 @@ def unfinished_warnings(name: str, run_ids: Sequence[str]) -> list[str]:
     english = "unfinished runs of {} go on, with their retries. To stop them: `dts cancel {}`"
     warning = phrase("schedule.goes-on", english, name, named)
     if others := len(run_ids) - len(named.split()):
-        warning = phrase("schedule.more-go-on", "{}. `dts list` shows {} more", warning, others)
+        warning = phrase("schedule.more-go-on", "{}. `dts list -s pending -s running` shows {} more", warning, others)
     return [warning]
 
 

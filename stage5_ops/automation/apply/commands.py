@@ -144,11 +144,8 @@ def _check_offline(body: "Document", *, quiet: bool) -> "Document":
 
     prepared = prepare(body, refuse_unsent)
     found, errors = read_files([AppliedFile.model_validate(file) for file in prepared.body["files"]])
-    warnings = list(prepared.warnings)
-    for definition in found.values():
-        refused = [definition.error(mistake.message) for mistake in definition.mistakes() if mistake.certain]
-        errors += refused
-        warnings += definition.warnings({}) if definition.model and not refused else []
+    # Even a certain mistake is only a warning here, because a stored definition may keep it.
+    warnings = prepared.warnings + [text for one in found.values() if one.model for text in one.warnings({})]
     warnings += similar_names(found)
     for warning in warnings:
         print_note(f"warning: {warning}")

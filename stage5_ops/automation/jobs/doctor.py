@@ -83,10 +83,14 @@ def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
 
 def _converted_parameters(name: str, job: Job) -> Iterator[CheckResult]:
     """Only agents see annotations. So this is for jobs from before the upgrade, and is not one of CHANGED_RULES."""
-    names = [key for key, to in job.params.items() if to.kind in ("date", "choice", "number") or to.optional]
+    names = [
+        key
+        for key, to in job.params.items()
+        if to.kind in ("date", "choice", "number") or to.optional or to.type == "list"
+    ]
     if names and any(task.type == "CALL" for task in job.tasks.values()):
         seen = (
-            f"params {listed(names)}: a function now gets a date, an enum or a Decimal if its annotation names one, "
+            f"params {listed(names)}: a function now gets a date, enum, Decimal, set or tuple if it annotates one, "
             "and its default for a parameter that is left out"
         )
         advice = "where it needs text or None, annotate `str` or `| None`. The next change of the job ends this warning"
