@@ -73,7 +73,7 @@ def test_a_flask_application_grows_from_an_empty_folder(own_site: Site, shell: S
     greet = """python -c 'from app import *; print(greet.submit("Ada").get())'"""
     assert shell.run(greet) == "Hello Ada, from ***\n"
 
-    shell.run(f"export DTS_API_TOKEN={on_the_server(own_site, 'token new')}")
+    shell.run(f"export DTS_API_TOKEN={on_the_server(own_site, 'token add')}")
     assert "runner" in shell.run(greet).splitlines()[-1]
     run = """python -c 'from app import *; print(Client().wait_for_run(Client().run_job("news")).status)'"""
     assert shell.run(run, within=180) == "SUCCESS\n"
