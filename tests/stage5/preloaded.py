@@ -38,7 +38,8 @@ def _warm_up() -> None:
     with tempfile.TemporaryDirectory() as folder, closing(ArchiveDatabase(f"sqlite:///{folder}/a.db")) as database:
         database.prepare()
     for script in Path(scripts.__file__).parent.glob("*.lua"):
-        scripts.source(script.stem, scripts.__name__)
+        if script.stem not in ("hooks", "prelude"):
+            scripts.source(script.stem, scripts.__name__)
 
 
 _warm_up()

@@ -1,13 +1,9 @@
-"""The store's operations as Lua scripts, one file each. A script's header lists its keys, arguments and answers.
-
-A call like `stage5.on_end(...)` is for a feature of stage 5. Its function is in the folder stage5.
-"""
+"""The store's operations as Lua scripts, one file each. README.md in this folder explains how they are written."""
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from functools import cache
-from importlib.resources import files
-from typing import Any, NamedTuple
+from typing import Any
 
 from redis import Redis
 from redis.exceptions import NoScriptError
@@ -15,6 +11,7 @@ from redis.exceptions import NoScriptError
 from common.domain.output import as_bytes
 from common.domain.status import FINAL
 from common.store.keys import Keys
+from common.store.scripts.linker import link
 from common.transports.redis.client import redis_errors
 from common.transports.redis.replication import ReplicatedClient, run_script
 
@@ -23,135 +20,13 @@ READING = frozenset(
 )
 """Scripts that write nothing that a replica must have."""
 
-SHARED = {
-    "submit": ["create_task"],
-    "fire": ["create_task", "create_workflow", "run_state"],
-    "schedule": ["write_schedule"],
-    "schedule_many": ["write_schedule"],
-    "due": ["run_state"],
-    "workflow": ["create_task", "create_workflow"],
-    "promote": ["resolve_dependencies"],
-    "purge": ["retention"],
-    "retry": ["retry_room"],
-}
-"""The shared files that each script can use, in addition to FOR_ALL."""
-STAGE_5 = tuple(
-    f"stage5/{name}"
-    for name in (
-        "allowed",
-        "approvals",
-        "archive",
-        "borders",
-        "budget",
-        "clock",
-        "descendants",
-        "ends",
-        "groups",
-        "items",
-        "machines",
-        "project_indexes",
-        "quotas",
-        "rollbacks",
-        "runs",
-        "schedules",
-        "steps",
-        "tasks",
-        "trust",
-        "turns",
-        "wait",
-        "warnings",
-    )
-)
-FOR_ALL = ("prelude", "clock", "dependencies", *STAGE_5)
-ON_DEMAND = tuple(
-    f"stage5/{name}" for name in ("allowed", "approvals", "descendants", "ends", "groups", "items", "machines")
-)
-"""Shared files that few tasks need. Their many functions are created only in a call that uses them."""
-FOR_PLUGINS = ("write_schedule", "retention", "create_task")
-"""The shared files that the scripts of plug-ins can use, in addition to FOR_ALL and their own shared.lua."""
-CALLED = {"exchange": ["report", "claim"], "report_and_start": ["report", "start"], "take_steps": ["cancel"]}
-"""For each script that calls other whole scripts as functions, the names of those scripts."""
-
 _FINAL = ",".join(sorted(FINAL))
-
-_DEFINED = re.compile(r"^local (?:function )?(\w+(?:, \w+)*)", re.MULTILINE)
-_BETWEEN_PARTS = re.compile(r"\n\n+(?=(?:--.*\n+)*local )")
-"""A blank line before a definition that is not indented. Other blank lines are inside a definition."""
-_HEADER = re.compile(r"\A(--.*\n)+")
-_COMMENT_OR_STRING = re.compile(r"""--.*|'(?:\\.|[^'\\\n])*'|"(?:\\.|[^"\\\n])*\"""")
-
-
-class _Part(NamedTuple):
-    """A paragraph of a shared file."""
-
-    text: str
-    defines: frozenset[str]
-    uses: frozenset[str]
 
 
 @cache
 def source(name: str, folder: str = __name__) -> str:
-    """Return the text of one script, preceded by the parts of the prelude and other shared files that it uses.
-
-    Redis creates all functions of a script again with each call. Leaving out the unused functions makes short scripts
-    ten times as fast.
-    """
-    text, own = _read(name, folder), folder == __name__
-    for called in CALLED.get(name, ()):
-        # Leave out the header of the called script, so that the whole text has only one header.
-        text = f"local function {called}(KEYS, ARGV)\n{_HEADER.sub('', _read(called))}end\n\n{text}"
-    if not own and files(folder).joinpath("shared.lua").is_file():
-        parts = _parts("shared", folder)
-        needed = _needed(_words(text), parts)
-        text = "\n\n".join([*(part.text for part in parts if part in needed), text])
-    parts = [part for file in (*FOR_ALL, *(SHARED.get(name, ()) if own else FOR_PLUGINS)) for part in _parts(file)]
-    return "\n\n".join([*(part.text for part in _needed(_words(text), parts)), text])
-
-
-def _needed(names: frozenset[str], parts: Sequence[_Part]) -> list[_Part]:
-    """Return the parts that define these names, each after the parts that it uses."""
-    seen, found = set[_Part](), list[_Part]()
-
-    def add(names: frozenset[str]) -> None:
-        for part in parts:
-            if part.defines & names and part not in seen:
-                seen.add(part)
-                add(part.uses)
-                found.append(part)
-
-    add(names)
-    return found
-
-
-@cache
-def _parts(name: str, folder: str = __name__) -> list[_Part]:
-    parts = [_part(text) for text in _BETWEEN_PARTS.split(_read(name, folder).strip())]
-    if name in ON_DEMAND:
-        return [_wrapped(function, _needed(part.defines, parts)) for part in parts for function in part.defines]
-    return parts
-
-
-def _part(text: str) -> _Part:
-    defines = frozenset(word for names in _DEFINED.findall(text) for word in names.split(", "))
-    return _Part(text, defines, _words(text) - defines)
-
-
-def _wrapped(function: str, parts: Iterable[_Part]) -> _Part:
-    """Return a part with a wrapper for `function`.
-
-    The wrapper creates the given parts only when it is called, and then calls the real function of that name.
-    """
-    lines = [f"local function {function}(...)", *(part.text for part in parts), f"return {function}(...)", "end"]
-    return _part("\n".join(lines))._replace(defines=frozenset({function}))
-
-
-def _read(name: str, folder: str = __name__) -> str:
-    # The prefix `stage5.` is only for readers, so remove it. Redis would have to fill a real table with each call.
-    return re.sub(r"\bstage5\.(?=\w+\()", "", files(folder).joinpath(f"{name}.lua").read_text())
-
-
-def _words(text: str) -> frozenset[str]:
-    return frozenset(re.findall(r"\w+", _COMMENT_OR_STRING.sub(" ", text)))
+    """Return the text that Redis gets for a script: the script itself, and the modules that it requires."""
+    return "\n".join(line.text for line in link(name, folder))
 
 
 class Scripts:

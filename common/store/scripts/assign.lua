@@ -1,99 +1,113 @@
 -- assign: the leading scheduler gives ready tasks to agents. PENDING -> SCHEDULED, attempt + 1.
--- KEYS    8 leader:epoch  9 queue:pending  10 agents:drained  11 agents:quarantined  12 agents:known
---         then per task: hash, history, the agent's lease, the agent's list of tasks
--- ARGV    3 epoch
---         then per task: id, agent, boot, how many tasks the agent may have, the reason as JSON or '', its id as JSON or ''
 -- Returns per task {answer, attempt}
 --         OK           assigned
 --         SAME         it is assigned to this boot already
 --         FENCED       the epoch is old, or another boot has the lease
---         FULL         the agent, or the task's project, has as many tasks as it may have
---         SHUT         the agent is drained or in quarantine, the task's project may not use it, or the system is on hold
---         STALE_STATE  the task is not ready any more, or waits for a limit or for stage 5
+--         FULL         there is no room for another running task
+--         SHUT         the agent is drained, in quarantine or not for this task, or the system is on hold
+--         STALE_STATE  the task is not ready any more, waits for a limit, or is held back
 --         TERMINAL     the task has ended, or has just missed its start deadline
 --         NOT_FOUND
-local stale_term = fenced(KEYS[8], ARGV[3])
-local stopped = stage5.on_hold()
-local answers = {}
-local k = 13
+local Agents = require 'lib.agents'
+local Attempts = require 'lib.attempts'
+local Deadlines = require 'lib.deadlines'
+local Ending = require 'lib.ending'
+local History = require 'lib.history'
+local Hooks = require 'hooks'
+local Leader = require 'lib.leader'
+local Limits = require 'lib.limits'
+local Queue = require 'lib.queue'
+local Status = require 'lib.status'
+local Watches = require 'lib.watches'
 
--- Read the agent's state once for all its tasks, because only this script changes it meanwhile.
-local known = {}
-local function look_at(agent, lease, held)
-  known[agent] = known[agent] or {
-    boot = redis.call('HGET', lease, 'boot'),
-    shut = stopped or redis.call('SISMEMBER', KEYS[10], agent) == 1 or quarantined(KEYS[11], agent),
-    holds = redis.call('ZCARD', held),
-    projects = redis.call('HGET', space .. 'agents:projects', agent),
-  }
-  return known[agent]
+local newest_epoch, pending, drained, quarantined, known_agents = unpack(KEYS, 8, 12)
+local epoch = ARGV[3]
+local FIELDS = { 'status', 'attempt', 'taskId', 'startedAt', 'expiresAt', 'waiting', 'limits', 'watches',
+  unpack(Hooks.fields.assign) }
+local count = (#ARGV - 3) / 6
+local function request(n)
+  -- `held` is the agent's list of tasks, and `most` how many it may have. `why` and `why_id` are JSON or ''.
+  local key, history, lease, held = unpack(KEYS, 9 + 4 * n, 12 + 4 * n)
+  local id, agent, boot, most, why, why_id = unpack(ARGV, 6 * n - 2, 6 * n + 3)
+  return Status.read(id, key, history, FIELDS), agent, lease, held, boot, tonumber(most), why, why_id
 end
 
-local function assign(task, history, lease, held, id, agent, boot, limit, why, why_id)
+local stale_term = Leader.fenced(newest_epoch, epoch)
+local stopped = Agents.on_hold()
+
+-- Reads an agent's state once for all its tasks, because only this script changes it meanwhile.
+local agents = {}
+local function look_at(name, lease, held)
+  agents[name] = agents[name] or {
+    name = name,
+    lease = lease,
+    boot = redis.call('HGET', lease, 'boot'),
+    shut = stopped or redis.call('SISMEMBER', drained, name) == 1 or Agents.quarantined(quarantined, name),
+    holds = redis.call('ZCARD', held),
+  }
+  return agents[name]
+end
+
+-- Returns why the task can't go to this boot of the agent, or nil.
+local function refusal(task, agent, boot, most)
+  if task.status ~= 'PENDING' then
+    -- The queue is only a hint. Wrong entries are removed, or they would be returned again and again.
+    redis.call('ZREM', pending, task.id)
+    local its_agent, its_boot = fields(task.key, 'agent', 'boot')
+    local same = task.status == 'SCHEDULED' and its_agent == agent.name and its_boot == boot
+    return Status.final[task.status] and 'TERMINAL' or same and 'SAME' or 'STALE_STATE'
+  elseif agent.boot ~= boot then
+    return 'FENCED'
+  elseif agent.shut then
+    return 'SHUT'
+  end
+  return Hooks.may_assign.to_agent(task, agent) or agent.holds >= most and 'FULL'
+end
+
+-- Takes the task out of the queue. Returns why it can't run now after all, or nil.
+local function take(task)
+  local its_turn = task.limits and redis.call('ZSCORE', pending, task.id)
+  if redis.call('ZREM', pending, task.id) == 0 or not Hooks.may_assign.task(task) then
+    return 'STALE_STATE'
+  elseif task.expiresAt and Deadlines.too_late(task.startedAt, task.expiresAt) then
+    Ending.expire(task.id, task.key, task.history, 'PENDING', task.attempt, task.expiresAt)
+    return 'TERMINAL'
+  elseif task.limits and not Limits.take_places(task.key, task.id, task.limits, its_turn) then
+    return 'STALE_STATE'
+  end
+end
+
+local function assign(task, name, lease, held, boot, most, why, why_id)
   if stale_term then
     return { 'FENCED', 0 }
-  end
-  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'taskId', 'startedAt', 'expiresAt', 'waiting', 'limits',
-    'watches', 'unapproved', 'job', 'unresolved', 'group', 'project', 'ancestry')
-  local status, attempt = found[1], tonumber(last_attempt(id, found[5], found[2]))
-  if not attempt then
-    forget_id(KEYS[9], id)
+  elseif not Attempts.last_attempt(task.id, task.taskId, task.attempt) then
+    Queue.forget_id(pending, task.id)
     return { 'NOT_FOUND', 0 }
   end
-  if status ~= 'PENDING' then
-    -- The queue is only a hint. Wrong entries are removed, or they would be returned again and again.
-    redis.call('ZREM', KEYS[9], id)
+  local agent = look_at(name, lease, held)
+  local refused = refusal(task, agent, boot, most) or take(task)
+  if refused then
+    return { refused, tonumber(task.attempt) }
   end
-  local given = look_at(agent, lease, held)
-  if final[status] then
-    return { 'TERMINAL', attempt }
-  elseif status == 'SCHEDULED' and found[3] == agent and found[4] == boot then
-    return { 'SAME', attempt }
-  elseif status ~= 'PENDING' then
-    return { 'STALE_STATE', attempt }
-  elseif given.boot ~= boot then
-    return { 'FENCED', attempt }
-  elseif given.shut or (given.projects or found[15]) and not stage5.machine_role(given.projects, lease, found[15]) then
-    return { 'SHUT', attempt }
-  elseif given.holds >= tonumber(limit) or stage5.at_max_running(stage5.project_of_task(id)) then
-    return { 'FULL', attempt }
+  local attempt = Attempts.next_attempt(task.attempt)
+  Status.move(task.id, task.key, 'PENDING', 'SCHEDULED', 'attempt', attempt, 'agent', name, 'boot', boot, 'epoch', epoch)
+  agent.holds = agent.holds + Attempts.hold(held, task.id)
+  if task.watches then
+    Watches.wake(task.id, task.key, task.watches)
   end
-  local its_turn = found[9] and redis.call('ZSCORE', KEYS[9], id)
-  if redis.call('ZREM', KEYS[9], id) == 0 or stage5.keeps_waiting(id, found[11], not found[6] and found[12]) then
-    return { 'STALE_STATE', attempt }
-  elseif stage5.leave_to_cancel(id, found[16]) or found[14] and stage5.lacks_group_place(task, id, found[14]) then
-    return { 'STALE_STATE', attempt }
-  elseif found[13] then
-    stage5.wait_for_server(id)
-    return { 'STALE_STATE', attempt }
-  elseif too_late(found[6], found[7]) then
-    expire(id, task, history, status, attempt, found[7])
-    return { 'TERMINAL', attempt }
-  elseif found[9] and not take_places(task, id, found[9], its_turn) then
-    return { 'STALE_STATE', attempt }
+  -- Only the tasks of known agents are taken back if the agent is lost.
+  agent.is_known = agent.is_known or redis.call('SADD', known_agents, name)
+  if task.waiting then
+    redis.call('HDEL', task.key, 'waiting', 'waitingIds')
   end
-  attempt = next_attempt(found[2])
-  move(id, task, 'PENDING', 'SCHEDULED', 'attempt', attempt, 'agent', agent, 'boot', boot, 'epoch', ARGV[3])
-  given.holds = given.holds + hold(held, id)
-  if found[10] then
-    wake(id, task, found[10])
-  end
-  if not given.noted then
-    -- Only the tasks of known agents are taken back if the agent is lost.
-    redis.call('SADD', KEYS[12], agent)
-    given.noted = true
-  end
-  if found[8] then
-    redis.call('HDEL', task, 'waiting', 'waitingIds')
-  end
-  redis.call('RPUSH', history, entry('assign', 'PENDING', 'SCHEDULED', attempt, where_of(agent, boot)
-    .. ',"epoch":' .. (ARGV[3] ~= '' and ARGV[3] or 0) .. (why ~= '' and ',"why":' .. why or '')
-    .. (why_id ~= '' and ',"whyId":' .. why_id or '')))
+  local detail = History.where_of(name, boot) .. ',"epoch":' .. (epoch ~= '' and epoch or '0')
+    .. (why ~= '' and ',"why":' .. why or '') .. (why_id ~= '' and ',"whyId":' .. why_id or '')
+  redis.call('RPUSH', task.history, History.entry('assign', 'PENDING', 'SCHEDULED', attempt, detail))
   return { 'OK', tonumber(attempt) }
 end
 
-for at = 4, #ARGV, 6 do
-  answers[#answers + 1] = assign(KEYS[k], KEYS[k + 1], KEYS[k + 2], KEYS[k + 3], unpack(ARGV, at, at + 5))
-  k = k + 4
+local answers = {}
+for n = 1, count do
+  answers[n] = assign(request(n))
 end
 return answers

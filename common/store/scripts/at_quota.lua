@@ -2,4 +2,6 @@
 -- KEYS    none of its own
 -- ARGV    3 the project
 -- Returns its quota maxRunning if that is reached, else 0
-return stage5.at_max_running(ARGV[3]) and stage5.quota_of(ARGV[3], 'maxRunning') or 0
+local Quotas = require 'stage5.quotas'
+
+return Quotas.at_max_running(ARGV[3]) and Quotas.quota_of(ARGV[3], 'maxRunning') or 0

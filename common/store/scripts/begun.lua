@@ -4,15 +4,22 @@
 -- ARGV    per task, from 3 on: id, attempt, agent, boot, how many ms ago it started
 -- Returns per task OK; SAME: stored before; FENCED: the task is assigned to another boot; STALE_ATTEMPT; STALE_STATE;
 --         TERMINAL; NOT_FOUND
+local Attempts = require 'lib.attempts'
+local History = require 'lib.history'
+local Hooks = require 'hooks'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+local Watches = require 'lib.watches'
+
 local answers = {}
 local k = 8
 
 local function note(task, history, id, attempt, agent, boot, ago)
-  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'onAgentLost', 'watches')
+  local found = { fields(task, 'status', 'attempt', 'agent', 'boot', 'onAgentLost', 'watches') }
   local status = found[1]
   if not status then
     return 'NOT_FOUND'
-  elseif final[status] then
+  elseif Status.final[status] then
     return 'TERMINAL'
   elseif found[2] ~= attempt then
     return 'STALE_ATTEMPT'
@@ -20,18 +27,18 @@ local function note(task, history, id, attempt, agent, boot, ago)
     return 'FENCED'
   elseif status == 'RUNNING' then
     return 'SAME'
-  elseif not begin[status] then
+  elseif not Status.begin[status] then
     return 'STALE_STATE'
   end
   if tonumber(attempt) > 1 then
-    forget_result(task)
+    Attempts.forget_result(task)
   end
-  move(id, task, status, 'RUNNING', 'startedAt', began(ago))
-  record_start(history, status, attempt, agent, boot)
+  Status.move(id, task, status, 'RUNNING', 'startedAt', Time.began(ago))
+  History.record_start(history, status, attempt, agent, boot)
   if found[6] then
-    wake(id, task, found[6])
+    Watches.wake(id, task, found[6])
   end
-  stage5.on_start(task, agent, found[5])
+  Hooks.started.task({ key = task, onAgentLost = found[5] }, agent)
   return 'OK'
 end
 

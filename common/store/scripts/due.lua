@@ -8,30 +8,35 @@
 -- Returns {now, when the next schedule has to be checked (both in ms; '' if there is none),
 --         then per schedule {id, revision, next, last, waiting, '' or a revision for `stage5.revision_of`, '1' if it is
 --         trusted, who wrote it}}
-if stage5.on_hold() then
-  return { tostring(now), '' }
+local Agents = require 'lib.agents'
+local RunState = require 'lib.run_state'
+local Time = require 'lib.time'
+local Turns = require 'stage5.turns'
+
+if Agents.on_hold() then
+  return { tostring(Time.now), '' }
 end
 local found = {}
 
 -- Returns whether one of these runs has not ended.
 local function goes_on(runs)
   for run in string.gmatch(runs or '', '%S+') do
-    if run_goes_on(KEYS[10], KEYS[11], run) then
+    if RunState.run_goes_on(KEYS[10], KEYS[11], run) then
       return true
     end
   end
 end
 
-for _, id in ipairs(stage5.due_in_turns(KEYS[8], now, tonumber(ARGV[3]))) do
+for _, id in ipairs(Turns.due_in_turns(KEYS[8], Time.now, tonumber(ARGV[3]))) do
   local schedule = KEYS[9] .. id
-  local known = fields(schedule, 'revision', 'next', 'last', 'waiting', 'runs', 'overlap', 'looksAt', 'waitsSince',
-    'replacing', 'calendarRevision', 'trusted', 'digest', 'writtenBy')
+  local known = { fields(schedule, 'revision', 'next', 'last', 'waiting', 'runs', 'overlap', 'looksAt', 'waitsSince',
+    'replacing', 'calendarRevision', 'trusted', 'digest', 'writtenBy') }
   local looks_at = tonumber(known[7])
   if not known[1] then
     redis.call('ZREM', KEYS[8], id)
   elseif (known[4] or '') ~= '' and known[6] ~= 'allow' and known[9] ~= '1'
-    and not (looks_at and looks_at <= now) and goes_on(known[5]) then
-    local again = now + math.min(2000, math.max(100, (now - (tonumber(known[8]) or now)) / 20))
+    and not (looks_at and looks_at <= Time.now) and goes_on(known[5]) then
+    local again = Time.now + math.min(2000, math.max(100, (Time.now - (tonumber(known[8]) or Time.now)) / 20))
     redis.call('ZADD', KEYS[8], math.min(again, looks_at or again), id)
   else
     found[#found + 1] = { id, known[1], known[2] or '', known[3] or '', known[4] or '', known[10] or '',
@@ -39,4 +44,4 @@ for _, id in ipairs(stage5.due_in_turns(KEYS[8], now, tonumber(ARGV[3]))) do
   end
 end
 local first = redis.call('ZRANGE', KEYS[8], 0, 0, 'WITHSCORES')
-return { tostring(now), first[2] or '', unpack(found) }
+return { tostring(Time.now), first[2] or '', unpack(found) }

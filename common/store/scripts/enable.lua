@@ -5,6 +5,9 @@
 -- Returns {'OK'}; {'SAME'}: it is in use already; {'CONFLICT', name, ...}: these processes lack it;
 --         {'NOT_FOUND'}: no running process has reported which processes run, although schedulers have led here
 --         or the feature needs stage 5
+local Leader = require 'lib.leader'
+local Time = require 'lib.time'
+
 if redis.call('SISMEMBER', KEYS[9], ARGV[3]) == 1 then
   return { 'SAME' }
 end
@@ -12,7 +15,7 @@ local lacking, witnessed = { 'CONFLICT' }, false
 local announced = redis.call('HGETALL', KEYS[8])
 for i = 1, #announced, 2 do
   local process = decoded(announced[i + 1])
-  if (tonumber(process.expires) or 0) > now then
+  if (tonumber(process.expires) or 0) > Time.now then
     if not string.find(',' .. process.features .. ',', ',' .. ARGV[3] .. ',', 1, true) then
       lacking[#lacking + 1] = announced[i]
     end
@@ -32,6 +35,6 @@ elseif ARGV[5] == '0' then
 end
 redis.call('SADD', KEYS[9], ARGV[3])
 if led then
-  fence_silent_leaders(KEYS[10])
+  Leader.fence_silent_leaders(KEYS[10])
 end
 return { 'OK' }

@@ -20,13 +20,27 @@
 --         OK; SAME: the schedule has another next time by now, or has the run that was asked for already;
 --         STALE_STATE: it was changed; FENCED: the epoch is old;
 --         SHUT: a leader calls while the system is on hold; NOT_FOUND
+local Agents = require 'lib.agents'
+local Borders = require 'stage5.borders'
+local JobSchedules = require 'stage5.job_schedules'
+local Leader = require 'lib.leader'
+local NewTask = require 'lib.new_task'
+local NewWorkflow = require 'lib.new_workflow'
+local Notifications = require 'stage5.notifications'
+local Queue = require 'lib.queue'
+local Quotas = require 'stage5.quotas'
+local RunState = require 'lib.run_state'
+local Runs = require 'stage5.runs'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+
 local FIXED = 18
 local KEPT = 1000
 local MOST_WAITING = 2000
 local AFTER_TROUBLE = 10000
-local stale_term = ARGV[3] ~= '' and fenced(KEYS[13], ARGV[3])
-local stopped = ARGV[3] ~= '' and stage5.on_hold()
-local room = tonumber(ARGV[4]) - redis.call('ZCARD', index.PENDING)
+local stale_term = ARGV[3] ~= '' and Leader.fenced(KEYS[13], ARGV[3])
+local stopped = ARGV[3] ~= '' and Agents.on_hold()
+local room = tonumber(ARGV[4]) - redis.call('ZCARD', Status.index.PENDING)
 local answers = {}
 local at, k = 5, 19
 
@@ -47,7 +61,7 @@ local function note(one, outcome, time, detail)
   local plain = string.match(time, 'Z$')
   local written = string.gsub(time, '^(%d%d%d%d)(%d%d)(%d%d)T(%d%d)(%d%d)(%d%d)Z.*$', '%1-%2-%3T%4:%5:%6Z')
   local how = plain and '' or string.match(time, '%*$') and ',"backfill":true' or ',"manual":true'
-  redis.call('RPUSH', one.history, '{"at":"' .. stamp .. '","outcome":"' .. outcome .. '","time":"' .. written .. '"'
+  redis.call('RPUSH', one.history, '{"at":"' .. Time.stamp .. '","outcome":"' .. outcome .. '","time":"' .. written .. '"'
     .. how .. detail .. '}')
   if plain then
     one[outcome] = one[outcome] + 1
@@ -68,7 +82,7 @@ end
 local function under_way(runs)
   local left = {}
   for _, run in ipairs(words(runs)) do
-    if run_goes_on(KEYS[15], KEYS[18], run) then
+    if RunState.run_goes_on(KEYS[15], KEYS[18], run) then
       left[#left + 1] = run
     end
   end
@@ -77,11 +91,11 @@ end
 
 -- Returns whether the schedule's task has a limit whose key begins with `dts.schedule.`, and that has no free place.
 local function at_own_limit(one)
-  local spec = one.runs[1] and decoded(fields(space .. 'schedule:' .. one.id, 'spec')[1]) or {}
-  local task = type(spec.job) == 'string' and decoded(fields(space .. 'job:' .. spec.job, 'spec')[1]).task or spec.task
+  local spec = one.runs[1] and decoded(fields(space .. 'schedule:' .. one.id, 'spec')) or {}
+  local task = type(spec.job) == 'string' and decoded(fields(space .. 'job:' .. spec.job, 'spec')).task or spec.task
   for key, most in pairs(type(task) == 'table' and task.limits or {}) do
     if string.find(key, '^dts%.schedule%.')
-      and redis.call('SCARD', space .. 'limit:' .. stage5.limit_of_schedule(one.id, key)) >= most then
+      and redis.call('SCARD', space .. 'limit:' .. Borders.limit_of_schedule(one.id, key)) >= most then
       return true
     end
   end
@@ -105,7 +119,7 @@ local function admit(one, time, how)
       return
     end
   end
-  stage5.count_replaced(one, how)
+  JobSchedules.count_replaced(one, how)
   local busy = #one.waiting > 0 or #one.runs > 0
   if how ~= 'late' and busy and one.overlap == 'replace' then
     for _, waits in ipairs(one.waiting) do
@@ -155,20 +169,20 @@ local function start(one, task, task_history, from)
     return
   end
   local kind = 'taskId'
-  stage5.on_fire(time)
+  Runs.on_fire(time)
   local last = from + 2 + count
-  if digest ~= '' and (stage5.is_outdated(from + 3, last) or stage5.has_moved(one.id, from + 3, last)) then
+  if digest ~= '' and (Runs.is_outdated(from + 3, last) or Borders.has_moved(one.id, from + 3, last)) then
     -- The time stays first in line, and the leader builds the run again at once.
     return
   elseif digest ~= '' then
-    one.over_quota = stage5.over_max_waiting(stage5.project_of_new(from + 3, from + 2 + count), 1)
+    one.over_quota = Quotas.over_max_waiting(Borders.project_of_new(from + 3, from + 2 + count), 1)
     if one.over_quota then
       return
     end
-    create(task, task_history, run, digest, '', from + 3, last)
+    NewTask.create(task, task_history, run, digest, '', from + 3, last)
     room = room - 1
   else
-    local answer, other, reason = unpack(create_workflow(KEYS[17], KEYS[15], KEYS[18], room, from + 3))
+    local answer, other, reason = unpack(NewWorkflow.create_workflow(KEYS[17], KEYS[15], KEYS[18], room, from + 3))
     if answer == 'FULL' or answer == 'STALE_STATE' then
       one.over_quota = reason
       return
@@ -192,11 +206,11 @@ local function fire(schedule, history, task, task_history)
     return { 'SHUT', 0, 0, 0, '', '' }
   end
   local id, revision, seen, following, last, look, overlap = unpack(ARGV, at, at + 6)
-  local found = fields(schedule, 'revision', 'next', 'waiting', 'runs', 'looksAt', 'waitsSince', 'replacing',
-    'calendarRevision', 'askedBy', 'ranEarly')
+  local found = { fields(schedule, 'revision', 'next', 'waiting', 'runs', 'looksAt', 'waitsSince', 'replacing',
+    'calendarRevision', 'askedBy', 'ranEarly') }
   if not found[1] then
     return { 'NOT_FOUND', 0, 0, 0, '', '' }
-  elseif stage5.revision_of(found[1], found[8]) ~= revision then
+  elseif JobSchedules.revision_of(found[1], found[8]) ~= revision then
     return { 'STALE_STATE', 0, 0, 0, '', '' }
   elseif seen ~= '' and found[2] ~= seen then
     return { 'SAME', 0, 0, 0, '', '' }
@@ -209,16 +223,16 @@ local function fire(schedule, history, task, task_history)
     look = found[5] or ''
   end
   if ARGV[at + 7] ~= '' then
-    redis.call('RPUSH', history, '{"at":"' .. stamp .. '","outcome":"missed",' .. ARGV[at + 7] .. '}')
+    redis.call('RPUSH', history, '{"at":"' .. Time.stamp .. '","outcome":"missed",' .. ARGV[at + 7] .. '}')
     one.missed = tonumber(ARGV[at + 8])
   end
   give_up(one, ARGV[at + 11], ARGV[at + 12])
   for _, time in ipairs(words(ARGV[at + 9])) do
     admit(one, time, ARGV[at + 10])
   end
-  local askers = stage5.note_asker(schedule, found[9], ARGV[3] == '' and one.taken[1])
+  local askers = JobSchedules.note_asker(schedule, found[9], ARGV[3] == '' and one.taken[1])
   start(one, task, task_history, at + 15)
-  stage5.forget_askers(schedule, askers, one.waiting)
+  JobSchedules.forget_askers(schedule, askers, one.waiting)
   for _, outcome in ipairs({ 'fired', 'skipped', 'missed' }) do
     if one[outcome] > 0 then
       redis.call('HINCRBY', schedule, outcome, one[outcome])
@@ -226,22 +240,22 @@ local function fire(schedule, history, task, task_history)
     end
   end
   if one.missed > 0 then
-    stage5.notable({ schedule = id, count = one.missed })
+    Notifications.notable({ schedule = id, count = one.missed })
   end
-  local since = one.waiting[1] and (found[3] ~= table.concat(one.waiting, ' ') and now or found[6] or now) or ''
+  local since = one.waiting[1] and (found[3] ~= table.concat(one.waiting, ' ') and Time.now or found[6] or Time.now) or ''
   redis.call('HSET', schedule, 'waiting', table.concat(one.waiting, ' '), 'runs', table.concat(one.runs, ' '),
     'waitsSince', since, 'replacing', one.replacing, 'trouble', ARGV[at + 13], 'troubleId', ARGV[at + 14])
   redis.call('LTRIM', history, -KEPT, -1)
   -- Check again soon if a run waits, or at once if it could start.
-  local again = one.waiting[1] and ((#one.runs == 0 or overlap == 'allow') and now or now + 100)
+  local again = one.waiting[1] and ((#one.runs == 0 or overlap == 'allow') and Time.now or Time.now + 100)
   if one.over_quota then
     redis.call('HSET', schedule, 'trouble', decoded(one.over_quota)[1][1], 'troubleId', one.over_quota)
-    again = now + math.min(AFTER_TROUBLE, 500 + math.floor(math.max(0, now - since) / 2))
+    again = Time.now + math.min(AFTER_TROUBLE, 500 + math.floor(math.max(0, Time.now - since) / 2))
   end
   again = math.min(again or math.huge, tonumber(look) or math.huge)
-  redis.call('ZADD', KEYS[14], ARGV[at + 13] ~= '' and now + AFTER_TROUBLE or again, id)
+  redis.call('ZADD', KEYS[14], ARGV[at + 13] ~= '' and Time.now + AFTER_TROUBLE or again, id)
   if ARGV[3] == '' then
-    ring('bell:schedules')
+    Queue.ring('bell:schedules')
   end
   return { one.repeated and 'SAME' or 'OK', one.fired, one.skipped, one.missed,
     one.replacing == '1' and table.concat(one.runs, ' ') or '', table.concat(one.taken, ' ') }

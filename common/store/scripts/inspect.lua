@@ -6,15 +6,19 @@
 -- ARGV    per task, from 3 on: id
 -- Returns per task {type of its key ('none' if it does not exist), the fields NAMES of the hash ('' if missing), the
 --         sorted sets that contain the id, its keys that have a TTL, the project in whose indexes it belongs or ''}
+local ProjectIndexes = require 'stage5.project_indexes'
+local ProjectLists = require 'stage5.project_lists'
+local Status = require 'lib.status'
+
 local NAMES = { 'status', 'attempt', 'agent', 'boot', 'requestId', 'createdAt', 'updatedAt', 'cancelRequested',
   'startedAt', 'expiresAt', 'stub' }
 local places = { KEYS[8], KEYS[9], KEYS[10], KEYS[12], KEYS[13] }
-for _, key in pairs(index) do
+for _, key in pairs(Status.index) do
   places[#places + 1] = key
 end
 
 local function look(task, history, id)
-  local found = fields(task, unpack(NAMES))
+  local found = { fields(task, unpack(NAMES)) }
   local values, standing, expiring = {}, {}, {}
   for i = 1, #NAMES do
     values[i] = found[i] or ''
@@ -24,7 +28,7 @@ local function look(task, history, id)
       standing[#standing + 1] = place
     end
   end
-  for place in pairs(stage5.project_places(task)) do
+  for place in pairs(ProjectLists.project_places(task)) do
     standing[#standing + 1] = redis.call('ZSCORE', place, id) and place or nil
   end
   local held = KEYS[11] .. values[3] .. ':tasks'
@@ -36,7 +40,7 @@ local function look(task, history, id)
       expiring[#expiring + 1] = key
     end
   end
-  return { redis.call('TYPE', task).ok, values, standing, expiring, stage5.indexed_under(task) or '' }
+  return { redis.call('TYPE', task).ok, values, standing, expiring, ProjectIndexes.indexed_under(task) or '' }
 end
 
 local answers = {}

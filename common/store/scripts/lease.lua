@@ -4,6 +4,10 @@
 --         then with 'new': field, value, ...
 -- Returns OK; SAME: 'new', but this boot has it already; FENCED: another boot has it, it has expired, or this boot was
 --         evicted; CONFLICT: stage 5 has given the name to another agent
+local Agents = require 'lib.agents'
+local Joined = require 'stage5.joined'
+local Time = require 'lib.time'
+
 local lease, known_agents, evicted, last_seen = KEYS[8], KEYS[9], KEYS[10], KEYS[11]
 local boot, ttl = ARGV[3], tonumber(ARGV[4])
 local holder = redis.call('HGET', lease, 'boot')
@@ -14,7 +18,7 @@ end
 if holder and holder ~= boot or not holder and ARGV[5] == 'renew' then
   return 'FENCED'
 end
-if not holder and stage5.name_is_reserved(KEYS[12], 6) then
+if not holder and Joined.name_is_reserved(KEYS[12], 6) then
   return 'CONFLICT'
 end
 -- Renewing must work while Redis is full, so it adds nothing that is there already.
@@ -22,9 +26,9 @@ if redis.call('SISMEMBER', known_agents, by) == 0 then
   redis.pcall('SADD', known_agents, by)
 end
 if not holder then
-  redis.call('HSET', lease, 'boot', boot, 'startedAt', stamp, unpack(ARGV, 6))
+  redis.call('HSET', lease, 'boot', boot, 'startedAt', Time.stamp, unpack(ARGV, 6))
 end
 -- Redis deletes the lease unless the agent renews it in time.
 redis.call('PEXPIRE', lease, ttl)
-redis.pcall('HSET', last_seen, by, seen_entry(lease))
+redis.pcall('HSET', last_seen, by, Agents.seen_entry(lease))
 return (holder and ARGV[5] == 'new') and 'SAME' or 'OK'

@@ -4,12 +4,18 @@
 -- KEYS    per task, from 8 on: hash, log of the attempt
 -- ARGV    per task, from 3 on: attempt, agent, boot, byte offset, text
 -- Returns per task OK; STALE_ATTEMPT; FENCED: another boot runs this attempt; NOT_FOUND
+local Archive = require 'stage5.archive'
+local Archived = require 'stage5.archived'
+local Attempts = require 'lib.attempts'
+local Status = require 'lib.status'
+local Watches = require 'lib.watches'
+
 local answers = {}
 local k = 8
 
 local function write(task, log, attempt, agent, boot, offset, text)
-  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'outputLeft', 'watches')
-  local moved = stage5.log_has_moved(attempt, found[5])
+  local found = { fields(task, 'status', 'attempt', 'agent', 'boot', 'outputLeft', 'watches') }
+  local moved = Archived.log_has_moved(attempt, found[5])
   if not found[1] then
     return 'NOT_FOUND'
   elseif found[2] ~= attempt then
@@ -20,14 +26,14 @@ local function write(task, log, attempt, agent, boot, offset, text)
     return 'FENCED'
   end
   if moved then
-    stage5.append_later(task, attempt, offset, text)
+    Archived.append_later(task, attempt, offset, text)
   else
-    append(log, tonumber(offset), text)
+    Attempts.append(log, tonumber(offset), text)
   end
-  if final[found[1]] then
-    stage5.queue_for_archive(string.sub(task, #space + 6), task)
+  if Status.final[found[1]] then
+    Archive.queue_for_archive(string.sub(task, #space + 6), task)
   elseif found[6] then
-    wake(string.sub(task, #space + 6), task, found[6])
+    Watches.wake(string.sub(task, #space + 6), task, found[6])
   end
   return 'OK'
 end

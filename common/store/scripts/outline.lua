@@ -4,8 +4,8 @@
 -- Returns per task "status,mark,start,end", separated by blanks (see TaskOutline); nil if one of them is not in Redis
 local found = {}
 for name in string.gmatch(ARGV[3], '%S+') do
-  local status, stub, cause, warnings, child, started, finished, created = unpack(fields(KEYS[8] .. name,
-    'status', 'stub', 'cause', 'warnings', 'child', 'startedAt', 'finishedAt', 'createdAt'))
+  local status, stub, cause, warnings, child, started, finished, created = fields(KEYS[8] .. name,
+    'status', 'stub', 'cause', 'warnings', 'child', 'startedAt', 'finishedAt', 'createdAt')
   if not status or stub or created ~= ARGV[4] then
     return false
   end

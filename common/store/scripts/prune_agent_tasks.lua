@@ -5,7 +5,7 @@
 -- Returns how many were removed
 local gone = 0
 for at = 4, #ARGV do
-  local found = fields(KEYS[at + 5], 'status', 'agent')
+  local found = { fields(KEYS[at + 5], 'status', 'agent') }
   local status = found[1]
   local with = status == 'SCHEDULED' or status == 'DISPATCHED' or status == 'RUNNING'
   if not with or found[2] ~= ARGV[3] then

@@ -9,7 +9,16 @@
 --         then per task: id, how many keys of it are given, '1' if it has no others (else only the other keys given are
 --         deleted, and the task stays)
 -- Returns how many tasks were deleted
-if stage5.has_archive() then
+local Descendants = require 'stage5.descendants'
+local OldRuns = require 'stage5.old_runs'
+local ProjectIndexes = require 'stage5.project_indexes'
+local Retention = require 'lib.retention'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+local Used = require 'stage5.used'
+local Workflows = require 'lib.workflows'
+
+if Used.has_archive() then
   return 0
 end
 local PIECE = 1000 -- Lua can unpack about 8,000 values at most.
@@ -21,7 +30,7 @@ local gone = 0
 local function any_member(workflow, names, found)
   for name in string.gmatch(names or '', '%S+') do
     local status, finished, path =
-      unpack(fields(space .. 'task:' .. workflow .. '.' .. name, 'status', 'finishedAt', 'ancestry'), 1, 3)
+      fields(space .. 'task:' .. workflow .. '.' .. name, 'status', 'finishedAt', 'ancestry')
     if status and found(status, finished, path) then
       return true
     end
@@ -32,10 +41,10 @@ end
 -- Returns whether a task of the workflow has not ended, or ended too recently to be deleted.
 local function goes_on(workflow)
   if over[workflow] == nil then
-    local names = stage5.step_names(space .. 'workflow:' .. workflow)
+    local names = Workflows.step_names(space .. 'workflow:' .. workflow)
     over[workflow] = not any_member(workflow, names, function(status, finished, path)
-      return not final[status] or (instant(finished or '') or 0) >= tonumber(ARGV[3])
-        or path and stage5.has_open_descendants(path)
+      return not Status.final[status] or (Time.instant(finished or '') or 0) >= tonumber(ARGV[3])
+        or path and Descendants.has_open_descendants(path)
     end)
   end
   return not over[workflow]
@@ -44,28 +53,28 @@ end
 local k, shrunk = 10, {}
 for at = 5, #ARGV, 3 do
   local id, count, all = ARGV[at], tonumber(ARGV[at + 1]), ARGV[at + 2] == '1'
-  local status, workflow, linked, job, path = unpack(fields(KEYS[k], 'status', 'workflow', 'linked', 'job', 'ancestry'), 1, 5)
-  local ended = redis.call('ZSCORE', index[ARGV[4]], id)
+  local status, workflow, linked, job, path = fields(KEYS[k], 'status', 'workflow', 'linked', 'job', 'ancestry')
+  local ended = redis.call('ZSCORE', Status.index[ARGV[4]], id)
   local due = ended and tonumber(ended) < tonumber(ARGV[3]) and (not status or status == ARGV[4])
-  if due and (workflow and goes_on(workflow) or linked and awaited(KEYS[k])
-    or path and stage5.has_open_descendants(path)) then
-    redis.call('ZADD', index[ARGV[4]], ARGV[3] + KEPT_FOR, id)
-    stage5.index_by_project(KEYS[k], id, index[ARGV[4]], ARGV[3] + KEPT_FOR)
+  if due and (workflow and goes_on(workflow) or linked and Retention.awaited(KEYS[k])
+    or path and Descendants.has_open_descendants(path)) then
+    redis.call('ZADD', Status.index[ARGV[4]], ARGV[3] + KEPT_FOR, id)
+    ProjectIndexes.index_by_project(KEYS[k], id, Status.index[ARGV[4]], ARGV[3] + KEPT_FOR)
   elseif due then
     if linked then
       redis.call('UNLINK', KEYS[k] .. ':needed')
     end
     if all then
-      leave_schedule(KEYS[k], id, workflow)
-      stage5.on_remove(KEYS[k], id, workflow, job)
-      stage5.unindex_by_project(KEYS[k], id, index[ARGV[4]], KEYS[8])
+      Retention.leave_schedule(KEYS[k], id, workflow)
+      OldRuns.on_remove(KEYS[k], id, workflow, job)
+      ProjectIndexes.unindex_by_project(KEYS[k], id, Status.index[ARGV[4]], KEYS[8])
     end
     local last = k + count - 1
     for first = all and k or k + 1, last, PIECE do
       redis.call('UNLINK', unpack(KEYS, first, math.min(first + PIECE - 1, last)))
     end
     if all then
-      redis.call('ZREM', index[ARGV[4]], id)
+      redis.call('ZREM', Status.index[ARGV[4]], id)
       redis.call('ZREM', KEYS[8], id)
       redis.call('ZREM', KEYS[9], id)
       gone = gone + 1
@@ -77,9 +86,9 @@ for at = 5, #ARGV, 3 do
   k = k + count
 end
 for workflow, key in pairs(shrunk) do
-  if not any_member(workflow, fields(key, 'tasks')[1], function() return true end) then
-    stage5.on_remove_workflow(workflow)
-    stage5.unindex_by_project(key, workflow, space .. 'workflows:all')
+  if not any_member(workflow, fields(key, 'tasks'), function() return true end) then
+    OldRuns.on_remove_workflow(workflow)
+    ProjectIndexes.unindex_by_project(key, workflow, space .. 'workflows:all')
     redis.call('UNLINK', key)
     redis.call('ZREM', space .. 'workflows:all', workflow)
   end

@@ -3,7 +3,9 @@
 -- ARGV    3 for how many ms  4 boot  5 info as JSON
 --         6 'new': replaces any other boot, or 'again': leaves a later boot alone
 -- Returns OK; FENCED: a later boot is registered
-local until_, text = now + tonumber(ARGV[3]), ARGV[5]
+local Time = require 'lib.time'
+
+local until_, text = Time.now + tonumber(ARGV[3]), ARGV[5]
 
 local function boot_of(text)
   local read, info = pcall(cjson.decode, text)
@@ -17,7 +19,7 @@ if ARGV[6] == 'again' and boot and boot ~= ARGV[4] then
 end
 
 local changed = there ~= text or not redis.call('ZSCORE', KEYS[8], by)
-for _, member in ipairs(redis.call('ZRANGEBYSCORE', KEYS[8], '-inf', now, 'LIMIT', 0, 200)) do
+for _, member in ipairs(redis.call('ZRANGEBYSCORE', KEYS[8], '-inf', Time.now, 'LIMIT', 0, 200)) do
   redis.call('ZREM', KEYS[8], member)
   redis.call('HDEL', KEYS[9], member)
   changed = true

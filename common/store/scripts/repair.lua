@@ -8,6 +8,12 @@
 --         requestId or '', and the times of its creation and of its status (ms, or '' for now)
 -- Returns per task a list of the repairs, in words; empty if nothing was wrong, or if it has changed meanwhile or
 --         can't be read
+local Deadlines = require 'lib.deadlines'
+local ProjectLists = require 'stage5.project_lists'
+local Queue = require 'lib.queue'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+
 local done
 
 local function leaves(place, id)
@@ -17,14 +23,14 @@ local function leaves(place, id)
 end
 
 local function enters(place, id, ms)
-  if redis.call('ZADD', place, 'NX', tonumber(ms) or now, id) == 1 then
+  if redis.call('ZADD', place, 'NX', tonumber(ms) or Time.now, id) == 1 then
     done[#done + 1] = 'put into ' .. place
   end
 end
 
 local function stands_in_one_queue(task, id)
   if not redis.call('ZSCORE', KEYS[9], id) and not redis.call('ZSCORE', KEYS[10], id) then
-    wait_in_turn(KEYS[10], KEYS[9], KEYS[11], id, turn(task))
+    Queue.wait_in_turn(KEYS[10], KEYS[9], KEYS[11], id, Queue.turn(task))
     done[#done + 1] = 'put into ' .. (redis.call('ZSCORE', KEYS[9], id) and KEYS[9] or KEYS[10])
   elseif redis.call('ZSCORE', KEYS[9], id) then
     leaves(KEYS[10], id)
@@ -38,7 +44,7 @@ local function stays(key)
 end
 
 local function remembered(task, request, id, request_id)
-  local found = fields(task, 'requestId', 'digest')
+  local found = { fields(task, 'requestId', 'digest') }
   if request_id ~= '' and found[1] == request_id and found[2]
     and redis.call('SET', request, id .. ' ' .. found[2], 'NX') then
     done[#done + 1] = 'written: ' .. request
@@ -47,7 +53,7 @@ end
 
 -- Makes the indexes of projects agree with those of the server.
 local function follow_in_projects(task, id)
-  for place, whole in pairs(stage5.project_places(task)) do
+  for place, whole in pairs(ProjectLists.project_places(task)) do
     local score = redis.call('ZSCORE', whole, id)
     if not score then
       leaves(place, id)
@@ -58,7 +64,7 @@ local function follow_in_projects(task, id)
 end
 
 local function forget(id)
-  for _, place in pairs(index) do
+  for _, place in pairs(Status.index) do
     leaves(place, id)
   end
   leaves(KEYS[8], id)
@@ -69,22 +75,22 @@ local function forget(id)
 end
 
 local function mend(task, history, request, id, status, updated, request_id, made, reached)
-  local found = fields(task, 'status', 'attempt', 'updatedAt', 'agent', 'cancelRequested', 'startedAt', 'expiresAt')
+  local found = { fields(task, 'status', 'attempt', 'updatedAt', 'agent', 'cancelRequested', 'startedAt', 'expiresAt') }
   if status == '' then
     if redis.call('EXISTS', task) == 0 then
       forget(id)
       follow_in_projects(task, id)
     end
     return
-  elseif found[1] ~= status or found[3] ~= updated or not index[status] or not tonumber(found[2]) then
+  elseif found[1] ~= status or found[3] ~= updated or not Status.index[status] or not tonumber(found[2]) then
     return
   end
-  for name, place in pairs(index) do
+  for name, place in pairs(Status.index) do
     if name ~= status then
       leaves(place, id)
     end
   end
-  enters(index[status], id, reached)
+  enters(Status.index[status], id, reached)
   enters(KEYS[8], id, made)
   follow_in_projects(task, id)
   local held = KEYS[12] .. (found[4] or '') .. ':tasks'
@@ -106,7 +112,7 @@ local function mend(task, history, request, id, status, updated, request_id, mad
   else
     leaves(KEYS[13], id)
   end
-  local at = (status == 'PENDING' or begin[status]) and deadline(found[6], found[7])
+  local at = (status == 'PENDING' or Status.begin[status]) and Deadlines.deadline(found[6], found[7])
   if at then
     enters(KEYS[14], id, at)
   end

@@ -1,204 +1,166 @@
 -- report: stores the result of an attempt. RUNNING -> final, or PENDING if another attempt follows.
--- KEYS    8 queue:pending  9 queue:delayed  10 bell:pending  11 tasks:dead  12 tasks:cancelling
---         then per task: hash, history, log of the attempt, the agent's list of tasks
--- ARGV    3 how many agents may be lost with one task
---         4 the longest wait before a retry in ms, if the task sets none
---         then per task:
---         id, attempt, agent, boot, status, reason or '', exit code or '', error, output, output bytes,
---         budget ('retries': uses up a retry; 'lost': counts as a lost agent; 'none': returned; '': final),
---         jitter from 0 to 1 or '', log offset, log text, proof that its processes have ended as JSON or '',
---         how many ms it ran, if the agent does not use the start gate, so that its start is stored now, or '',
---         how many background processes were ended with it, or '', its value as JSON, 'uploaded' or '',
---         '', or '1' for `stage5.on_report`, warnings or '', how many ms it ran or 0, its exception as JSON or '',
---         the gaps of its value or ''
 -- Returns per task {answer, status, and for a final status when the task was due or created}
---         OK; SAME: reported before; STALE_ATTEMPT; FENCED: another boot runs this attempt; STALE_STATE; TERMINAL;
+--         OK             stored
+--         SAME           it was reported before
+--         STALE_ATTEMPT  the task has another attempt by now
+--         FENCED         another boot runs this attempt
+--         STALE_STATE    the attempt has not started, or was taken back
+--         TERMINAL       the task has ended in another way
 --         NOT_FOUND
-local FIELDS = 23
-local USUAL_DELAY = 2000
-local answers = {}
-local k = 13
+local Attempts = require 'lib.attempts'
+local Ending = require 'lib.ending'
+local History = require 'lib.history'
+local Hooks = require 'hooks'
+local Queue = require 'lib.queue'
+local Retries = require 'lib.retries'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+local Watches = require 'lib.watches'
 
--- Returns how many ms a task waits for its next attempt after this many failures, according to its own settings.
-local function before_retry(task, failures, jitter)
-  local asked = fields(task, 'retryDelay', 'maxRetryDelay', 'backoff')
-  local delay, longest = tonumber(asked[1]) or 0, tonumber(asked[2])
-  if asked[3] == 'fixed' then
-    return math.min(longest or delay, delay) * 1000
-  end
-  local doubled = math.min(delay * 2 ^ failures, longest or math.max(delay, tonumber(ARGV[4]) / 1000))
-  -- Jitter spreads the retries of tasks that failed together. It only adds, so no retry comes sooner than written.
-  return math.min(doubled * (1 + jitter / 4), longest or math.huge) * 1000
+local pending, delayed, bell, dead, cancelling = unpack(KEYS, 8, 12)
+-- How many agents may be lost with one task, and the longest wait before a retry in ms, unless the task sets these.
+local most_lost, longest_wait = ARGV[3], ARGV[4]
+local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'reported', 'failures', 'lost', 'cancelRequested', 'createdAt',
+  'dueAt', 'linked', 'watches', 'startedAt' }
+local count = (#ARGV - 4) / 23
+local function request(n)
+  -- `log` is the output of this attempt, and `held` the agent's list of tasks. A missing argument is ''.
+  local key, history, log, held = unpack(KEYS, 9 + 4 * n, 12 + 4 * n)
+  local id, attempt, agent, boot, status, reason, exit_code, error_text, output, output_bytes,
+    budget, -- 'retries': it uses up a retry; 'lost': it counts as a lost agent; 'none': handed back; '': final
+    jitter, -- from 0 to 1
+    log_offset, log_text, -- the output that was not sent before
+    proof, -- that its processes have ended, as JSON
+    began_ago, -- in ms, only from an agent that does not use the start gate
+    background_ended, returned, uploads, warnings,
+    ran, -- how many ms its command took, or 0
+    exception, gaps = unpack(ARGV, 23 * n - 18, 23 * n + 4)
+  return Status.read(id, key, history, FIELDS), {
+    log = log, held = held, attempt = attempt, agent = agent, boot = boot, status = status, reason = reason,
+    exit_code = exit_code, error = error_text, output = output, output_bytes = output_bytes, budget = budget,
+    jitter = jitter, log_offset = log_offset, log_text = log_text, proof = proof, began_ago = began_ago,
+    background_ended = background_ended, returned = returned, uploads = uploads, warnings = warnings, ran = ran,
+    exception = exception, gaps = gaps,
+  }
 end
 
--- Returns the task's next status, the ms until its next attempt, and its new counts of failures and lost agents.
-local function outcome(task, found, status, budget, jitter, reason)
-  local failures, lost = tonumber(found.failures) or 0, tonumber(found.lost) or 0
-  if budget == '' then
-    return status, 0, failures, lost
-  end
-  local wait = 0
-  if budget == 'retries' then
-    if failures >= (tonumber(fields(task, 'retries')[1]) or 0) then
-      return status, 0, failures, lost
-    end
-    wait = before_retry(task, failures, jitter)
-    failures = failures + 1
-  elseif budget == 'lost' then
-    lost = lost + 1
-    -- An agent that has outlived its lease reports AGENT_LOST. That has the same effect as in `requeue`.
-    local unleased = reason == 'AGENT_LOST'
-    local last = lost >= (stage5.max_lost(task) or tonumber(ARGV[3]))
-      or unleased and fields(task, 'onAgentLost')[1] == 'fail'
-    if last and found.cancelRequested ~= '1' then
-      return status, 0, failures, lost
-    end
-    wait = reason ~= 'AGENT_ERROR' and 0 or math.min(tonumber(ARGV[4]), 1000 * 2 ^ lost) * jitter
-  end
-  -- The task would run again, but somebody has cancelled it.
-  if found.cancelRequested == '1' then
-    return 'CANCELLED', 0, failures, lost
-  end
-  return 'PENDING', math.floor(wait), failures, lost
-end
-
--- Returns when the command ended if its report arrives late, as after an outage; otherwise a false value. The command
--- ran for `ran` ms. Short tasks are ruled out by comparing texts, because parsing the time is slow.
-local recently
-local function ended_earlier(started_at, ran)
-  recently = recently or iso(now - USUAL_DELAY)
-  local began_at = ran > 0 and started_at and started_at < recently and instant(started_at)
-  return began_at and now - began_at - ran > USUAL_DELAY and iso(began_at + ran)
-end
-
-local function read(task)
-  local f = fields(task, 'status', 'attempt', 'agent', 'boot', 'reported', 'failures', 'lost', 'cancelRequested',
-    'createdAt', 'dueAt', 'linked', 'watches', 'startedAt')
-  return { status = f[1], attempt = f[2], agent = f[3], boot = f[4], reported = f[5], failures = f[6], lost = f[7],
-    cancelRequested = f[8], createdAt = f[9], dueAt = f[10], linked = f[11], watches = f[12], startedAt = f[13] }
-end
-
-local function report(task, history, log, held, at)
-  local id, attempt, agent, boot, status, reason, exit_code, error_text, output, output_bytes, budget, jitter =
-    unpack(ARGV, at, at + 11)
-  local found = read(task)
-  local mine = found.attempt == attempt and found.agent == agent and found.boot == boot
-  -- An agent that uses the start gate can report only on a RUNNING task.
-  local gated = ARGV[at + 15] == ''
-  if not found.status then
-    return { 'NOT_FOUND', '' }
-  elseif found.reported == attempt and mine then
-    return { 'SAME', found.status }
-  elseif final[found.status] then
-    return { 'TERMINAL', found.status }
-  elseif found.attempt ~= attempt then
-    return { 'STALE_ATTEMPT', found.status }
+-- Returns why this result must not be stored, or nil.
+local function refusal(task, result)
+  local mine = task.attempt == result.attempt and task.agent == result.agent and task.boot == result.boot
+  if not task.status then
+    return 'NOT_FOUND'
+  elseif task.reported == result.attempt and mine then
+    return 'SAME'
+  elseif Status.final[task.status] then
+    return 'TERMINAL'
+  elseif task.attempt ~= result.attempt then
+    return 'STALE_ATTEMPT'
   elseif not mine then
-    return { 'FENCED', found.status }
-  elseif found.status ~= 'RUNNING' and (gated or not begin[found.status]) then
-    return { 'STALE_STATE', found.status }
+    return 'FENCED'
+  elseif task.status ~= 'RUNNING' and (result.began_ago == '' or not Status.begin[task.status]) then
+    -- An agent that uses the start gate can report only on a RUNNING task.
+    return 'STALE_STATE'
   end
-  local have, length = append(log, tonumber(ARGV[at + 12]), ARGV[at + 13])
-  local since = {}
-  if found.status ~= 'RUNNING' then
-    -- No start was reported for this attempt, so its result also records the start.
-    record_start(history, found.status, attempt, agent, boot)
-    since = { 'startedAt', began(ARGV[at + 15]) }
+end
+
+-- Returns when the command ended if its report arrives late, as after an outage; otherwise a false value.
+local function ended_earlier(started_at, ran)
+  local USUAL_DELAY, UP_TO_SECONDS = 2000, 19
+  -- Parsing a time is slow, so this first rules out a start in the present second.
+  local is_recent = not started_at or string.sub(started_at, 1, UP_TO_SECONDS) == string.sub(Time.stamp, 1, UP_TO_SECONDS)
+  local began_at = ran > 0 and not is_recent and Time.instant(started_at)
+  return began_at and Time.now - began_at - ran > USUAL_DELAY and Time.iso(began_at + ran)
+end
+
+-- Returns the fields and values that only some results have, as a flat list.
+local function rare_fields(task, result)
+  local list = task.status ~= 'RUNNING' and { 'startedAt', Time.began(result.began_ago) } or {}
+  if result.background_ended ~= '' then
+    list[#list + 1], list[#list + 2] = 'backgroundEnded', result.background_ended
   end
-  if attempt ~= '1' then
-    redis.call('HDEL', task, 'backgroundEnded', 'exception')
+  if result.exception ~= '' then
+    list[#list + 1], list[#list + 2] = 'exception', result.exception
   end
-  if ARGV[at + 16] ~= '' then
-    since[#since + 1] = 'backgroundEnded'
-    since[#since + 1] = ARGV[at + 16]
+  if result.returned ~= '' then
+    list[#list + 1], list[#list + 2] = 'returned', result.returned
   end
-  if ARGV[at + 21] ~= '' then
-    since[#since + 1], since[#since + 2] = 'exception', ARGV[at + 21]
+  if result.returned ~= '' and result.gaps ~= '' then
+    list[#list + 1], list[#list + 2] = 'gaps', result.gaps
   end
-  local returned = ARGV[at + 17]
-  if returned == 'uploaded' then
-    returned, status, reason, error_text = stage5.uploaded_value(id, attempt, status, reason, error_text)
+  if result.log_bytes then
+    list[#list + 1], list[#list + 2] = 'logBytes', result.log_bytes
   end
-  if returned ~= '' then
-    since[#since + 1] = 'returned'
-    since[#since + 1] = returned
-    if ARGV[at + 22] ~= '' then
-      since[#since + 1], since[#since + 2] = 'gaps', ARGV[at + 22]
-    end
+  return list
+end
+
+-- Returns what the history says about a result, as members of a JSON object.
+local function detail(result, wait, ended)
+  return (result.log_bytes and ',"logBytes":' .. result.log_bytes or '')
+    .. (result.reason ~= '' and ',"reason":' .. cjson.encode(result.reason) or '')
+    .. (result.exit_code ~= '' and ',"exitCode":' .. result.exit_code or '')
+    .. (result.error ~= '' and ',"error":' .. cjson.encode(result.error) or '')
+    .. (result.proof ~= '' and ',"proof":' .. result.proof or '')
+    .. (wait > 0 and ',"retryAt":"' .. Time.iso(Time.now + wait) .. '"' or '')
+    .. (ended and ',"finishedAt":"' .. ended .. '"' or '')
+end
+
+local function report(task, result)
+  local refused = refusal(task, result)
+  if refused then
+    return { refused, task.status or '' }
   end
-  stage5.on_report(task, attempt, ARGV[at + 18])
-  if status == 'FAILED' then
-    error_text = stage5.with_withheld(task, error_text)
-  elseif status == 'SUCCESS' then
-    stage5.add_warnings(task, ARGV[at + 19])
-  end
-  local detail = ''
+  local have, length = Attempts.append(result.log, tonumber(result.log_offset), result.log_text)
   if have < length then
     -- Output that was sent separately is still on its way. Readers wait until the log has this length.
-    since[#since + 1], since[#since + 2] = 'logBytes', length
-    detail = ',"logBytes":' .. length
+    result.log_bytes = length
   end
-  local charged = budget == 'none' and stage5.max_lost(task) and 'lost' or budget
-  local after, wait, failures, lost = outcome(task, found, status, charged, tonumber(jitter), reason)
-  if after == 'FAILED' and (found.linked or found.cancelRequested) and stage5.cancelled_in_family(task) then
-    after = 'CANCELLED'
+  if task.status ~= 'RUNNING' then
+    -- No start was reported for this attempt, so its result also records the start.
+    History.record_start(task.history, task.status, task.attempt, task.agent, task.boot)
   end
-  if after == 'FAILED' and charged == 'lost' then
-    error_text = stage5.with_max_lost(task, error_text, lost)
+  if task.attempt ~= '1' then
+    redis.call('HDEL', task.key, 'backgroundEnded', 'exception')
   end
-  if reason ~= '' then
-    detail = detail .. ',"reason":' .. cjson.encode(reason)
+  Hooks.reported.result(task, result)
+
+  local after, wait = result.status, 0
+  if result.budget ~= '' then
+    after, wait = Retries.decide(task, result, tonumber(result.most_lost or most_lost), tonumber(longest_wait))
   end
-  if exit_code ~= '' then
-    detail = detail .. ',"exitCode":' .. exit_code
+  if after ~= 'SUCCESS' then
+    after = Hooks.reported.failure(task, result, after)
   end
-  if error_text ~= '' then
-    detail = detail .. ',"error":' .. cjson.encode(error_text)
+
+  local is_final = Status.final[after]
+  local ended = is_final and task.status == 'RUNNING' and ended_earlier(task.startedAt, tonumber(result.ran))
+  Status.move(task.id, task.key, task.status, after, 'reason', after == 'CANCELLED' and after or result.reason,
+    'exitCode', result.exit_code, 'error', result.error, 'result', result.output, 'outputBytes', result.output_bytes,
+    'reported', task.attempt, 'failures', tonumber(task.failures) or '0', 'lost', tonumber(task.lost) or '0',
+    'finishedAt', ended or is_final and Time.stamp or '', unpack(rare_fields(task, result)))
+  Attempts.let_go(result.held, task.id)
+  if task.cancelRequested == '1' then
+    redis.call('ZREM', cancelling, task.id)
   end
-  if ARGV[at + 14] ~= '' then
-    detail = detail .. ',"proof":' .. ARGV[at + 14]
-  end
-  if after == 'PENDING' and wait > 0 then
-    detail = detail .. ',"retryAt":"' .. iso(now + wait) .. '"'
-  end
-  local ran = final[after] and found.status == 'RUNNING' and tonumber(ARGV[at + 20])
-  local ended = ran and ended_earlier(found.startedAt, ran)
-  if ended then
-    detail = detail .. ',"finishedAt":"' .. ended .. '"'
-  end
-  move(id, task, found.status, after, 'reason', after == 'CANCELLED' and after or reason, 'exitCode', exit_code,
-    'error', error_text, 'result', output, 'outputBytes', output_bytes, 'reported', attempt,
-    'failures', failures == 0 and '0' or failures, 'lost', lost == 0 and '0' or lost,
-    'finishedAt', ended or final[after] and stamp or '', unpack(since))
-  -- Without a proof, a stopped attempt had no process yet.
-  local stopped = (reason == 'AGENT_STOPPED' or reason == 'FENCED') and ARGV[at + 14] ~= ''
-  if after == 'PENDING' and (stopped or reason == 'AGENT_LOST') then
-    stage5.on_restart(task, agent)
-  end
-  let_go(held, id)
-  if found.cancelRequested == '1' then
-    redis.call('ZREM', KEYS[12], id)
-  end
-  if after == 'PENDING' and wait > 0 then
-    redis.call('ZADD', KEYS[9], now + wait, id)
+  if wait > 0 then
+    redis.call('ZADD', delayed, Time.now + wait, task.id)
   elseif after == 'PENDING' then
-    ready(KEYS[8], KEYS[10], id, fields(task, 'priority')[1])
-  elseif after == 'FAILED' and charged == 'lost' then
-    give_up(KEYS[11], id, lost)
+    Queue.ready(pending, bell, task.id, fields(task.key, 'priority'))
+  elseif after == 'FAILED' and result.budget == 'lost' then
+    Attempts.give_up(dead, task.id, task.lost)
   end
-  if found.linked then
-    settle(task, id, after)
+  if task.linked then
+    Ending.settle(task.key, task.id, after)
   end
-  if found.watches then
-    wake(id, task, found.watches, final[after])
+  if task.watches then
+    Watches.wake(task.id, task.key, task.watches, is_final)
   end
   -- Write the history last. If its key is damaged, the repeated report is answered SAME, and the agent can go on.
-  redis.call('RPUSH', history, entry('report', 'RUNNING', after, attempt, detail))
-  return { 'OK', after, final[after] and (found.dueAt or found.createdAt) or '' }
+  redis.call('RPUSH', task.history, History.entry('report', 'RUNNING', after, task.attempt, detail(result, wait, ended)))
+  return { 'OK', after, is_final and (task.dueAt or task.createdAt) or '' }
 end
 
-for at = 5, #ARGV, FIELDS do
-  answers[#answers + 1] = report(KEYS[k], KEYS[k + 1], KEYS[k + 2], KEYS[k + 3], at)
-  k = k + 4
+local answers = {}
+for n = 1, count do
+  answers[n] = report(request(n))
 end
 return answers

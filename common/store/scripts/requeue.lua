@@ -9,13 +9,26 @@
 -- Returns per task {answer, status}
 --         OK; SAME: it waits again already; FENCED: the epoch is old; STALE_ATTEMPT; STALE_STATE: the status has
 --         changed, the agent still has its lease, or the attempt may still run (stage 5); TERMINAL; NOT_FOUND
-local stale_term = ARGV[3] ~= '' and fenced(KEYS[8], ARGV[3])
+local Attempts = require 'lib.attempts'
+local Clock = require 'lib.clock'
+local Ending = require 'lib.ending'
+local History = require 'lib.history'
+local Leader = require 'lib.leader'
+local MaxLost = require 'stage5.max_lost'
+local Queue = require 'lib.queue'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+local Wait = require 'stage5.wait'
+local Warnings = require 'stage5.warnings'
+local Watches = require 'lib.watches'
+
+local stale_term = ARGV[3] ~= '' and Leader.fenced(KEYS[8], ARGV[3])
 local answers = {}
 local k = 13
 
 local function outcome(task, found, status, reason)
   local lost = tonumber(found[5]) or 0
-  local own_limit = status == 'RUNNING' and stage5.max_lost(task)
+  local own_limit = status == 'RUNNING' and MaxLost.max_lost(task)
   local charged = own_limit or reason == 'AGENT_LOST' and status == 'RUNNING'
   if charged then
     lost = lost + 1
@@ -30,9 +43,9 @@ end
 
 -- Returns the time (ms) since which a task has been ready, or nothing if an agent has started it before.
 local function ready_since(task)
-  local made, due, started = unpack(fields(task, 'createdAt', 'dueAt', 'startedAt'), 1, 3)
+  local made, due, started = fields(task, 'createdAt', 'dueAt', 'startedAt')
   if (started or '') == '' then
-    return math.max(made and instant(made) or 0, due and instant(due) or 0)
+    return math.max(made and Time.instant(made) or 0, due and Time.instant(due) or 0)
   end
 end
 
@@ -40,12 +53,12 @@ local function requeue(task, history, lease, held, id, attempt, seen, boot, reas
   if stale_term then
     return { 'FENCED', '' }
   end
-  local found = fields(task, 'status', 'attempt', 'boot', 'cancelRequested', 'lost', 'onAgentLost', 'agent', 'linked',
-    'watches')
+  local found = { fields(task, 'status', 'attempt', 'boot', 'cancelRequested', 'lost', 'onAgentLost', 'agent', 'linked',
+    'watches') }
   local status = found[1]
   if not status then
     return { 'NOT_FOUND', '' }
-  elseif final[status] then
+  elseif Status.final[status] then
     return { 'TERMINAL', status }
   elseif found[2] ~= attempt then
     return { 'STALE_ATTEMPT', status }
@@ -58,10 +71,10 @@ local function requeue(task, history, lease, held, id, attempt, seen, boot, reas
   if leased[1] == boot then
     return { 'STALE_STATE', status }
   end
-  if reason == 'AGENT_LOST' and status == 'RUNNING' and leased[2] ~= boot and leases_in_doubt() then
+  if reason == 'AGENT_LOST' and status == 'RUNNING' and leased[2] ~= boot and Clock.leases_in_doubt() then
     return { 'STALE_STATE', status }
   end
-  local released = stage5.release_of(task, id, lease, found[7], boot, reason, status == 'RUNNING' and found[6])
+  local released = Wait.release_of(task, id, lease, found[7], boot, reason, status == 'RUNNING' and found[6])
   if not released then
     return { 'STALE_STATE', status }
   end
@@ -70,30 +83,30 @@ local function requeue(task, history, lease, held, id, attempt, seen, boot, reas
     .. ',"boot":' .. cjson.encode(boot) .. (ARGV[3] ~= '' and ',"epoch":' .. ARGV[3] or '')
     .. (leased[2] == boot and leased[3] and ',"proof":' .. leased[3] or '') .. released
   if after == 'PENDING' then
-    move(id, task, status, after, 'lost', lost)
+    Status.move(id, task, status, after, 'lost', lost)
     if status == 'RUNNING' then
-      stage5.on_restart(task, found[7])
+      Warnings.on_restart(task, found[7])
     end
     local keeps_turn = reason == 'MOVED' or reason == 'HANDED_BACK'
-    ready(KEYS[9], KEYS[10], id, fields(task, 'priority')[1], keeps_turn and ready_since(task) or nil)
+    Queue.ready(KEYS[9], KEYS[10], id, fields(task, 'priority'), keeps_turn and ready_since(task) or nil)
   elseif after == 'CANCELLED' then
-    move(id, task, status, after, 'lost', lost, 'reason', 'CANCELLED', 'finishedAt', stamp)
+    Status.move(id, task, status, after, 'lost', lost, 'reason', 'CANCELLED', 'finishedAt', Time.stamp)
   else
-    move(id, task, status, after, 'lost', lost, 'reason', 'AGENT_LOST', 'finishedAt', stamp, 'exitCode', '',
-      'error', stage5.with_max_lost(task, 'its agent was lost ' .. lost .. ' time(s); see its history', lost))
-    give_up(KEYS[11], id, lost)
+    Status.move(id, task, status, after, 'lost', lost, 'reason', 'AGENT_LOST', 'finishedAt', Time.stamp, 'exitCode', '',
+      'error', MaxLost.with_max_lost(task, 'its agent was lost ' .. lost .. ' time(s); see its history', lost))
+    Attempts.give_up(KEYS[11], id, lost)
   end
   -- Remove these entries only now. A full Redis checks only a script's first write, so that write must need memory.
-  let_go(held, id)
+  Attempts.let_go(held, id)
   if found[4] == '1' then
     redis.call('ZREM', KEYS[12], id)
   end
-  redis.call('RPUSH', history, entry('requeue', status, after, attempt, detail))
+  redis.call('RPUSH', history, History.entry('requeue', status, after, attempt, detail))
   if found[8] then
-    settle(task, id, after)
+    Ending.settle(task, id, after)
   end
   if found[9] then
-    wake(id, task, found[9], final[after])
+    Watches.wake(id, task, found[9], Status.final[after])
   end
   return { 'OK', after }
 end

@@ -13,13 +13,36 @@
 --         TERMINAL: it succeeded; NOT_FOUND;
 --         ARCHIVED: stage 5 must bring it or a follower back first; FULL: there is no room for it, or for its workflow;
 --         or, if ARGV[4] is 0, {FULL, the reason} for a quota of stage 5
+local Approvals = require 'stage5.approvals'
+local Archived = require 'stage5.archived'
+local Attempts = require 'lib.attempts'
+local Beginnings = require 'stage5.beginnings'
+local Borders = require 'stage5.borders'
+local Deadlines = require 'lib.deadlines'
+local Descendants = require 'stage5.descendants'
+local Ends = require 'stage5.ends'
+local GroupPlaces = require 'stage5.group_places'
+local Groups = require 'stage5.groups'
+local History = require 'lib.history'
+local Items = require 'stage5.items'
+local Needs = require 'lib.needs'
+local Queue = require 'lib.queue'
+local Quotas = require 'stage5.quotas'
+local RetryRoom = require 'lib.retry_room'
+local Rollbacks = require 'stage5.rollbacks'
+local Runs = require 'stage5.runs'
+local Status = require 'lib.status'
+local Steps = require 'stage5.steps'
+local Warnings = require 'stage5.warnings'
+local Workflows = require 'lib.workflows'
+
 local count = (#KEYS - 11) / 2
 local together = ARGV[count + 5] == 'together'
 local named = {}
 for i = 1, count do
   named[i] = ARGV[i + 4]
 end
-local has_room = ARGV[4] ~= '0' and retry_room(tonumber(ARGV[4]), named)
+local has_room = ARGV[4] ~= '0' and RetryRoom.retry_room(tonumber(ARGV[4]), named)
 
 local function key_of(id)
   return space .. 'task:' .. id
@@ -30,9 +53,9 @@ local graphs = {}
 local function graph_of(workflow)
   if not graphs[workflow] then
     local graph, lists = {}, {}
-    for name in string.gmatch(stage5.step_names(space .. 'workflow:' .. workflow), '%S+') do
+    for name in string.gmatch(Workflows.step_names(space .. 'workflow:' .. workflow), '%S+') do
       local id = workflow .. '.' .. name
-      local needs = fields(key_of(id), 'needs')[1] or ''
+      local needs = fields(key_of(id), 'needs') or ''
       if not lists[needs] then
         lists[needs] = {}
         for _, need in ipairs(decoded(needs)) do
@@ -54,23 +77,23 @@ local function dependents_of(id)
   local task, outside = key_of(id), {}
   for _, other in ipairs(redis.pcall('SMEMBERS', task .. ':needed')) do
     -- The id may belong to a new task by now.
-    if string.find(fields(key_of(other), 'needs')[1] or '', '"' .. id .. '"', 1, true) then
+    if string.find(fields(key_of(other), 'needs') or '', '"' .. id .. '"', 1, true) then
       outside[#outside + 1] = other
     end
   end
-  local workflow, status, group, waves = unpack(fields(task, 'workflow', 'status', 'group', 'waves'), 1, 4)
+  local workflow, status, group, waves = fields(task, 'workflow', 'status', 'group', 'waves')
   group = (status == 'FAILED' or waves) and group
   if group then
-    skipped_members[group] = skipped_members[group] or stage5.skipped_by_stop(group)
+    skipped_members[group] = skipped_members[group] or GroupPlaces.skipped_by_stop(group)
   end
   return { outside, group and skipped_members[group] or {}, unpack(workflow and graph_of(workflow)[id] or {}) }
 end
 
 -- Returns whether a skipped task will be skipped again, because its cause has not changed.
 local function stays_skipped(id)
-  local cause = string.match(fields(key_of(id), 'cause')[1] or '', ' (%S+)$')
-  local status = cause and fields(key_of(cause), 'status')[1]
-  return cause and (not status or final[status] and status ~= 'SUCCESS')
+  local cause = string.match(fields(key_of(id), 'cause') or '', ' (%S+)$')
+  local status = cause and fields(key_of(cause), 'status')
+  return cause and (not status or Status.final[status] and status ~= 'SUCCESS')
 end
 
 -- Returns the followers of these tasks, each as {id, the task that it follows}. Returns nothing if a task that needs
@@ -82,12 +105,12 @@ local function followers_of(ids)
   local followers, kept, queue, seen = {}, {}, {}, {}
   local afresh, redone_lists = {}, {}
   local function redo(id, follows)
-    local status, deleted, workflow = unpack(fields(key_of(id), 'status', 'deleted', 'workflow'), 1, 3)
+    local status, deleted, workflow = fields(key_of(id), 'status', 'deleted', 'workflow')
     if afresh[id] or deleted or not workflow then
       return
     end
     afresh[id] = true
-    if final[status] then
+    if Status.final[status] then
       followers[#followers + 1], queue[#queue + 1], seen[id] = { id, follows }, id, true
     end
     for _, list in ipairs(graph_of(workflow)[id] or {}) do
@@ -107,19 +130,19 @@ local function followers_of(ids)
     for _, list in ipairs(dependents_of(queue[at])) do
       for _, id in ipairs(seen[list] and {} or list) do
         local status, waits, reason, when, deleted, workflow =
-          unpack(fields(key_of(id), 'status', 'waitsFor', 'reason', 'when', 'deleted', 'workflow'), 1, 6)
-        local undone = when == 'failure' and stage5.undone_by(key_of(id))
+          fields(key_of(id), 'status', 'waitsFor', 'reason', 'when', 'deleted', 'workflow')
+        local undone = when == 'failure' and Rollbacks.undone_by(key_of(id))
         if undone then
           redo(undone, id)
-        elseif when == 'failure' and stage5.undoes_its_run(key_of(id), workflow) then
+        elseif when == 'failure' and Rollbacks.undoes_its_run(key_of(id), workflow) then
           return
         end
         if status and not deleted and not seen[id] then
-          if final[status] and (reason == 'SKIPPED' or when == 'always' or when == 'failure') then
+          if Status.final[status] and (reason == 'SKIPPED' or when == 'always' or when == 'failure') then
             followers[#followers + 1], queue[#queue + 1] = { id, queue[at] }, id
           elseif status == 'PENDING' and waits then
             queue[#queue + 1] = id
-          elseif not final[status] then
+          elseif not Status.final[status] then
             return
           elseif status == 'SUCCESS' and workflow then
             kept[#kept + 1] = id
@@ -147,83 +170,83 @@ local function reopen(id, follows)
   end
   reopened[id] = true
   local task = key_of(id)
-  local found = fields(task, 'status', 'attempt', 'reason', 'exitCode', 'error', 'result', 'needs', 'workflow',
-    'returned', 'approval', 'job', 'submittedBy')
+  local found = { fields(task, 'status', 'attempt', 'reason', 'exitCode', 'error', 'result', 'needs', 'workflow',
+    'returned', 'approval', 'job', 'submittedBy') }
   local status, needs, workflow = found[1], found[7], found[8]
-  local held_back, note = stage5.on_retry(task, workflow, found[10], found[11], ARGV[3], follows and not together,
+  local held_back, note = Approvals.on_retry(task, workflow, found[10], found[11], ARGV[3], follows and not together,
     ARGV[count + 6])
   -- The old result leaves the hash; the history keeps it, except for a large value.
   local detail = ',"was":{"reason":' .. cjson.encode(found[3] or '') .. ',"exitCode":' .. cjson.encode(found[4] or '')
     .. ',"error":' .. cjson.encode(found[5] or '') .. ',"result":' .. cjson.encode(found[6] or '')
     .. (found[9] and #found[9] <= 65536 and ',"returned":' .. cjson.encode(found[9]) or '') .. '}'
     .. (follows and ',"follows":' .. cjson.encode(follows) or '') .. (note or '')
-  forget_result(task)
+  Attempts.forget_result(task)
   if workflow then
-    stage5.keep_beginning(task)
+    Beginnings.keep_beginning(task)
   end
   redis.call('HDEL', task, 'cancelRequested', 'startedAt', 'finishedAt', 'waiting', 'waitingIds', 'limitedBy', 'warnings')
-  move(id, task, status, 'PENDING', 'failures', 0, 'lost', 0)
-  redis.call('RPUSH', task .. ':history', entry('retry', status, 'PENDING', found[2], detail))
-  set_deadline(KEYS[11], task, id, true)
-  stage5.follow_late_run(id, workflow)
+  Status.move(id, task, status, 'PENDING', 'failures', 0, 'lost', 0)
+  redis.call('RPUSH', task .. ':history', History.entry('retry', status, 'PENDING', found[2], detail))
+  Deadlines.set_deadline(KEYS[11], task, id, true)
+  Runs.follow_late_run(id, workflow)
   if workflow then
     -- The next cancel is a first one again, and spares the clean-up.
     redis.call('HDEL', space .. 'workflow:' .. workflow, 'cancelled', 'ancestorCancelled')
   end
   if found[12] then
-    stage5.open_descendant(id, found[12])
+    Descendants.open_descendant(id, found[12])
   end
-  local group, step = unpack(fields(task, 'group', 'itemOf'), 1, 2)
+  local group, step = fields(task, 'group', 'itemOf')
   if step then
-    stage5.on_item_retry(task, step)
+    Items.on_item_retry(task, step)
     needs = nil
   end
   if group then
-    stage5.hold_member(task, id, group)
+    Groups.hold_member(task, id, group)
     failed_members[group] = failed_members[group] or {}
     if status == 'FAILED' then
       table.insert(failed_members[group], id)
     end
   end
-  local unresolved = workflow and stage5.resolve_again(task)
+  local unresolved = workflow and Steps.resolve_again(task)
   if needs or group then
-    wait_for_needs(KEYS[10], task, id, needs, workflow)
+    Needs.wait_for_needs(KEYS[10], task, id, needs, workflow)
   elseif unresolved then
-    stage5.wait_for_server(id)
+    Steps.wait_for_server(id)
   elseif held_back then
-    stage5.wait_for_approval(id, task)
+    Approvals.wait_for_approval(id, task)
   else
     -- A task that was cancelled before its due time still waits for that time.
-    wait_in_turn(KEYS[10], KEYS[8], KEYS[9], id, turn(task))
+    Queue.wait_in_turn(KEYS[10], KEYS[8], KEYS[9], id, Queue.turn(task))
   end
 end
 
 -- Retries these ended tasks with their followers, or changes nothing. Returns the answer.
 local function retry(ids)
   local first = ids[1]
-  ids = stage5.with_items_and_steps(ids)
+  ids = Items.with_items_and_steps(ids)
   local followers, kept, afresh = followers_of(ids or {})
   if not (ids and followers) then
     return 'STALE_STATE'
   end
-  stage5.add_following_items(followers, afresh)
+  Items.add_following_items(followers, afresh)
   for i = 1, #ids + #followers + #kept do
-    if stage5.is_archived(ids[i] or kept[i - #ids - #followers] or followers[i - #ids][1]) then
+    if Archived.is_archived(ids[i] or kept[i - #ids - #followers] or followers[i - #ids][1]) then
       return 'ARCHIVED'
-    elseif i <= #ids + #followers and stage5.is_left_behind(key_of(ids[i] or followers[i - #ids][1])) then
+    elseif i <= #ids + #followers and Borders.is_left_behind(key_of(ids[i] or followers[i - #ids][1])) then
       return 'STALE_STATE'
     end
   end
   -- A retry of one run needs only one free place, or a run that is larger than the quota could never be retried.
-  local over_quota = first and not (has_room or ARGV[count + 6]) and stage5.over_max_waiting(stage5.project_of_task(first), 1)
-  if ids[1] and stage5.parent_refuses(key_of(ids[1]), ARGV[count + 6]) then
+  local over_quota = first and not (has_room or ARGV[count + 6]) and Quotas.over_max_waiting(Quotas.project_of_task(first), 1)
+  if ids[1] and Ends.parent_refuses(key_of(ids[1]), ARGV[count + 6]) then
     return 'STALE_STATE'
   elseif over_quota then
     return { 'FULL', over_quota }
   elseif first and has_room and not has_room(first, #ids + #followers) then
     return 'FULL'
   elseif first and ARGV[count + 6] then
-    use_reserved_room(first, #ids + #followers)
+    RetryRoom.use_reserved_room(first, #ids + #followers)
   end
   for _, id in ipairs(ids) do
     reopen(id)
@@ -232,10 +255,10 @@ local function retry(ids)
     reopen(follower[1], follower[2])
   end
   for id in pairs(afresh) do
-    stage5.start_afresh(key_of(id))
+    Rollbacks.start_afresh(key_of(id))
   end
-  stage5.warn_of_stale_values(kept, reopened)
-  stage5.check_plain_rollbacks(followers)
+  Warnings.warn_of_stale_values(kept, reopened)
+  Rollbacks.check_plain_rollbacks(followers)
   return 'OK'
 end
 
@@ -251,12 +274,12 @@ end
 
 -- Returns OK if the task's own status allows a retry.
 local function check(task, history)
-  local status, deleted = unpack(fields(task, 'status', 'deleted'), 1, 2)
+  local status, deleted = fields(task, 'status', 'deleted')
   if not status or deleted then
     return 'NOT_FOUND'
   elseif status == 'PENDING' and just_retried(history) then
     return 'SAME'
-  elseif not final[status] then
+  elseif not Status.final[status] then
     return 'STALE_STATE'
   end
   return status == 'SUCCESS' and 'TERMINAL' or 'OK'
@@ -281,6 +304,6 @@ if outcome ~= 'OK' then
   end
 end
 for group, failed in pairs(failed_members) do
-  stage5.resume_group(group, failed)
+  GroupPlaces.resume_group(group, failed)
 end
 return answers

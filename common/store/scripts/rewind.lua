@@ -4,11 +4,16 @@
 --         7 its last and 8 its next time from now on  9 when to check it (ms, '' for never)
 --         10 times that have run before they came, written as in fire.lua
 -- Returns OK; STALE_STATE: it was changed or deleted; FENCED: the epoch is old
+local History = require 'lib.history'
+local Leader = require 'lib.leader'
+local Time = require 'lib.time'
+local Timers = require 'stage5.timers'
+
 local id, revision, seen, last, following, look, ran = unpack(ARGV, 4, 10)
-if fenced(KEYS[8], ARGV[3]) then
+if Leader.fenced(KEYS[8], ARGV[3]) then
   return 'FENCED'
 end
-local found = fields(KEYS[10], 'revision', 'last', 'waiting')
+local found = { fields(KEYS[10], 'revision', 'last', 'waiting') }
 if found[1] ~= revision or found[2] ~= seen then
   return 'STALE_STATE'
 end
@@ -25,7 +30,7 @@ for time in string.gmatch(found[3] or '', '%S+') do
 end
 redis.call('HSET', KEYS[10], 'since', last, 'last', last, 'next', following, 'looksAt', look,
   'waiting', table.concat(waiting, ' '), 'rewoundFrom', last < seen and seen or '')
-redis.call('RPUSH', KEYS[11], '{"at":"' .. stamp .. '","verb":"rewind","by":' .. by_json .. ',"since":"' .. last .. '"}')
-redis.call('ZADD', KEYS[9], waiting[1] and now or tonumber(look) or math.huge, id)
-stage5.on_rewind(KEYS[10], id, string.format('%.0f', instant((string.gsub(last, 'Z$', '.000Z'))) / 1000))
+redis.call('RPUSH', KEYS[11], '{"at":"' .. Time.stamp .. '","verb":"rewind","by":' .. History.author.json .. ',"since":"' .. last .. '"}')
+redis.call('ZADD', KEYS[9], waiting[1] and Time.now or tonumber(look) or math.huge, id)
+Timers.on_rewind(KEYS[10], id, string.format('%.0f', Time.instant((string.gsub(last, 'Z$', '.000Z'))) / 1000))
 return 'OK'

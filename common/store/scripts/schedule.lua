@@ -5,4 +5,6 @@
 --         source ('' leaves it as it is), and three for stage 5
 -- Returns {answer, revision}
 --         OK; SAME: nothing changed; CONFLICT: it has another revision; NOT_FOUND: it was deleted; or a refusal of stage 5
-return write_schedule(8, 3)
+local Schedules = require 'lib.schedules'
+
+return Schedules.write_schedule(8, 3)

@@ -7,7 +7,14 @@
 --         OK; SAME: it exists, with the same body; CONFLICT: it exists, with another body; FULL: too many tasks wait;
 --         NOT_FOUND: it needs a task that does not exist, and the id is that task's;
 --         STALE_STATE: from `stage5.refuse_task`
-local room = tonumber(ARGV[3]) - redis.call('ZCARD', index.PENDING)
+local Borders = require 'stage5.borders'
+local Descendants = require 'stage5.descendants'
+local NewTask = require 'lib.new_task'
+local Quotas = require 'stage5.quotas'
+local Runs = require 'stage5.runs'
+local Status = require 'lib.status'
+
+local room = tonumber(ARGV[3]) - redis.call('ZCARD', Status.index.PENDING)
 local answers = {}
 local at, k = 6, 13
 
@@ -17,18 +24,18 @@ local function existing(task, request, digest, id, request_id, from, to)
     local known = redis.call('GET', request)
     if known then
       local known_id, known_digest = string.match(known, '^(%S+) (%S+)$')
-      if not stage5.is_foreign(space .. 'task:' .. known_id, from, to) then
+      if not Borders.is_foreign(space .. 'task:' .. known_id, from, to) then
         return { known_digest == digest and 'SAME' or 'CONFLICT', known_id }
-      elseif not stage5.free_request(space .. 'task:' .. known_id, request) then
+      elseif not Borders.free_request(space .. 'task:' .. known_id, request) then
         return { 'CONFLICT', id }
       end
     end
   end
   if redis.call('EXISTS', task) == 1 then
-    local known = fields(task, 'digest', 'requestId')
+    local known = { fields(task, 'digest', 'requestId') }
     -- A task has only one requestId. A second one could not be stored.
     local same = known[1] == digest and (request_id == '' or known[2] == request_id)
-    return { same and not stage5.is_foreign(task, from, to) and 'SAME' or 'CONFLICT', id }
+    return { same and not Borders.is_foreign(task, from, to) and 'SAME' or 'CONFLICT', id }
   end
 end
 
@@ -38,7 +45,7 @@ local function unknown_need(task, id, from, to)
     if ARGV[i] == 'needs' then
       for _, need in ipairs(decoded(ARGV[i + 1])) do
         local needed = string.sub(task, 1, -#id - 1) .. need
-        if not fields(needed, 'status')[1] or stage5.is_foreign(needed, from, to) then
+        if not fields(needed, 'status') or Borders.is_foreign(needed, from, to) then
           return { 'NOT_FOUND', need }
         end
       end
@@ -53,13 +60,13 @@ while at <= #ARGV do
   if not answer and room <= 0 then
     answer = { 'FULL', id }
   end
-  answer = answer or stage5.refuse_task(id, request_id, at + 4, at + 3 + count)
+  answer = answer or Runs.refuse_task(id, request_id, at + 4, at + 3 + count)
     or unknown_need(task, id, at + 4, at + 3 + count)
-  answer = answer or ARGV[4] == '1' and stage5.refuse_over_quota(id, at + 4, at + 3 + count, 1)
-  local parent, attempt = stage5.submitter_of(at + 4, at + 3 + count)
-  answer = answer or parent and stage5.admit_descendant('task', id, parent, attempt, 1, ARGV[3], ARGV[5])
+  answer = answer or ARGV[4] == '1' and Quotas.refuse_over_quota(id, at + 4, at + 3 + count, 1)
+  local parent, attempt = Borders.submitter_of(at + 4, at + 3 + count)
+  answer = answer or parent and Descendants.admit_descendant('task', id, parent, attempt, 1, ARGV[3], ARGV[5])
   if not answer then
-    create(task, history, id, digest, request_id, at + 4, at + 3 + count)
+    NewTask.create(task, history, id, digest, request_id, at + 4, at + 3 + count)
     if request_id ~= '' then
       redis.call('SET', request, id .. ' ' .. digest)
     end

@@ -4,9 +4,13 @@
 -- Returns {answer, id}, and the reason if a quota of stage 5 answers FULL
 --         OK; SAME: it exists with this body; CONFLICT: a workflow or task with the returned id exists with another
 --         body; FULL: too many tasks wait; OVER_BUDGET: from `stage5.room_for_child`
+local Budget = require 'stage5.budget'
+local NewWorkflow = require 'lib.new_workflow'
+local Status = require 'lib.status'
+
 local bound = tonumber(ARGV[3])
-local room, refusal = stage5.room_for_child(5, bound, tonumber(ARGV[4]))
+local room, refusal = Budget.room_for_child(5, bound, tonumber(ARGV[4]))
 if refusal then
   return refusal
 end
-return create_workflow(KEYS[13], KEYS[14], KEYS[15], room or bound - redis.call('ZCARD', index.PENDING), 5, room ~= nil)
+return NewWorkflow.create_workflow(KEYS[13], KEYS[14], KEYS[15], room or bound - redis.call('ZCARD', Status.index.PENDING), 5, room ~= nil)

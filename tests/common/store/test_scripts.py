@@ -1,51 +1,126 @@
-"""Scripts are sent with the shared functions that they use, and without the others."""
+"""The scripts follow the rules in common/store/scripts/README.md, and the linker follows their declarations."""
 
 import re
+import subprocess
 from pathlib import Path
 
 import pytest
+from redis import Redis
+from redis.exceptions import ResponseError
 
-from common.process.plugins import plugin_modules
-from common.store import scripts
-from common.store.scripts import FOR_ALL, SHARED, STAGE_5, source
+from common.domain.errors import CorruptTask
+from common.domain.status import FINAL
+from common.store.keys import Keys
+from common.store.scripts import Scripts, source
+from common.store.scripts.linker import CORE, read
+from tests.support.doc_pages import ROOT
+from tests.support.servers import RedisServer
 
-SHARED_FILES = {*FOR_ALL, *(name for names in SHARED.values() for name in names)}
-FOLDER = Path(scripts.__file__).parent
-TEXTS = {str(file.relative_to(FOLDER).with_suffix("")): file.read_text() for file in FOLDER.rglob("*.lua")}
-SCRIPTS = [(name, scripts.__name__) for name in sorted(TEXTS.keys() - SHARED_FILES)] + [
-    (file.stem, folder.__name__)
-    for folder in plugin_modules("scripts")
-    for file in sorted(Path(folder.__path__[0]).glob("*.lua"))
-]
-FUNCTION = re.compile(r"^local function (\w+)", re.MULTILINE)
-SHARED_FUNCTIONS = {function for file in SHARED_FILES for function in FUNCTION.findall(TEXTS[file])}
-
-
-@pytest.mark.parametrize(("name", "folder"), SCRIPTS)
-def test_a_script_defines_all_functions_before_it_calls_them(name: str, folder: str) -> None:
-    code = re.sub(r"--.*", "", source(name, folder))
-    first: dict[str, str] = {}
-    for defined, function in re.findall(r"(local function )?(?<![\w.])(\w+)\(", code):
-        first.setdefault(function, defined)
-    assert [function for function in SHARED_FUNCTIONS if first.get(function) == ""] == []
-    assert "stage5." not in code
+FOLDER = ROOT / "common/store/scripts"
+FILES = sorted([*FOLDER.rglob("*.lua"), *ROOT.glob("stage5_ops/**/*.lua")])
+SCRIPTS = {
+    file: (file.stem, ".".join(file.parent.relative_to(ROOT).parts))
+    for file in FILES
+    if file.parent.name == "scripts" and file.stem not in ("hooks", "prelude", "shared")
+}
 
 
-def test_the_core_marks_each_call_for_stage_5() -> None:
-    functions = "|".join(function for file in STAGE_5 for function in FUNCTION.findall(TEXTS[file]))
-    for name in TEXTS.keys() - STAGE_5:
-        assert not re.findall(rf"(?<![\w.])({functions})\(|stage5\.(?!(?:{functions})\()\w+\(", TEXTS[name]), name
+def code(file: Path) -> str:
+    return re.sub(r"--.*", "", file.read_text())
 
 
-def test_a_script_without_history_has_no_functions_for_it() -> None:
-    assert not FUNCTION.findall(source("resign"))
-    assert "entry" in FUNCTION.findall(source("report"))
+def test_only_the_hooks_name_a_feature() -> None:
+    core = [*FOLDER.glob("*.lua"), *FOLDER.glob("lib/*.lua")]
+    assert [file.name for file in core if "require 'stage5" in file.read_text()] == ["hooks.lua"]
+    for name in ("submit", "assign", "start", "report"):
+        assert not re.findall("(?i)project|approv|rollout|quota|guest", (FOLDER / f"{name}.lua").read_text()), name
 
 
-def test_a_blank_line_does_not_cut_a_shared_function(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    whole = "local function twice(n)\n\n  local sum = n + n\n\n-- a comment\n  return sum\n\nend"
-    (folder := tmp_path / "spaced_scripts").mkdir()
-    (folder / "shared.lua").write_text(f"{whole}\n\n\n-- Not needed.\nlocal function unused()\nend\n")
-    (folder / "double.lua").write_text("return twice(2)")
-    monkeypatch.syspath_prepend(tmp_path)
-    assert source("double", "spaced_scripts") == f"{whole}\n\nreturn twice(2)"
+def test_there_are_few_kinds_of_hooks() -> None:
+    assert len(set(re.findall(r"^function Hooks\.(\w+)", code(FOLDER / "hooks.lua"), re.MULTILINE))) <= 20
+
+
+def test_nothing_is_read_by_its_number_below_the_top() -> None:
+    """The top is the first paragraph of code. In a module, only functions named `parse…` read arguments."""
+    wrong = []
+    for file in FILES:
+        paragraphs = [re.sub(r"--.*|local \w+ = require .*", "", text) for text in file.read_text().split("\n\n")]
+        for text in [text for text in paragraphs if text.strip()][1:]:
+            numbered = r"\{ fields\(|\b(?:KEYS|ARGV)(?:\[|, \w+ [-+]|, \d)|\w\[(?:[2-9]|\d\d+)\]"
+            if not text.lstrip().startswith("local function parse") and file.stem != "former_prelude":
+                lines = re.sub(r"'[^'\n]*'", "''", text).splitlines()
+                wrong += [f"{file.relative_to(ROOT)}: {line.strip()}" for line in lines if re.search(numbered, line)]
+    assert not wrong, "\n".join(wrong)
+
+
+def test_every_script_links_and_every_offer_is_used() -> None:
+    linked = "\n".join(source(*script) for script in [*SCRIPTS.values(), ("lib.former_prelude", CORE)])
+    used = set(re.findall(r"modules\['([\w.]+)'\]\.(\w+)", linked))
+    modules = ["hooks", *(f"{file.parent.name}.{file.stem}" for file in FOLDER.glob("*/*.lua"))]
+    offered = {(module, name) for module in modules for name in read(CORE, module).offers}
+    assert offered - used == {("lib.former_prelude", "run")}
+
+
+def test_no_linked_script_has_a_hundred_local_variables(redis: Redis) -> None:
+    """Lua refuses more than 200 at once, so each function that holds a script or module must have room for 101 more."""
+    more = f"local {', '.join(['_'] * 101)}\n"
+    for script in SCRIPTS.values():
+        padded = re.sub(r"local function (load_module|run)\(.*\n", rf"\g<0>{more}", source(*script))
+        assert redis.eval(f"local function script()\n{more}{padded}\nend return 1", 0) == 1, script
+
+
+@pytest.mark.long
+@pytest.mark.needs("luacheck")
+def test_luacheck_passes_the_files_and_the_linked_scripts(tmp_path: Path) -> None:
+    for name, folder in SCRIPTS.values():
+        (tmp_path / f"{folder}.{name}.lua").write_text(source(name, folder))
+    # Linking can leave a name undefined (1xx) or unset (221). It also leaves unused ones, which do no harm.
+    linked = ["--no-config", "--std=lua51", "--read-globals", "redis", "cjson", "KEYS", "ARGV", "--only", "[01]", "221"]
+    for arguments in (["common", "stage5_ops"], [str(tmp_path), *linked]):
+        done = subprocess.run(["luacheck", "-q", *arguments], cwd=ROOT, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.fixture
+def plugin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The folder of another package's scripts."""
+    monkeypatch.syspath_prepend(tmp_path.parent)
+    return tmp_path
+
+
+def call(redis: Redis, plugin: Path, text: str) -> object:
+    (plugin / "own.lua").write_text(text)
+    return Scripts(redis, Keys(), plugin.name).call("own", "ann", ["key"], [])
+
+
+def test_a_module_is_loaded_once_and_only_if_it_is_used(redis: Redis, plugin: Path) -> None:
+    for name in ("used", "skipped"):
+        (plugin / f"{name}.lua").write_text(f"local loads = redis.call('INCR', '{name}')\nreturn {{ loads = loads }}\n")
+    text = "local Used = require 'used'\nlocal Skipped = require 'skipped'\nreturn Used.loads + Used.loads or Skipped.loads"
+    assert (call(redis, plugin, text), redis.get("skipped")) == (2, None)
+
+
+def test_a_name_that_is_not_offered_is_refused(redis: Redis, plugin: Path) -> None:
+    with pytest.raises(LookupError, match=r"own uses rung, which lib\.queue does not offer"):
+        call(redis, plugin, "local Queue = require 'lib.queue'\nreturn Queue.rung")
+
+
+def test_a_script_for_the_former_prelude_still_runs(redis: Redis, plugin: Path) -> None:
+    (plugin / "shared.lua").write_text("local function twice(n)\n\n  return n + n\nend\n")
+    redis.hset("key", "a", 2)
+    text = "local names = {}\nfor name in pairs(final) do table.insert(names, name) end\ntable.sort(names)\n"
+    text += "return { twice(fields(KEYS[8], 'a')[1]), instant(stamp) - now, by_json, names }"
+    assert call(redis, plugin, text) == [4, 0, '"ann"', sorted(FINAL)]
+
+
+def test_an_error_names_its_file_and_line(redis: Redis, plugin: Path) -> None:
+    with pytest.raises(ResponseError, match=r"common/store/scripts/lib/time\.lua:\d+") as caught:
+        call(redis, plugin, "local Time = require 'lib.time'\nreturn Time.iso({})")
+    number = int(re.findall(r"time\.lua:(\d+)", str(caught.value))[0])
+    assert "ms / 86400000" in (FOLDER / "lib/time.lua").read_text().splitlines()[number - 1]
+
+
+def test_a_failed_command_names_its_file_and_line(server: RedisServer, plugin: Path) -> None:
+    (redis := server.client()).set("key", "text")
+    with pytest.raises(CorruptTask, match=r"own\.lua:2"):
+        call(redis, plugin, "-- own\nredis.call('HGET', KEYS[8], 'a')")

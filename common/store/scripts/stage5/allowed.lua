@@ -1,10 +1,12 @@
 -- Steps with `allowFailure`. An allowed failure is a FAILED task with the `cause` "ok": for its workflow and for the
 -- tasks that need it, it counts like a step that was skipped although nothing had failed.
+local Warnings = require 'stage5.warnings'
+local Workflows = require 'lib.workflows'
 
 -- Returns whether an ended task, or anything inside it, was cancelled or has ended without its approval.
 local function was_called_off(id)
   local status, cause, cancelled, approval, in_child, made =
-    unpack(fields(space .. 'task:' .. id, 'status', 'cause', 'cancelRequested', 'approval', 'calledOff', 'itemsMade'), 1, 6)
+    fields(space .. 'task:' .. id, 'status', 'cause', 'cancelRequested', 'approval', 'calledOff', 'itemsMade')
   if status ~= 'FAILED' or cause then
     return status == 'CANCELLED' and string.match(cause or 'cancel', '^%l*') == 'cancel'
   elseif in_child or cancelled == '1' or approval and decoded(approval).state ~= 'approved' then
@@ -19,12 +21,12 @@ end
 
 -- Called when a child run has failed. Notes `was_called_off` in its step, because the run may leave Redis before that ends.
 local function note_called_off(run, step)
-  if fields(step, 'unresolved')[1] ~= 'open' then
+  if fields(step, 'unresolved') ~= 'open' then
     return
   end
   redis.call('HDEL', step, 'calledOff')
-  local workflow = fields(run, 'workflowId')[1]
-  for name in string.gmatch(step_names(run), '%S+') do
+  local workflow = fields(run, 'workflowId')
+  for name in string.gmatch(Workflows.step_names(run), '%S+') do
     if was_called_off(workflow .. '.' .. name) then
       return redis.call('HSET', step, 'calledOff', 1)
     end
@@ -37,13 +39,15 @@ local function allow_failure(task, id)
     return
   end
   redis.call('HSET', task, 'cause', 'ok')
-  local workflow, title, step = unpack(fields(task, 'workflow', 'title', 'itemOf'), 1, 3)
+  local workflow, title, step = fields(task, 'workflow', 'title', 'itemOf')
   if not step then
     local name = string.sub(id, #workflow + 2)
     name = title and string.match(name, '^[^.]*') .. ' (' .. title .. ')' or name
     -- Older processes can show only the `message`.
     redis.call('HSET', task, 'runWarning',
       '{"kind":"allowed-failure","step":' .. cjson.encode(name) .. ',"message":' .. cjson.encode(name .. ' failed') .. '}\n')
-    warn_of_step(task)
+    Warnings.warn_of_step(task)
   end
 end
+
+return { note_called_off = note_called_off, allow_failure = allow_failure }

@@ -1,13 +1,16 @@
 -- The checks at the borders of projects that must be atomic. stage5_ops/automation/borders.py has the others.
+local Descendants = require 'stage5.descendants'
+local ProjectIndexes = require 'stage5.project_indexes'
+local Used = require 'stage5.used'
 
 -- Returns the project of the task or workflow with this key; '-' if its project was removed.
 local function project_of_run(hash)
-  return indexed_under(hash) or 'default'
+  return ProjectIndexes.indexed_under(hash) or 'default'
 end
 
 -- Returns the project of new work, whose fields are ARGV[from] to ARGV[to]; false if the store has no projects.
 local function project_of_new(from, to)
-  if not has_project_indexes() then
+  if not Used.has_project_indexes() then
     return false
   end
   for i = from, to, 2 do
@@ -21,12 +24,12 @@ end
 -- Returns the project whose id a name begins with, before this separator. The usual one is '-'.
 local function project_by_prefix(name, separator)
   local prefix = string.match(name, '^(%l[%l%d]*)' .. (separator or '%-'))
-  return prefix and fields(space .. 'projects:all', prefix)[1] and prefix or 'default'
+  return prefix and fields(space .. 'projects:all', prefix) and prefix or 'default'
 end
 
 -- Returns whether a job or schedule has come to another project since its new run was built.
 local function has_moved(name, from, to)
-  return has_project_indexes() and project_by_prefix(name) ~= project_of_new(from, to)
+  return Used.has_project_indexes() and project_by_prefix(name) ~= project_of_new(from, to)
 end
 
 -- Returns the task and the attempt that submit the new work, if a task does (descendants.lua).
@@ -42,7 +45,7 @@ end
 -- from the task that submits the new work.
 local function is_foreign(hash, from, to)
   local parent = submitter_of(from, to)
-  return has_project_indexes() and project_of_run(hash) ~= project_of_new(from, to) or parent and not descends(hash, parent)
+  return Used.has_project_indexes() and project_of_run(hash) ~= project_of_new(from, to) or parent and not Descendants.descends(hash, parent)
 end
 
 -- Takes its requestId from a task whose project was removed, so that a later project can use it. Returns if it did.
@@ -57,7 +60,7 @@ end
 
 -- Returns whether new work can't have the ids that its caller has chosen, or its project was just removed.
 local function ids_are_foreign(id, request_id, from, to)
-  if not has_project_indexes() then
+  if not Used.has_project_indexes() then
     return false
   end
   local project, prefix = project_of_new(from, to), project_by_prefix(id)
@@ -79,10 +82,10 @@ end
 -- Returns whether a task can't run again, because its project was removed, or because its job or the id of a task that
 -- it needs belongs to another project now.
 local function is_left_behind(task)
-  if not has_project_indexes() then
+  if not Used.has_project_indexes() then
     return false
   end
-  local project, job, needs, workflow = project_of_run(task), unpack(fields(task, 'job', 'needs', 'workflow'), 1, 3)
+  local project, job, needs, workflow = project_of_run(task), fields(task, 'job', 'needs', 'workflow')
   for _, need in ipairs(not workflow and decoded(needs) or {}) do
     if redis.call('EXISTS', space .. 'task:' .. need) == 1 and project_of_run(space .. 'task:' .. need) ~= project then
       return true
@@ -96,3 +99,9 @@ local function limit_of_schedule(id, key)
   local project = project_by_prefix(id)
   return project == 'default' and key or project .. '=' .. key
 end
+
+return {
+  project_of_new = project_of_new, project_by_prefix = project_by_prefix, has_moved = has_moved,
+  submitter_of = submitter_of, is_foreign = is_foreign, free_request = free_request, ids_are_foreign = ids_are_foreign,
+  is_left_behind = is_left_behind, limit_of_schedule = limit_of_schedule,
+}

@@ -2,49 +2,21 @@
 -- Its hash has `taskCount` once a step has added tasks, and in `taskLimit` the highest limit that the count was checked
 -- against. Each step that has added tasks has their number in `tasksBelow`.
 -- Descendants (descendants.lua) count in the `taskCount` of the head of their family.
-
--- Returns the hash that counts the tasks of the family with this path. That is its head, unless a descendant was retried
--- after the head had left Redis.
-local function family_key(path)
-  local first, kind, id, since = string.match(path, '^((%l+):([^@]+)@(%d+),)')
-  local head = space .. kind .. ':' .. id
-  return fields(head, 'ancestry')[1] == first and head or space .. 'family:' .. id .. '.' .. since
-end
-
--- Returns where a task is, or false if it is in no workflow: `run` is the id of its outermost run and `key` its hash,
--- `parent` the id of the step that has started its own workflow, and `depth` the number of such steps around it.
--- `counter` is the hash with its `taskCount`.
-local nestings = {}
-local function nesting_of(id)
-  local workflow = string.find(id, '.', 1, true) and fields(space .. 'task:' .. id, 'workflow')[1]
-  if workflow and nestings[workflow] == nil then
-    local key = space .. 'workflow:' .. workflow
-    local exists, parent, path = unpack(fields(key, 'workflowId', 'parent', 'ancestry'), 1, 3)
-    nestings[workflow] = false -- This ends the recursion if damaged data has a circle.
-    local outer = parent and nesting_of(parent)
-    nestings[workflow] = outer
-      and { run = outer.run, key = outer.key, counter = outer.counter, parent = parent, depth = outer.depth + 1 }
-      or exists and { run = workflow, key = key, counter = path and family_key(path) or key, depth = 0 }
-  end
-  return workflow and nestings[workflow]
-end
-
--- Returns how many tasks an outermost run has, with the items that its steps are about to create.
-local function task_count(nesting)
-  local counted = tonumber(fields(nesting.counter, 'taskCount')[1] or '')
-  if not (counted or nesting.steps) then
-    nesting.steps = select(2, string.gsub(step_names(nesting.key), '%S+', ''))
-  end
-  return counted or nesting.steps
-end
+local Clock = require 'lib.clock'
+local Followers = require 'stage5.followers'
+local Nesting = require 'stage5.nesting'
+local ProjectIndexes = require 'stage5.project_indexes'
+local Quotas = require 'stage5.quotas'
+local Status = require 'lib.status'
+local Steps = require 'stage5.steps'
 
 -- Stores the number of tasks of a run or a family, and the limit that it was checked against.
 local function store_count(counter, total, limit)
-  local highest, created = unpack(fields(counter, 'taskLimit', 'createdAt'), 1, 2)
+  local highest, created = fields(counter, 'taskLimit', 'createdAt')
   limit = math.max(limit, tonumber(highest or 0))
   redis.call('HSET', counter, 'taskCount', string.format('%d', total), 'taskLimit', string.format('%d', limit))
   if not created then
-    delete_after(counter, 30 * 86400000) -- No retention removes the counter of a family without its head.
+    Clock.delete_after(counter, 30 * 86400000) -- No retention removes the counter of a family without its head.
   end
 end
 
@@ -55,10 +27,10 @@ local function limit_for(id, budget)
   local steps, limit = {}, budget
   while id do
     steps[#steps + 1] = space .. 'task:' .. id
-    if fields(steps[#steps], 'when')[1] == 'always' then
+    if fields(steps[#steps], 'when') == 'always' then
       limit = budget + math.min(budget, CLEAN_UP_RESERVE)
     end
-    id = (nesting_of(id) or {}).parent
+    id = (Nesting.nesting_of(id) or {}).parent
   end
   return limit, steps
 end
@@ -66,11 +38,11 @@ end
 -- Records that a step adds `count` tasks to its outermost run. They replace those that it has added before, so repeated
 -- calls and retries cost nothing. Returns false, and changes nothing, if the run would exceed its budget.
 local function spend_budget(id, count, budget)
-  local nesting, more = nesting_of(id), count - (fields(space .. 'task:' .. id, 'tasksBelow')[1] or 0)
+  local nesting, more = Nesting.nesting_of(id), count - (fields(space .. 'task:' .. id, 'tasksBelow') or 0)
   if not nesting or more == 0 then
     return true
   end
-  local total, limit, steps = task_count(nesting) + more, limit_for(id, budget)
+  local total, limit, steps = Nesting.task_count(nesting) + more, limit_for(id, budget)
   if more > 0 and total > limit then
     return false
   end
@@ -85,20 +57,20 @@ end
 -- to others as it has tasks, up to half of the bound. Each level further inside leaves fewer, down to a tenth, so that
 -- waiting items don't take the places that their own child runs need.
 local function room_under(bound, waiting, id, is_child_run)
-  local nesting, room = nesting_of(id), bound - waiting
+  local nesting, room = Nesting.nesting_of(id), bound - waiting
   if not nesting then
     return room
   end
   local level = 2 * nesting.depth + (is_child_run and 2 or 1)
-  return room - math.floor(math.min(task_count(nesting), bound / 2) * (0.2 + 0.8 / level))
+  return room - math.floor(math.min(Nesting.task_count(nesting), bound / 2) * (0.2 + 0.8 / level))
 end
 
 -- Returns the room of a step under the server's bound and its project's maxWaiting. If the quota leaves less, the second
 -- value is the project.
 local function room_for(id, bound, is_child_run)
-  local room, project = room_under(bound, redis.call('ZCARD', index.PENDING), id, is_child_run), project_of_task(id)
-  local most = quota_of(project, 'maxWaiting')
-  local own = most and room_under(most, count_in_project(project, 'PENDING'), id, is_child_run) or room
+  local room, project = room_under(bound, redis.call('ZCARD', Status.index.PENDING), id, is_child_run), Quotas.project_of_task(id)
+  local most = Quotas.quota_of(project, 'maxWaiting')
+  local own = most and room_under(most, ProjectIndexes.count_in_project(project, 'PENDING'), id, is_child_run) or room
   return math.min(room, own), own < room and project
 end
 
@@ -107,17 +79,17 @@ end
 -- With these extra child runs, all runs together exceed the bound by at most another bound for each depth. The same
 -- holds for maxWaiting.
 local function has_room_for_child(id, count, bound)
-  local nesting = nesting_of(id)
+  local nesting = Nesting.nesting_of(id)
   if not nesting then
     return true
   end
   local waiting, field = space .. 'run:' .. nesting.run .. ':full', 'extraChild:' .. nesting.depth
   if count > room_for(id, bound, true) then
-    local other, project = fields(nesting.key, field)[1] or id, project_of_task(id)
-    local most = quota_of(project, 'maxWaiting')
-    if other ~= id and fields(space .. 'task:' .. other, 'unresolved')[1] == 'open'
-      or most and count_in_project(project, 'PENDING') + count > most * (2 + nesting.depth)
-      or redis.call('ZCARD', index.PENDING) + count > bound * (2 + nesting.depth) then
+    local other, project = fields(nesting.key, field) or id, Quotas.project_of_task(id)
+    local most = Quotas.quota_of(project, 'maxWaiting')
+    if other ~= id and fields(space .. 'task:' .. other, 'unresolved') == 'open'
+      or most and ProjectIndexes.count_in_project(project, 'PENDING') + count > most * (2 + nesting.depth)
+      or redis.call('ZCARD', Status.index.PENDING) + count > bound * (2 + nesting.depth) then
       redis.call('ZADD', waiting, nesting.depth, id)
       redis.call('PEXPIRE', waiting, 600000)
       return false
@@ -131,13 +103,13 @@ end
 -- Called when a step ends. Wakes two steps that wait for room for their child runs, so that the number of child runs can
 -- grow again. This is only a hint: each of them also looks by itself.
 local function pass_room_on(id)
-  local nesting = nesting_of(id)
+  local nesting = Nesting.nesting_of(id)
   if nesting then
     local waiting = space .. 'run:' .. nesting.run .. ':full'
     redis.call('ZREM', waiting, id)
     for _, other in ipairs(redis.call('ZRANGEBYSCORE', waiting, nesting.depth, nesting.depth, 'LIMIT', 0, 2)) do
       redis.call('ZREM', waiting, other)
-      wake_step(other)
+      Steps.wake_step(other)
     end
   end
 end
@@ -148,7 +120,7 @@ local function room_for_child(at, bound, budget)
   local count, from = tonumber(ARGV[at + 5]), at + 7
   if ARGV[from] ~= 'job' or ARGV[from + 4] ~= 'parent' then
     return
-  elseif cause_is_gone(from) then
+  elseif Followers.cause_is_gone(from) then
     return count -- `refuse_workflow` refuses it.
   elseif not spend_budget(ARGV[from + 5], count, budget) then
     return 0, { 'OVER_BUDGET', ARGV[at] }
@@ -156,5 +128,10 @@ local function room_for_child(at, bound, budget)
     return count
   end
   local _, project = room_for(ARGV[from + 5], bound, true)
-  return 0, project and { 'FULL', ARGV[at], quota_reason(project, count) }
+  return 0, project and { 'FULL', ARGV[at], Quotas.quota_reason(project, count) }
 end
+
+return {
+  store_count = store_count, limit_for = limit_for, spend_budget = spend_budget, room_for = room_for,
+  pass_room_on = pass_room_on, room_for_child = room_for_child,
+}

@@ -3,17 +3,26 @@
 -- The field `ancestry` is a path that begins with the paths of all ancestors, like 'task:a@1767225600000,3/1/'. Its first
 -- part names the head of the family. 'N/' is a submission, and 'N,' a step or an item. So the descendants of a task are
 -- one range of descendants:open, whose members are 'PATH ID', even if the tasks between them have left Redis.
+local Budget = require 'stage5.budget'
+local Cancels = require 'stage5.cancels'
+local History = require 'lib.history'
+local Nesting = require 'stage5.nesting'
+local ProjectIndexes = require 'stage5.project_indexes'
+local Quotas = require 'stage5.quotas'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+local Used = require 'stage5.used'
 
 -- Returns the path of a task or workflow. If it has none, it gets one, and so do the steps and runs around it.
 local function path_of(name)
   local key = space .. name
-  local path, step, workflow, parent = unpack(fields(key, 'ancestry', 'itemOf', 'workflow', 'parent'), 1, 4)
+  local path, step, workflow, parent = fields(key, 'ancestry', 'itemOf', 'workflow', 'parent')
   if not path then
     local outer = (step or parent) and 'task:' .. (step or parent) or workflow and 'workflow:' .. workflow
     if outer and redis.call('EXISTS', space .. outer) == 1 then
       path = path_of(outer) .. string.format('%d,', redis.call('HINCRBY', space .. outer, 'branches', 1))
     else
-      path = name .. '@' .. now_text .. ','
+      path = name .. '@' .. Time.now_text .. ','
     end
     redis.call('HSET', key, 'ancestry', path)
   end
@@ -30,8 +39,8 @@ local function has_open_descendants(path)
   local members = open_below(path, 20)
   for _, member in ipairs(members) do
     local own, id = string.match(member, '^(%S+) (%S+)$')
-    local status, found = unpack(fields(space .. 'task:' .. id, 'status', 'ancestry'), 1, 2)
-    if found == own and not final[status] then
+    local status, found = fields(space .. 'task:' .. id, 'status', 'ancestry')
+    if found == own and not Status.final[status] then
       return true
     end
     redis.call('ZREM', space .. 'descendants:open', member)
@@ -39,35 +48,18 @@ local function has_open_descendants(path)
   return #members == 20
 end
 
--- Returns whether a cancel is still being passed on below the task with this path, or below one of its ancestors.
-local function family_cancel_comes(path)
-  if redis.call('EXISTS', space .. 'descendants:cancels') == 1 then
-    for last in string.gmatch(path, '()[,/]') do
-      if redis.call('HEXISTS', space .. 'descendants:cancels', string.sub(path, 1, last)) == 1 then
-        return true
-      end
-    end
-  end
-end
-
--- Returns whether a running task of a family is being cancelled. It can submit nothing, so it often fails before it is stopped.
-local function cancelled_in_family(task)
-  local path, cancelled, workflow, when = unpack(fields(task, 'ancestry', 'cancelRequested', 'workflow', 'when'), 1, 4)
-  return path and (cancelled == '1' or not (workflow and when == 'always') and family_cancel_comes(path))
-end
-
 -- Returns whether the task or workflow with this key descends from the task `parent`.
 local function descends(key, parent)
-  local path, workflow = unpack(fields(key, 'ancestry', 'workflow'), 1, 2)
-  local above = fields(space .. 'task:' .. parent, 'ancestry')[1]
-  path = path or workflow and fields(space .. 'workflow:' .. workflow, 'ancestry')[1]
+  local path, workflow = fields(key, 'ancestry', 'workflow')
+  local above = fields(space .. 'task:' .. parent, 'ancestry')
+  path = path or workflow and fields(space .. 'workflow:' .. workflow, 'ancestry')
   return path and above and #path > #above and string.sub(path, 1, #above) == above
 end
 
 -- Returns the hash with the `taskCount` of a task's family, and that count.
 local function family_count(id)
-  local key, nesting = family_key(path_of('task:' .. id)), nesting_of(id)
-  return key, tonumber(fields(key, 'taskCount')[1] or nesting and task_count(nesting) or 1)
+  local key, nesting = Nesting.family_key(path_of('task:' .. id)), Nesting.nesting_of(id)
+  return key, tonumber(fields(key, 'taskCount') or nesting and Nesting.task_count(nesting) or 1)
 end
 
 -- Returns the answer FULL with its reason, unless this attempt of `parent` may submit `count` more tasks. Like a run, a
@@ -78,10 +70,10 @@ local function refuse_descendant(id, parent, attempt, count, bound, budget)
     return { 'FULL', id, cjson.encode({ { string.format(english, value), phrase, value } }) }
   end
   local status, current, cancelled, workflow =
-    unpack(fields(space .. 'task:' .. parent, 'status', 'attempt', 'cancelRequested', 'workflow'), 1, 4)
+    fields(space .. 'task:' .. parent, 'status', 'attempt', 'cancelRequested', 'workflow')
   local path = status == 'RUNNING' and current == attempt and cancelled ~= '1' and path_of('task:' .. parent)
-  if not path or family_cancel_comes(path) or cancel_comes(parent)
-    or workflow and fields(space .. 'workflow:' .. workflow, 'ancestorCancelled')[1] then
+  if not path or Cancels.family_cancel_comes(path) or Cancels.cancel_comes(parent)
+    or workflow and fields(space .. 'workflow:' .. workflow, 'ancestorCancelled') then
     return refusal('the task %s can submit no more tasks, because its attempt has ended or was cancelled',
       'family.ended', parent)
   elseif select(2, string.gsub(path, '/', '')) >= GENERATIONS then
@@ -89,26 +81,26 @@ local function refuse_descendant(id, parent, attempt, count, bound, budget)
       .. 'Use a schedule or a loop for work that repeats', 'family.deep', GENERATIONS)
   end
   local _, size = family_count(parent)
-  if size + count > limit_for(parent, budget) then
+  if size + count > Budget.limit_for(parent, budget) then
     return refusal('the first task or its run would have more than %d tasks with all descendants. '
       .. 'Put more work into each task, or ask an admin to raise DTS_RUN_BUDGET', 'family.budget', budget)
   end
   local function lacks_room(most, waiting)
     return waiting + count > most - math.floor(math.min(size, most / 2))
   end
-  local project = project_of_task(parent)
-  local quota = quota_of(project, 'maxWaiting')
-  local full = lacks_room(bound, redis.call('ZCARD', index.PENDING)) and 'DTS_PENDING_BOUND'
-    or quota and lacks_room(quota, count_in_project(project, 'PENDING')) and 'maxWaiting'
+  local project = Quotas.project_of_task(parent)
+  local quota = Quotas.quota_of(project, 'maxWaiting')
+  local full = lacks_room(bound, redis.call('ZCARD', Status.index.PENDING)) and 'DTS_PENDING_BOUND'
+    or quota and lacks_room(quota, ProjectIndexes.count_in_project(project, 'PENDING')) and 'maxWaiting'
   return full and refusal('too many tasks wait, and the remaining places under %s are kept for other work. '
     .. 'Submit more when some tasks have run, or ask an admin to raise that limit', 'family.room', full)
 end
 
 -- Adds a new or retried descendant to descendants:open. `settle` removes it. Items are reached through their steps.
 local function open_descendant(id, parent)
-  family_paths[id] = path_of('task:' .. id)
+  Used.family_paths[id] = path_of('task:' .. id)
   redis.call('HSET', space .. 'task:' .. id, 'linked', 1, 'submittedBy', parent)
-  redis.call('ZADD', space .. 'descendants:open', 0, family_paths[id] .. ' ' .. id)
+  redis.call('ZADD', space .. 'descendants:open', 0, Used.family_paths[id] .. ' ' .. id)
 end
 
 -- The last check of a new task, or a workflow of `count` tasks, that an attempt of `parent` submits. Returns the answer
@@ -120,10 +112,10 @@ local function admit_descendant(kind, id, parent, attempt, count, bound, budget)
     return refusal
   end
   local name, task, counter, size = kind .. ':' .. id, space .. 'task:' .. parent, family_count(parent)
-  store_count(counter, size + count, limit_for(parent, tonumber(budget)))
+  Budget.store_count(counter, size + count, Budget.limit_for(parent, tonumber(budget)))
   local number = redis.call('HINCRBY', task, 'submittedCount', 1)
   if number <= LISTED then
-    redis.call('HSET', task, 'submittedFirst', (fields(task, 'submittedFirst')[1] or '') .. name .. ' ')
+    redis.call('HSET', task, 'submittedFirst', (fields(task, 'submittedFirst') or '') .. name .. ' ')
   end
   redis.call('HSET', space .. name, 'ancestry', path_of('task:' .. parent) .. string.format('%d/', number))
   if kind == 'task' then
@@ -139,15 +131,15 @@ end
 -- Cancels a batch of the noted descendants, first those below `path`, with the function `cancel` of cancel.lua. The others
 -- can neither be assigned nor submit until a task-manager has cancelled them. Steps with `when: always` still run.
 local function pass_cancels_on(cancel, path)
-  local key, own, left = space .. 'descendants:cancels', by_json, 200
+  local key, own, left = space .. 'descendants:cancels', History.author.json, 200
   path = path or redis.call('HRANDFIELD', key)
   while path and left > 0 do
     local members = open_below(path, left)
-    by_json = cjson.encode(redis.call('HGET', key, path))
+    History.author.json = cjson.encode(redis.call('HGET', key, path))
     for _, member in ipairs(members) do
       local its_path, id = string.match(member, '^(%S+) (%S+)$')
       local task = space .. 'task:' .. id
-      local found, workflow, when = unpack(fields(task, 'ancestry', 'workflow', 'when'), 1, 3)
+      local found, workflow, when = fields(task, 'ancestry', 'workflow', 'when')
       if found == its_path and workflow then
         redis.call('HSET', space .. 'workflow:' .. workflow, 'cancelled', 1, 'ancestorCancelled', 1)
       end
@@ -161,5 +153,10 @@ local function pass_cancels_on(cancel, path)
     end
     path, left = redis.call('HRANDFIELD', key), left - #members - 1
   end
-  by_json = own
+  History.author.json = own
 end
+
+return {
+  has_open_descendants = has_open_descendants, descends = descends, open_descendant = open_descendant,
+  admit_descendant = admit_descendant, cancel_descendants = cancel_descendants, pass_cancels_on = pass_cancels_on,
+}

@@ -1,22 +1,32 @@
 -- The end of a run, and the runs that others cause: followers (`after`) and child runs (stage5_ops/automation/jobs/flows).
+local Allowed = require 'stage5.allowed'
+local Beginnings = require 'stage5.beginnings'
+local Cancels = require 'stage5.cancels'
+local Notifications = require 'stage5.notifications'
+local People = require 'stage5.people'
+local Status = require 'lib.status'
+local Steps = require 'stage5.steps'
+local Time = require 'lib.time'
+local Warnings = require 'stage5.warnings'
+local Workflows = require 'lib.workflows'
 
 -- Returns the status of a workflow if all its tasks have ended, as `workflow_status` does. The workflow remembers a
 -- random task that has not, so that the ends of 1,000 tasks look through them about seven times.
 local function workflow_end(workflow)
   local key, prefix = space .. 'workflow:' .. workflow, space .. 'task:' .. workflow .. '.'
-  local known = fields(key, 'unended')[1]
-  if known and not final[fields(prefix .. known, 'status')[1] or 'SUCCESS'] then
+  local known = fields(key, 'unended')
+  if known and not Status.final[fields(prefix .. known, 'status') or 'SUCCESS'] then
     return
   end
   local names, worst = {}, 'SUCCESS'
-  for name in string.gmatch(step_names(key), '%S+') do
+  for name in string.gmatch(Workflows.step_names(key), '%S+') do
     names[#names + 1] = name
   end
   for i = 1, #names do
-    local name = names[(clock[2] - i) % #names + 1]
-    local status, cause = unpack(fields(prefix .. name, 'status', 'cause'), 1, 2)
+    local name = names[(Time.clock[2] - i) % #names + 1]
+    local status, cause = fields(prefix .. name, 'status', 'cause')
     local how = status == 'CANCELLED' and string.match(cause or '', '^%l*')
-    if status and not final[status] then
+    if status and not Status.final[status] then
       redis.call('HSET', key, 'unended', name)
       return
     elseif status == 'FAILED' and cause ~= 'ok' or how == 'failure' then
@@ -28,109 +38,45 @@ local function workflow_end(workflow)
   return worst
 end
 
--- Returns the items of these lists, each once; nil if there are none.
-local function union(...)
-  local items, seen = {}, {}
-  for _, list in ipairs({ ... }) do
-    for _, item in ipairs(list) do
-      items[#items + 1], seen[item] = not seen[item] and item or nil, true
-    end
-  end
-  return items[1] and items
-end
-
--- Returns the person or token in a `by`, or nil; see stage5_ops/access/login/identity.py.
-local function identity(text)
-  return string.match(text, '/.*(~%x+)$') or string.match(text, '/(.+)$')
-end
-
--- Returns who wrote the revision that a task or workflow is a run of, if that is still kept; or who
--- submitted a workflow without a job.
-local function author_of(run)
-  local job, revision, submitter = unpack(fields(run, 'job', 'jobRevision', 'createdBy'), 1, 3)
-  if not job then
-    return identity(submitter or '') and submitter
-  end
-  return decoded(fields(space .. 'job:' .. job .. ':revisions', revision .. ':about')[1]).updatedBy
-end
-
 -- Returns the field `lineage` for the runs that this one causes: the `jobs` that have led to them, who has scheduled or
 -- retried those (`askers`), and who wrote them (`authors`). These people can't approve the new runs.
 -- If the starter has retried the `step` of a child run, earlier retries don't count for that child run.
 local function lineage_after(run, step)
-  local found = fields(run, 'lineage', 'job', 'scheduledBy', 'retriers', 'writtenBy', 'jobStartedBy')
-  local retrier = step and identity(fields(step, 'retriedBy')[1] or '')
-  local starter = step and fields(step, 'jobStartedBy')[1] or found[6]
-  local retriers = retrier and retrier == identity(starter or '') and {} or decoded(found[4])
+  local found = { fields(run, 'lineage', 'job', 'scheduledBy', 'retriers', 'writtenBy', 'jobStartedBy') }
+  local retrier = step and People.identity(fields(step, 'retriedBy') or '')
+  local starter = step and fields(step, 'jobStartedBy') or found[6]
+  local retriers = retrier and retrier == People.identity(starter or '') and {} or decoded(found[4])
   local before = decoded(found[1])
-  return cjson.encode({ jobs = union(before.jobs or {}, { found[2] or nil }),
-    askers = union(before.askers or {}, decoded(found[3]), retriers),
-    authors = union(before.authors or {}, decoded(found[5]), { author_of(run) }) })
+  return cjson.encode({ jobs = People.union(before.jobs or {}, { found[2] or nil }),
+    askers = People.union(before.askers or {}, decoded(found[3]), retriers),
+    authors = People.union(before.authors or {}, decoded(found[5]), { People.author_of(run) }) })
 end
 
 -- Adds those who wrote or retried a child run to the run of its `step`, which passes them on at its own end.
 local function pass_people_up(run, step)
-  local outer = space .. 'workflow:' .. (fields(step, 'workflow')[1] or '')
+  local outer = space .. 'workflow:' .. (fields(step, 'workflow') or '')
   for _, name in ipairs(redis.call('HEXISTS', outer, 'spec') == 1 and { 'writtenBy', 'retriers' } or {}) do
-    local people = union(decoded(fields(outer, name)[1]), decoded(fields(run, name)[1]))
+    local people = People.union(decoded(fields(outer, name)), decoded(fields(run, name)))
     if people then
       redis.call('HSET', outer, name, cjson.encode(people))
     end
   end
 end
 
--- The fields of a job's run begin at ARGV[from]. If another run causes it, the third is `follows` (a member of
--- after:due), or `parent` (a step) with `parentRound` behind it. Returns whether that cause is used up or withdrawn.
-local function cause_is_gone(from)
-  local kind, cause, _, round = unpack(ARGV, from + 4, from + 7)
-  if kind == 'parent' then
-    local step = space .. 'task:' .. cause
-    local served, cancelled = unpack(fields(step, 'childRound', 'cancelRequested'), 1, 2)
-    return not step_is(step, 'open', round) or served == round or cancelled == '1' or cancel_comes(cause)
-  end
-  return kind == 'follows' and not redis.call('ZSCORE', space .. 'after:due', cause)
-end
-
--- Removes a member of after:due with its details.
-local function drop_due_follower(member)
-  redis.call('ZREM', space .. 'after:due', member)
-  redis.call('HDEL', space .. 'after:ends', member)
-  redis.call('HDEL', space .. 'after:troubles', member)
-end
-
--- Called with a new run of a job, but not with a step. Uses up its cause, so that no second run can have it, and
--- records which jobs follow it. Returns whether any do.
-local function link_run(run, id, from)
-  local kind, cause, _, round = unpack(ARGV, from + 4, from + 7)
-  if kind == 'parent' then
-    local step = space .. 'task:' .. cause
-    redis.call('HSET', step, 'child', id, 'childRound', round)
-    redis.call('HSET', run, 'lineage', lineage_after(space .. 'workflow:' .. fields(step, 'workflow')[1], step))
-    pass_people_up(run, step)
-    return wake_step(cause)
-  elseif kind == 'follows' then
-    local ended = decoded(fields(space .. 'after:ends', cause)[1])
-    redis.call('HSET', run, 'lineage', ended.lineage or '{}', 'followsName', ended.name or '')
-    drop_due_follower(cause)
-  end
-  local followers = redis.call('SMEMBERS', space .. 'job:' .. ARGV[from + 1] .. ':followers')
-  return followers[1] and redis.call('HSET', run, 'followers', table.concat(followers, ' '))
-end
-
 -- Gives the step of a child run the warnings of that run, and ten of each kind from its tasks.
 local function pass_warnings_up(run, step)
-  local id, own, of_tasks = unpack(fields(run, 'workflowId', 'warnings', 'hadWarnings'), 1, 3)
-  if fields(step, 'unresolved')[1] ~= 'open' then
+  local id, own, of_tasks = fields(run, 'workflowId', 'warnings', 'hadWarnings')
+  if fields(step, 'unresolved') ~= 'open' then
     return
   end
-  add_warnings(step, own or '')
+  Warnings.add_warnings(step, own or '')
   local counts = {}
-  for name in string.gmatch(of_tasks and fields(run, 'tasks')[1] or '', '%S+') do
-    local status, lines = unpack(fields(space .. 'task:' .. id .. '.' .. name, 'status', 'warnings'), 1, 2)
+  for name in string.gmatch(of_tasks and fields(run, 'tasks') or '', '%S+') do
+    local status, lines = fields(space .. 'task:' .. id .. '.' .. name, 'status', 'warnings')
     for line in string.gmatch(status == 'SUCCESS' and lines or '', '[^\n]+\n') do
-      local named, kind = as_inner_warning(line, name)
+      local named, kind = Warnings.as_inner_warning(line, name)
       counts[kind] = (counts[kind] or 0) + 1
-      add_warnings(step, counts[kind] <= 10 and named or '')
+      Warnings.add_warnings(step, counts[kind] <= 10 and named or '')
     end
   end
 end
@@ -138,7 +84,7 @@ end
 -- Returns the names of a run's parameters that come from untrusted tasks, or '*' for all. Followers that 0.9.0 has
 -- started don't list them.
 local function untrusted_params(run)
-  local names, follows, trusted = unpack(fields(run, 'untrustedParams', 'follows', 'trusted'), 1, 3)
+  local names, follows, trusted = fields(run, 'untrustedParams', 'follows', 'trusted')
   return names or follows and trusted ~= '1' and '*' or ''
 end
 
@@ -146,25 +92,25 @@ end
 -- leaves the run's list at the first end that matches, so a retry can't start it again.
 local function on_run_end(name, status)
   local run, left = space .. name, {}
-  local found = fields(run, 'parent', 'followers', 'job', 'jobParams', 'jobStartedBy', 'createdAt', 'jobNumber')
+  local found = { fields(run, 'parent', 'followers', 'job', 'jobParams', 'jobStartedBy', 'createdAt', 'jobNumber') }
   if found[1] then
     if status == 'SUCCESS' then
       pass_warnings_up(run, space .. 'task:' .. found[1])
     elseif status == 'FAILED' then
-      note_called_off(run, space .. 'task:' .. found[1])
+      Allowed.note_called_off(run, space .. 'task:' .. found[1])
     end
     pass_people_up(run, space .. 'task:' .. found[1])
-    pass_beginning_up(run, space .. 'task:' .. found[1])
-    return wake_step(found[1])
+    Beginnings.pass_beginning_up(run, space .. 'task:' .. found[1])
+    return Steps.wake_step(found[1])
   end
   for follower in string.gmatch(found[2] or '', '%S+') do
-    local after = decoded(fields(space .. 'job:' .. follower, 'summary')[1]).after or {}
+    local after = decoded(fields(space .. 'job:' .. follower, 'summary')).after or {}
     if after.job == found[3] and ({ success = 'SUCCESS', failure = 'FAILED', always = status })[after.when] == status then
       local cause = follower .. ' ' .. name .. ' ' .. found[6]
       redis.call('HSET', space .. 'after:ends', cause,
-        cjson.encode({ job = found[3], params = found[4], startedBy = found[5], at = stamp, lineage = lineage_after(run),
+        cjson.encode({ job = found[3], params = found[4], startedBy = found[5], at = Time.stamp, lineage = lineage_after(run),
           untrusted = untrusted_params(run), name = found[7] and found[3] .. '#' .. found[7] or nil }))
-      redis.call('ZADD', space .. 'after:due', now_text, cause)
+      redis.call('ZADD', space .. 'after:due', Time.now_text, cause)
     else
       left[#left + 1] = follower
     end
@@ -177,32 +123,74 @@ end
 -- Returns whether a task belongs to a child run that can't be retried now. People can retry it while its step follows it.
 -- The step itself passes its `round`, and can retry it once in each.
 local function parent_refuses(task, round)
-  local workflow = fields(task, 'workflow')[1]
-  local parent = workflow and fields(space .. 'workflow:' .. workflow, 'parent')[1]
+  local workflow = fields(task, 'workflow')
+  local parent = workflow and fields(space .. 'workflow:' .. workflow, 'parent')
   if not parent then
     return false
   end
   local step = space .. 'task:' .. parent
-  local child, served, cancelled = unpack(fields(step, 'child', 'childRound', 'cancelRequested'), 1, 3)
-  return child ~= workflow or not step_is(step, 'open', round or served)
-    or round and (served == round or cancelled == '1' or cancel_comes(parent))
+  local child, served, cancelled = fields(step, 'child', 'childRound', 'cancelRequested')
+  return child ~= workflow or not Steps.step_is(step, 'open', round or served)
+    or round and (served == round or cancelled == '1' or Cancels.cancel_comes(parent))
 end
 
 -- Called when a task is retried. Records the caller for `lineage_after`; and in the step of a child run, that its own
 -- retry has reached that run.
 local function note_retry(task, workflow)
-  local followed, step = unpack(fields(task, 'followed', 'step'), 1, 2)
+  local followed, step = fields(task, 'followed', 'step')
   if not (followed or step) then
     return
   end
   local run = workflow and space .. 'workflow:' .. workflow or task
-  local retriers, parent = unpack(fields(run, 'retriers', 'parent'), 1, 2)
-  redis.call('HSET', run, 'retriers', cjson.encode(union(decoded(retriers), { by })))
+  local retriers, parent = fields(run, 'retriers', 'parent')
+  redis.call('HSET', run, 'retriers', cjson.encode(People.union(decoded(retriers), { by })))
   redis.call('HSET', task, 'retriedBy', by)
-  local child, round, outer = unpack(parent and fields(space .. 'task:' .. parent, 'child', 'stepRound', 'workflow') or {}, 1, 3)
-  if child and child == workflow and step_is(space .. 'task:' .. parent, 'open', round or 0) then
+  local child, round, outer = unpack(parent and { fields(space .. 'task:' .. parent, 'child', 'stepRound', 'workflow') } or {}, 1, 3)
+  if child and child == workflow and Steps.step_is(space .. 'task:' .. parent, 'open', round or 0) then
     redis.call('HSET', space .. 'task:' .. parent, 'childRound', round or 0)
-    wake_step(parent)
+    Steps.wake_step(parent)
     redis.call('HSET', run, 'lineage', lineage_after(space .. 'workflow:' .. outer, space .. 'task:' .. parent))
   end
 end
+
+-- Called when a task with the field `linked` ends. The last arguments are its fields of these names.
+local function on_end(task, id, after, notify, notifies, approval, followed)
+  if approval then
+    -- An approval is used up by the task's end, so that no way back needs to remember it.
+    redis.call('HSET', task, 'unapproved', 1)
+    redis.call('ZREM', space .. 'approvals:waiting', id)
+  end
+  local workflow_status
+  if followed or notifies == 'workflow' then
+    local workflow = fields(task, 'workflow')
+    local status = not workflow and after or workflow_end(workflow)
+    if status and followed then
+      on_run_end(workflow and 'workflow:' .. workflow or 'task:' .. id, status)
+    end
+    -- Only the last task of a workflow leaves a note for the whole.
+    notifies, workflow_status = status and notifies, workflow and status or nil
+  end
+  if not (notify or notifies) then
+    return
+  end
+  local names = { 'name', 'workflow', 'attempt', 'agent', 'reason', 'exitCode', 'error', 'notify', 'notifies',
+    'notifiesSuccess', 'warnings', 'job', 'project' }
+  local values = { fields(task, unpack(names)) }
+  local note = { taskId = id, status = after, workflowStatus = workflow_status }
+  for i, name in ipairs(names) do
+    note[name] = values[i] or nil
+  end
+  -- Where nothing can have failed before, a success is no news, unless a receiver asks for it. Runs of a schedule count
+  -- together.
+  local first = note.attempt == '1' and not string.match(id, '%.%d%d%d%d%d%d%d%dT%d%d%d%d%d%dZ')
+  local receivers = note.notify or note.project and redis.call('HGET', space .. 'projects:all', note.project)
+  local asked = note.notifiesSuccess or string.find(receivers or '', '"succeeded"', 1, true)
+  if after ~= 'SUCCESS' or note.notifies == 'workflow' or not first or asked or Warnings.concerns_warnings(note) then
+    Notifications.notable(note)
+  end
+end
+
+return {
+  workflow_end = workflow_end, lineage_after = lineage_after, pass_people_up = pass_people_up,
+  parent_refuses = parent_refuses, note_retry = note_retry, on_end = on_end,
+}

@@ -1,14 +1,16 @@
 -- The items of steps with `forEach` (stage5_ops/automation/jobs/flows/items.py). An item has the id of its step in `itemOf`.
 -- A step ends after its items, and runs again with each of them.
-
--- Returns the names of a workflow's tasks without its items, separated by blanks. `key` is its hash.
-local function step_names(key)
-  return fields(key, 'steps')[1] or fields(key, 'tasks')[1] or ''
-end
+local Attempts = require 'lib.attempts'
+local Groups = require 'stage5.groups'
+local History = require 'lib.history'
+local Status = require 'lib.status'
+local Steps = require 'stage5.steps'
+local Time = require 'lib.time'
+local Watches = require 'lib.watches'
 
 -- Returns whether an item waits: it is not with an agent, and has not started a child run.
 local function item_waits(id)
-  local status, phase = unpack(fields(space .. 'task:' .. id, 'status', 'unresolved'), 1, 2)
+  local status, phase = fields(space .. 'task:' .. id, 'status', 'unresolved')
   return status == 'PENDING' and phase ~= 'open'
 end
 
@@ -16,7 +18,7 @@ end
 -- items (`done`), those that wait are left out. They can't start, and `take_steps` skips them in batches.
 local function items_to_cancel(step, done)
   local ids = {}
-  for _, id in ipairs(redis.call('SMEMBERS', (select(2, group_keys(step))))) do
+  for _, id in ipairs(redis.call('SMEMBERS', (select(2, Groups.group_keys(step))))) do
     ids[#ids + 1] = (done + #ids < 100 or not item_waits(id)) and id or nil
   end
   return ids
@@ -25,9 +27,9 @@ end
 -- Returns the ids of the items that run again with their step: those that did not succeed, or with `all` every one.
 local function items_to_retry(step, all)
   local ids = {}
-  for number = 0, (fields(space .. 'task:' .. step, 'itemsMade')[1] or 0) - 1 do
-    local status = fields(space .. 'task:' .. step .. '.' .. number, 'status')[1]
-    ids[#ids + 1] = final[status] and (all or status ~= 'SUCCESS') and step .. '.' .. number or nil
+  for number = 0, (fields(space .. 'task:' .. step, 'itemsMade') or 0) - 1 do
+    local status = fields(space .. 'task:' .. step .. '.' .. number, 'status')
+    ids[#ids + 1] = Status.final[status] and (all or status ~= 'SUCCESS') and step .. '.' .. number or nil
   end
   return ids
 end
@@ -40,9 +42,9 @@ local function with_items_and_steps(ids)
     found[#found + 1], seen[id] = not seen[id] and id or nil, true
   end
   for _, id in ipairs(ids) do
-    local step, made = unpack(fields(space .. 'task:' .. id, 'itemOf', 'itemsMade'), 1, 2)
-    local status, cancelled = unpack(step and fields(space .. 'task:' .. step, 'status', 'cancelRequested') or {}, 1, 2)
-    if final[status] then
+    local step, made = fields(space .. 'task:' .. id, 'itemOf', 'itemsMade')
+    local status, cancelled = unpack(step and { fields(space .. 'task:' .. step, 'status', 'cancelRequested') } or {}, 1, 2)
+    if Status.final[status] then
       add(step)
     elseif step and (cancelled or not status) then
       return
@@ -60,7 +62,7 @@ end
 local function add_following_items(followers, afresh)
   for i = 1, #followers do
     local step = followers[i][1]
-    local made, when = unpack(fields(space .. 'task:' .. step, 'itemsMade', 'when'), 1, 2)
+    local made, when = fields(space .. 'task:' .. step, 'itemsMade', 'when')
     for _, item in ipairs(made and items_to_retry(step, afresh[step] or when == 'always' or when == 'failure') or {}) do
       followers[#followers + 1], afresh[item] = { item, step }, afresh[step]
     end
@@ -70,10 +72,10 @@ end
 -- Called when an item is retried. Unless its step is open, the item is `parked`: the step has to check first that its
 -- list is still the same, and may need an approval.
 local function on_item_retry(task, step)
-  local status, phase = unpack(fields(space .. 'task:' .. step, 'status', 'unresolved'), 1, 2)
+  local status, phase = fields(space .. 'task:' .. step, 'status', 'unresolved')
   if status == 'PENDING' and phase == 'open' then
     redis.call('HDEL', task, 'parked')
-    wake_step(step)
+    Steps.wake_step(step)
   else
     redis.call('HSET', task, 'parked', 1)
   end
@@ -82,30 +84,35 @@ end
 -- Skips the waiting items of a step that has ended or is being cancelled, or `most` of them. Returns whether more may be
 -- left. `on_ended` is `settle`.
 local function skip_waiting_items(step, after, on_ended, most)
-  local cause = fields(space .. 'task:' .. step, 'cause')[1] or (after == 'FAILED' and 'failure ' or 'cancel ') .. step
+  local cause = fields(space .. 'task:' .. step, 'cause') or (after == 'FAILED' and 'failure ' or 'cancel ') .. step
   local why, skipped = step .. (after == 'FAILED' and ' failed' or ' was cancelled'), 0
-  local held, placed = group_keys(step)
+  local held, placed = Groups.group_keys(step)
   for _, ids in ipairs({ redis.call('ZREVRANGE', held, 0, most or -1), most and redis.call('SMEMBERS', placed) }) do
     for _, id in ipairs(ids) do
       if skipped == most then
         return true
       elseif item_waits(id) then
         local task = space .. 'task:' .. id
-        local attempt, watches, unjudged = unpack(fields(task, 'attempt', 'watches', 'held'), 1, 3)
+        local attempt, watches, unjudged = fields(task, 'attempt', 'watches', 'held')
         redis.call('ZREM', space .. 'queue:pending', id)
         redis.call('ZREM', space .. 'queue:delayed', id)
         redis.call('HDEL', task, 'waitsFor', 'parked')
-        forget_result(task)
-        move(id, task, 'PENDING', 'CANCELLED', 'reason', 'SKIPPED', 'error', 'skipped: ' .. why, 'cause', cause,
-          'finishedAt', stamp)
-        redis.call('RPUSH', task .. ':history', entry(unjudged and 'judge' or 'cancel', 'PENDING', 'CANCELLED', attempt,
+        Attempts.forget_result(task)
+        Status.move(id, task, 'PENDING', 'CANCELLED', 'reason', 'SKIPPED', 'error', 'skipped: ' .. why, 'cause', cause,
+          'finishedAt', Time.stamp)
+        redis.call('RPUSH', task .. ':history', History.entry(unjudged and 'judge' or 'cancel', 'PENDING', 'CANCELLED', attempt,
           ',"reason":"SKIPPED","because":' .. cjson.encode(why)))
         on_ended(task, id, 'CANCELLED')
         if watches then
-          wake(id, task, watches, true)
+          Watches.wake(id, task, watches, true)
         end
         skipped = skipped + 1
       end
     end
   end
 end
+
+return {
+  items_to_cancel = items_to_cancel, with_items_and_steps = with_items_and_steps,
+  add_following_items = add_following_items, on_item_retry = on_item_retry, skip_waiting_items = skip_waiting_items,
+}

@@ -1,13 +1,26 @@
 -- The owners and guests of machines (common/domain/stage5/projects.py). `stored` is an entry of agents:projects.
+local Attempts = require 'lib.attempts'
+local Ending = require 'lib.ending'
+local History = require 'lib.history'
+local Queue = require 'lib.queue'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+local Used = require 'stage5.used'
+local Watches = require 'lib.watches'
 
 -- Returns the owner of a machine.
 local function owner_in(stored)
   return decoded(stored).owner or 'default'
 end
 
+-- Returns whether a machine belongs to another project than this one.
+local function is_guest(stored, project)
+  return owner_in(stored) ~= (project or 'default')
+end
+
 -- Returns 'owner' or 'guest' if the agent with this lease may run the tasks of a project, and otherwise a false value.
 local function machine_role(stored, lease, project)
-  local joined, known = unpack(fields(lease, 'joined', 'fields'), 1, 2)
+  local joined, known = fields(lease, 'joined', 'fields')
   project = project or 'default'
   if project == owner_in(stored) then
     -- A very old direct agent can take a lease under the name of a joined one.
@@ -24,19 +37,19 @@ end
 local function take_back_from_lender(id, held)
   local task = space .. 'task:' .. id
   local status, attempt, agent, boot, watches, cancelled, priority =
-    unpack(fields(task, 'status', 'attempt', 'agent', 'boot', 'watches', 'cancelRequested', 'priority'), 1, 7)
+    fields(task, 'status', 'attempt', 'agent', 'boot', 'watches', 'cancelRequested', 'priority')
   if cancelled == '1' then
     -- `requeue` ends it.
     return
   end
-  move(id, task, status, 'PENDING')
-  let_go(held, id)
+  Status.move(id, task, status, 'PENDING')
+  Attempts.let_go(held, id)
   redis.call('RPUSH', task .. ':history',
-    entry('requeue', status, 'PENDING', attempt, ',"reason":"HANDED_BACK"' .. where_of(agent, boot)))
-  ready(space .. 'queue:pending', space .. 'bell:pending', id, priority)
-  settle(task, id, 'PENDING')
+    History.entry('requeue', status, 'PENDING', attempt, ',"reason":"HANDED_BACK"' .. History.where_of(agent, boot)))
+  Queue.ready(space .. 'queue:pending', space .. 'bell:pending', id, priority)
+  Ending.settle(task, id, 'PENDING')
   if watches then
-    wake(id, task, watches)
+    Watches.wake(id, task, watches)
   end
 end
 
@@ -48,10 +61,10 @@ local function set_ownership(agent, owner, guests, offered)
     redis.call('HSET', space .. 'agents:projects', agent,
       cjson.encode({ owner = owner, guests = guests[1] and guests, offered = offered[1] and offered }))
   end
-  if has_project_indexes() then
+  if Used.has_project_indexes() then
     -- Only the history checker reads this log.
     local log = space .. 'agents:projects:log'
-    redis.call('RPUSH', log, cjson.encode({ at = stamp, agent = agent, owner = owner, guests = guests[1] and guests }))
+    redis.call('RPUSH', log, cjson.encode({ at = Time.stamp, agent = agent, owner = owner, guests = guests[1] and guests }))
     redis.call('LTRIM', log, -10000, -1)
   end
 end
@@ -67,3 +80,8 @@ local function ask_guests_again(agent)
     set_ownership(agent, machine.owner, {}, machine.guests)
   end
 end
+
+return {
+  owner_in = owner_in, is_guest = is_guest, machine_role = machine_role, take_back_from_lender = take_back_from_lender,
+  set_ownership = set_ownership, ask_guests_again = ask_guests_again,
+}

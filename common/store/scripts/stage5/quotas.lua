@@ -1,10 +1,14 @@
 -- The quotas of projects. They count by the indexes of project_indexes.lua, so no places must be taken or freed, and a
 -- changed quota applies at once. Steps that wait for their items or child runs are PENDING, and don't count as running.
 -- In these functions, `project` is false if the store has no projects.
+local Borders = require 'stage5.borders'
+local ProjectIndexes = require 'stage5.project_indexes'
+local Queue = require 'lib.queue'
+local Used = require 'stage5.used'
 
 -- Returns the project of a task.
 local function project_of_task(id)
-  return has_project_indexes() and (fields(space .. 'task:' .. id, 'project')[1] or 'default')
+  return Used.has_project_indexes() and (fields(space .. 'task:' .. id, 'project') or 'default')
 end
 
 -- Returns the quota 'maxRunning' or 'maxWaiting' of a project, or nil if it has none.
@@ -19,14 +23,14 @@ end
 -- Returns whether the agents have as many tasks of a project as maxRunning allows.
 local function at_max_running(project)
   local most = quota_of(project, 'maxRunning')
-  return most and most <= count_in_project(project, 'SCHEDULED') + count_in_project(project, 'DISPATCHED')
-    + count_in_project(project, 'RUNNING')
+  return most and most <= ProjectIndexes.count_in_project(project, 'SCHEDULED') + ProjectIndexes.count_in_project(project, 'DISPATCHED')
+    + ProjectIndexes.count_in_project(project, 'RUNNING')
 end
 
 -- Called when a task leaves its agent. It wakes the leader, who doesn't see the tasks of a project at its quota.
 local function free_quota(id)
   if quota_of(project_of_task(id), 'maxRunning') then
-    ring('bell:pending')
+    Queue.ring('bell:pending')
   end
 end
 
@@ -45,12 +49,12 @@ end
 -- Returns the reason if `count` more waiting tasks would exceed maxWaiting, else nil.
 local function over_max_waiting(project, count)
   local most = quota_of(project, 'maxWaiting')
-  return most and count_in_project(project, 'PENDING') + count > most and quota_reason(project, count) or nil
+  return most and ProjectIndexes.count_in_project(project, 'PENDING') + count > most and quota_reason(project, count) or nil
 end
 
 -- Returns the answer FULL with its reason, if maxWaiting refuses `count` tasks with the fields ARGV[from] to ARGV[to].
 local function refuse_over_quota(id, from, to, count)
-  local reason = over_max_waiting(project_of_new(from, to), count)
+  local reason = over_max_waiting(Borders.project_of_new(from, to), count)
   return reason and { 'FULL', id, reason }
 end
 
@@ -60,9 +64,15 @@ local function retry_fits_quota(id, count, reserved, own)
   local project = project_of_task(id)
   local most = quota_of(project, 'maxWaiting')
   for _, workflow in ipairs(most and redis.call('HKEYS', reserved) or {}) do
-    if workflow ~= own and (fields(space .. 'workflow:' .. workflow, 'project')[1] or 'default') == project then
+    if workflow ~= own and (fields(space .. 'workflow:' .. workflow, 'project') or 'default') == project then
       count = count + redis.call('HGET', reserved, workflow)
     end
   end
-  return not most or count_in_project(project, 'PENDING') + count <= math.max(1, math.floor(most * 0.75))
+  return not most or ProjectIndexes.count_in_project(project, 'PENDING') + count <= math.max(1, math.floor(most * 0.75))
 end
+
+return {
+  project_of_task = project_of_task, quota_of = quota_of, at_max_running = at_max_running, free_quota = free_quota,
+  quota_reason = quota_reason, over_max_waiting = over_max_waiting, refuse_over_quota = refuse_over_quota,
+  retry_fits_quota = retry_fits_quota,
+}

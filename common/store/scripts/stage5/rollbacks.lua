@@ -1,33 +1,12 @@
 -- Steps with `onEach: {reached: STEP}`. Each of their tasks has the id of STEP's task for the same machine in `reached`.
 -- With `when: failure` such a task is a rollback: once it has begun, the work of that other task counts as undone.
-
--- Returns whether an agent has ever started this task, or a task of one of its child runs.
-local function ever_began(task)
-  local began, started, plan = unpack(fields(task, 'began', 'startedAt', 'step'), 1, 3)
-  return began or started and not string.find(plan or '', '^{"kind"')
-end
-
--- Called before a retry deletes the `startedAt` of a workflow's task.
-local function keep_beginning(task)
-  if ever_began(task) then
-    redis.call('HSET', task, 'began', 1)
-  end
-end
-
--- Called when a child run ends, because it may leave Redis before a rollback is judged.
-local function pass_beginning_up(run, step)
-  local id, names = unpack(fields(run, 'workflowId', 'tasks'), 1, 2)
-  for name in string.gmatch(fields(step, 'unresolved')[1] and names or '', '%S+') do
-    if ever_began(space .. 'task:' .. id .. '.' .. name) then
-      return redis.call('HSET', step, 'began', 1)
-    end
-  end
-end
+local Beginnings = require 'stage5.beginnings'
+local Warnings = require 'stage5.warnings'
 
 -- Returns the id of the task that this one has rolled back, wholly or in part; or a false value.
 local function undone_by(task)
-  local reached, when = unpack(fields(task, 'reached', 'when'), 1, 2)
-  return reached and when == 'failure' and ever_began(task) and reached
+  local reached, when = fields(task, 'reached', 'when')
+  return reached and when == 'failure' and Beginnings.ever_began(task) and reached
 end
 
 -- Called with each task that a retry repeats because of a rollback. It gets a new child run, and if it is a rollback
@@ -41,13 +20,13 @@ end
 
 -- Returns whether a task with `when: failure` has begun in the child run of a machine. Only a new child run can follow.
 local function undoes_its_run(task, workflow)
-  return workflow and fields(space .. 'workflow:' .. workflow, 'machine')[1] and ever_began(task)
+  return workflow and fields(space .. 'workflow:' .. workflow, 'machine') and Beginnings.ever_began(task)
 end
 
 -- Returns the machine of a task of an `onEach` step, and that step's name; or nothing.
 local each_by_run = {}
 local function machine_and_step(id, workflow)
-  each_by_run[workflow] = each_by_run[workflow] or decoded(fields(space .. 'workflow:' .. workflow, 'each')[1])
+  each_by_run[workflow] = each_by_run[workflow] or decoded(fields(space .. 'workflow:' .. workflow, 'each'))
   local step, number = string.match(string.sub(id, #workflow + 2), '^(.*)%.(%d+)$')
   local chosen = step and each_by_run[workflow][step]
   return chosen and chosen.agents[tonumber(number) + 1], step
@@ -57,7 +36,7 @@ end
 local function with_all_needs(ids)
   local found, seen, at = { unpack(ids) }, {}, 1
   while found[at] do
-    local needs = fields(space .. 'task:' .. found[at], 'needs')[1] or ''
+    local needs = fields(space .. 'task:' .. found[at], 'needs') or ''
     for _, need in ipairs(seen[needs] and {} or decoded(needs)) do
       found[#found + 1], seen[need] = not seen[need] and need or nil, true
     end
@@ -72,7 +51,7 @@ local function check_plain_rollbacks(followers)
   local rollbacks, by_step = {}, {}
   for _, follower in ipairs(followers) do
     local id = follower[1]
-    local when, reached, began, workflow = unpack(fields(space .. 'task:' .. id, 'when', 'reached', 'began', 'workflow'), 1, 4)
+    local when, reached, began, workflow = fields(space .. 'task:' .. id, 'when', 'reached', 'began', 'workflow')
     if when == 'failure' and began and not reached and machine_and_step(id, workflow) then
       local machine, step = machine_and_step(id, workflow)
       local name = workflow .. '.' .. step
@@ -88,7 +67,7 @@ local function check_plain_rollbacks(followers)
     local kept, named = {}, {}
     for _, id in ipairs(with_all_needs(rollback.ids)) do
       local machine = machine_and_step(id, rollback.workflow)
-      local status, phase = unpack(rollback.on[machine or ''] and fields(space .. 'task:' .. id, 'status', 'unresolved') or {}, 1, 2)
+      local status, phase = unpack(rollback.on[machine or ''] and { fields(space .. 'task:' .. id, 'status', 'unresolved') } or {}, 1, 2)
       if status == 'SUCCESS' and not named[machine] then
         kept[#kept + 1], named[machine] = machine, true
       elseif status == 'PENDING' and phase ~= 'open' then
@@ -97,8 +76,13 @@ local function check_plain_rollbacks(followers)
     end
     if kept[1] then
       -- Older processes can show only the `message`.
-      add_warnings(space .. 'workflow:' .. rollback.workflow, '{"kind":"rolled-back","step":' .. cjson.encode(rollback.step)
+      Warnings.add_warnings(space .. 'workflow:' .. rollback.workflow, '{"kind":"rolled-back","step":' .. cjson.encode(rollback.step)
         .. ',"machines":' .. cjson.encode(kept) .. ',"message":"a retry did not redo machines that were rolled back"}\n')
     end
   end
 end
+
+return {
+  undone_by = undone_by, start_afresh = start_afresh, undoes_its_run = undoes_its_run,
+  check_plain_rollbacks = check_plain_rollbacks,
+}

@@ -1,10 +1,12 @@
 -- The rules of `onAgentLost: wait`. An attempt with this setting keeps running without a lease, so it stays RUNNING
 -- until it has certainly ended. This file also has the rules of `maxLost`.
+local Clock = require 'lib.clock'
+local Time = require 'lib.time'
 
 -- Returns the time (ms) at which no process is left of an attempt that is granted at `since` (ms). It is
 -- common.domain.stage5.run_limit, 0.1 % for clocks that run at different speeds, and 15 s. `grace` is the agent's, or nil.
 local function wait_bound(task, since, grace)
-  local asked = fields(task, 'timeout', 'needs')
+  local asked = { fields(task, 'timeout', 'needs') }
   local LONGEST_GRACE, LONGEST_TIMEOUT = 300, 30 * 86400
   grace = tonumber(grace)
   if not (grace and grace >= 0 and grace <= LONGEST_GRACE) then
@@ -15,18 +17,16 @@ local function wait_bound(task, since, grace)
 end
 
 -- Stores until when a grant may be in use. A repeated grant extends it, because the agent may have got only that one.
-local function on_start(task, agent, on_lost)
-  if on_lost == 'wait' then
-    local grace = redis.call('HGET', space .. 'agent:' .. agent, 'grace')
-    redis.call('HSET', task, 'waitUntil', iso(wait_bound(task, now, grace)))
-    redis.call('HDEL', task, 'unreachableSince', 'declaredLostBy')
-  end
+local function extend(task, agent)
+  local grace = redis.call('HGET', space .. 'agent:' .. agent, 'grace')
+  redis.call('HSET', task, 'waitUntil', Time.iso(wait_bound(task, Time.now, grace)))
+  redis.call('HDEL', task, 'unreachableSince', 'declaredLostBy')
 end
 
 -- Returns how a later boot of the agent knows that the processes of `boot` have ended; nil if it does not. Also nil if
 -- it has found the task's result on disk, and will report it.
 local function proved_end(id, lease, boot)
-  local before, proof, ended, spooled = unpack(fields(lease, 'before', 'proof', 'ended', 'spooled'), 1, 4)
+  local before, proof, ended, spooled = fields(lease, 'before', 'proof', 'ended', 'spooled')
   for _, other in ipairs(decoded(spooled)) do
     if other == id then
       return
@@ -47,9 +47,9 @@ local function note_unreachable(task, id, lease, agent)
   end
   -- If another boot has the lease, the last renewal is that of this other boot.
   local seen = redis.call('EXISTS', lease) == 0 and decoded(redis.call('HGET', space .. 'agents:seen', agent)).at
-  local since = type(seen) == 'string' and instant(seen) or now
+  local since = type(seen) == 'string' and Time.instant(seen) or Time.now
   redis.pcall('ZADD', space .. 'tasks:unreachable', since, id)
-  redis.pcall('HSET', task, 'unreachableSince', iso(since))
+  redis.pcall('HSET', task, 'unreachableSince', Time.iso(since))
 end
 
 -- Returns why an attempt may be taken back, as members of a history entry; nil if it may still run. `on_lost` is the
@@ -58,32 +58,19 @@ local function release_of(task, id, lease, agent, boot, reason, on_lost)
   if on_lost ~= 'wait' then
     return ''
   end
-  local wait_until, started, admin = unpack(fields(task, 'waitUntil', 'startedAt', 'declaredLostBy'), 1, 3)
-  local bound = instant(wait_until or '') or wait_bound(task, instant(started or '') or 0)
-  bound = bound + jumped_since(instant(started or '') or 0)
+  local wait_until, started, admin = fields(task, 'waitUntil', 'startedAt', 'declaredLostBy')
+  local bound = Time.instant(wait_until or '') or wait_bound(task, Time.instant(started or '') or 0)
+  bound = bound + Clock.jumped_since(Time.instant(started or '') or 0)
   local how = proved_end(id, lease, boot)
   if how then
     return ',"released":"proof","endedBy":' .. cjson.encode(how)
   elseif admin then
     return ',"released":"admin","declaredLostBy":' .. cjson.encode(admin)
-  elseif bound <= now then
-    return ',"released":"timeout","waitUntil":"' .. iso(bound) .. '"'
+  elseif bound <= Time.now then
+    return ',"released":"timeout","waitUntil":"' .. Time.iso(bound) .. '"'
   elseif reason == 'AGENT_LOST' then
     note_unreachable(task, id, lease, agent)
   end
 end
 
--- Returns the task's own `maxLost`, or nil. Unlike DTS_MAX_LOST, it counts every attempt that was granted and then
--- interrupted, because its command may have started.
-local function max_lost(task)
-  return tonumber(fields(task, 'maxLost')[1] or '')
-end
-
--- Returns the error of a task that has failed after `lost` interrupted attempts, with advice if `maxLost` is the cause.
-local function with_max_lost(task, error_text, lost)
-  local most = max_lost(task)
-  if not most or lost < most then
-    return error_text
-  end
-  return error_text .. '. Not started again, because maxLost is ' .. most .. ': check what it has done, then retry it'
-end
+return { extend = extend, release_of = release_of }

@@ -1,8 +1,9 @@
 -- The warnings of runs (common/domain/stage5/run_warnings.py).
+local Archive = require 'stage5.archive'
 
 -- Marks the job of a task or workflow. From then on, its successes leave notes, which end a row of warnings.
 local function mark_job_of(run)
-  local job = fields(run, 'job')[1]
+  local job = fields(run, 'job')
   if job and redis.call('EXISTS', space .. 'job:' .. job) == 1 then
     redis.call('HSET', space .. 'job:' .. job, 'hadWarnings', 1)
   end
@@ -10,13 +11,13 @@ end
 
 -- Appends lines to the warnings of a task, unless it has them. Returns whether they were new.
 local function add_warnings(task, lines)
-  local known = lines ~= '' and (fields(task, 'warnings')[1] or '')
+  local known = lines ~= '' and (fields(task, 'warnings') or '')
   if not known or string.find(known, lines, 1, true) then
     return false
   end
   redis.call('HSET', task, 'warnings', known .. lines)
   mark_job_of(task)
-  local workflow = fields(task, 'workflow')[1]
+  local workflow = fields(task, 'workflow')
   if workflow and redis.call('EXISTS', space .. 'workflow:' .. workflow) == 1 then
     redis.call('HSET', space .. 'workflow:' .. workflow, 'hadWarnings', 1)
     mark_job_of(space .. 'workflow:' .. workflow)
@@ -26,7 +27,7 @@ end
 
 -- Adds the `runWarning` of a skipped or failed step to the warnings of its workflow. Equal lines are added once.
 local function warn_of_step(task)
-  local line, workflow = unpack(fields(task, 'runWarning', 'workflow'), 1, 2)
+  local line, workflow = fields(task, 'runWarning', 'workflow')
   if line then
     add_warnings(space .. 'workflow:' .. workflow, line)
   end
@@ -34,12 +35,12 @@ end
 
 -- Takes that line back when the step is retried.
 local function withdraw_step_warning(task)
-  local line, workflow = unpack(fields(task, 'runWarning', 'workflow'), 1, 2)
+  local line, workflow = fields(task, 'runWarning', 'workflow')
   if not line then
     return
   end
   local run = space .. 'workflow:' .. workflow
-  local known = fields(run, 'warnings')[1] or ''
+  local known = fields(run, 'warnings') or ''
   local first, last = string.find(known, line, 1, true)
   redis.call('HDEL', task, 'runWarning')
   if known == line then
@@ -51,7 +52,7 @@ end
 
 -- Removes the warnings about the machines that were left out and added later.
 local function withdraw_left_out(run)
-  local added, known = unpack(fields(run, 'addedMachines', 'warnings'), 1, 2)
+  local added, known = fields(run, 'addedMachines', 'warnings')
   if not (added and known) then
     return
   end
@@ -79,7 +80,7 @@ local function warn_of_stale_values(kept, reopened)
   end
   for _, id in ipairs(kept) do
     local task = space .. 'task:' .. id
-    local step, workflow = unpack(fields(task, 'step', 'workflow'), 1, 2)
+    local step, workflow = fields(task, 'step', 'workflow')
     local plan = decoded(step)
     local values = { plan.onlyIf or false, plan.forEach or false }
     for _, value in pairs(plan.params or {}) do
@@ -91,7 +92,7 @@ local function warn_of_stale_values(kept, reopened)
           -- Older processes can show only the `message`.
           add_warnings(task, '{"kind":"stale-value","step":' .. cjson.encode(value.task)
             .. ',"message":"it used a value from before a retry"}\n')
-          queue_for_archive(id, task)
+          Archive.queue_for_archive(id, task)
         end
         value = value.default
       end
@@ -106,6 +107,13 @@ local function as_inner_warning(line, name)
   return '{"inner":"' .. name .. (inner and ': ' .. inner or '') .. '",' .. string.sub(rest, 2), decoded(line).kind or ''
 end
 
+-- Returns whether the command of this result had started when its agent was lost or stopped.
+local function was_interrupted(result)
+  -- Without a proof, a stopped attempt had no process yet.
+  local stopped = (result.reason == 'AGENT_STOPPED' or result.reason == 'FENCED') and result.proof ~= ''
+  return stopped or result.reason == 'AGENT_LOST'
+end
+
 -- Called when a command has started on this agent, and will start again because the agent was lost or stopped.
 local function on_restart(task, agent)
   add_warnings(task, '{"kind":"restarted","agent":' .. cjson.encode(agent) .. '}\n')
@@ -115,19 +123,26 @@ end
 -- The job's field `warned` can't tell, because the notes before this one may be unread.
 local function concerns_warnings(note)
   if note.workflow then
-    return note.warnings or fields(space .. 'workflow:' .. note.workflow, 'warnings')[1]
+    return note.warnings or fields(space .. 'workflow:' .. note.workflow, 'warnings')
   end
-  return note.warnings or note.job and fields(space .. 'job:' .. note.job, 'hadWarnings')[1]
+  return note.warnings or note.job and fields(space .. 'job:' .. note.job, 'hadWarnings')
 end
 
 -- Keeps the warnings of a task that is being deleted, for `remember`. `first`: no task of its run came before it.
 local function remember_warnings(owner, task, first)
-  local status, own, workflow = unpack(fields(task, 'status', 'warnings', 'workflow'), 1, 3)
+  local status, own, workflow = fields(task, 'status', 'warnings', 'workflow')
   if first then
     redis.call('HDEL', owner, 'purgedWarnings')
   end
-  local lines = workflow and fields(space .. 'workflow:' .. workflow, 'warnings')[1] or status == 'SUCCESS' and own
+  local lines = workflow and fields(space .. 'workflow:' .. workflow, 'warnings') or status == 'SUCCESS' and own
   if lines then
     redis.call('HSETNX', owner, 'purgedWarnings', lines)
   end
 end
+
+return {
+  mark_job_of = mark_job_of, add_warnings = add_warnings, warn_of_step = warn_of_step,
+  withdraw_step_warning = withdraw_step_warning, withdraw_left_out = withdraw_left_out,
+  warn_of_stale_values = warn_of_stale_values, as_inner_warning = as_inner_warning, was_interrupted = was_interrupted,
+  on_restart = on_restart, concerns_warnings = concerns_warnings, remember_warnings = remember_warnings,
+}

@@ -3,6 +3,9 @@
 -- ARGV    3 its id  4 its other fields, as JSON  5 its length in seconds  6 for how many seconds the ID token is valid
 --         7 the most sessions of one person
 -- Returns {OK, the session}; {SAME, the session}; {CONFLICT}: the ID token was used before
+local Clock = require 'lib.clock'
+local Time = require 'lib.time'
+
 local id = ARGV[3]
 local used_by = redis.call('GET', KEYS[11])
 if used_by then
@@ -16,7 +19,7 @@ local function remove(old)
 end
 
 -- Logins remove the sessions that have expired, so that no process has to look for them.
-local expired = deletion_waits() and 0 or now
+local expired = Clock.deletion_waits() and 0 or Time.now
 for _, old in ipairs(redis.call('ZRANGEBYSCORE', KEYS[9], '-inf', expired, 'LIMIT', 0, 200)) do
   remove(old)
 end
@@ -32,14 +35,14 @@ end
 
 local length = tonumber(ARGV[5]) * 1000
 -- Not with cjson, which would turn an empty list into an object.
-local stored = string.format('{"createdAt":"%s","expiresAt":"%s",', stamp, iso(now + length)) .. string.sub(ARGV[4], 2)
+local stored = string.format('{"createdAt":"%s","expiresAt":"%s",', Time.stamp, Time.iso(Time.now + length)) .. string.sub(ARGV[4], 2)
 redis.call('HSET', KEYS[8], id, stored)
-redis.call('ZADD', KEYS[9], string.format('%.0f', now + length), id)
-redis.call('ZADD', KEYS[10], now_text, id)
+redis.call('ZADD', KEYS[9], string.format('%.0f', Time.now + length), id)
+redis.call('ZADD', KEYS[10], Time.now_text, id)
 redis.call('SET', KEYS[11], id)
-delete_after(KEYS[11], ARGV[6] * 1000)
+Clock.delete_after(KEYS[11], ARGV[6] * 1000)
 local last_end = tonumber(redis.call('ZSCORE', KEYS[9], redis.call('ZRANGE', KEYS[9], -1, -1)[1]))
 for number = 8, 10 do
-  delete_after(KEYS[number], last_end - now)
+  Clock.delete_after(KEYS[number], last_end - Time.now)
 end
 return { 'OK', stored }

@@ -3,12 +3,14 @@
 -- ARGV    3 its name  4 its record as read; '': none  5 its new record; '': remove it
 --         6 the id of the key with which the caller has encrypted it; '': the value is unchanged  7 the most secrets
 -- Returns OK; CONFLICT: the secret or the current key has changed; FULL: its project has too many secrets
+local Borders = require 'stage5.borders'
+
 local name, stored = ARGV[3], redis.call('HGET', KEYS[8], ARGV[3]) or ''
 
 local function count_beside()
-  local own, count = project_by_prefix(name), 0
+  local own, count = Borders.project_by_prefix(name), 0
   for _, other in ipairs(redis.call('HKEYS', KEYS[8])) do
-    count = count + (project_by_prefix(other) == own and 1 or 0)
+    count = count + (Borders.project_by_prefix(other) == own and 1 or 0)
   end
   return count
 end

@@ -5,6 +5,9 @@
 --         10 its last day if ARGV[6] is 0, or ''
 -- Returns {OK, the token}; {SAME, the token}: it exists with this hash; {CONFLICT}: the name is taken;
 --         {TERMINAL}: it was revoked; {FULL}: there are too many tokens
+local Shared = require 'shared'
+local Time = require 'lib.time'
+
 if redis.call('EXISTS', KEYS[10]) == 1 then
   return { 'TERMINAL' }
 end
@@ -14,15 +17,15 @@ if stored then
 end
 -- The limit counts only tokens with the same projects, so that no team can use it up for the others.
 local alike = 0
-for _, other in pairs(json_entries(KEYS[8])) do
+for _, other in pairs(Shared.json_entries(KEYS[8])) do
   alike = alike + ((other.projects or '') == ARGV[9] and 1 or 0)
 end
 if alike >= tonumber(ARGV[7]) then
   return { 'FULL' }
 end
-local token = { role = ARGV[4], digest = ARGV[5], createdAt = stamp, createdBy = by }
+local token = { role = ARGV[4], digest = ARGV[5], createdAt = Time.stamp, createdBy = by }
 if ARGV[6] ~= '0' then
-  token['until'] = string.sub(iso(now + tonumber(ARGV[6]) * 86400000), 1, 10)
+  token['until'] = string.sub(Time.iso(Time.now + tonumber(ARGV[6]) * 86400000), 1, 10)
 elseif ARGV[10] ~= '' then
   token['until'] = ARGV[10]
 end

@@ -2,5 +2,7 @@
 -- KEYS    11 tokens:links  12 tokens:sessions
 -- ARGV    3 the person's id  4 for how many seconds to remember the end of a session
 -- Returns OK
-end_links_of('~' .. ARGV[3], ARGV[4])
+local Shared = require 'shared'
+
+Shared.end_links_of('~' .. ARGV[3], ARGV[4])
 return 'OK'

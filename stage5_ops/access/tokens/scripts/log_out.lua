@@ -2,5 +2,7 @@
 -- KEYS    12 tokens:sessions
 -- ARGV    3 the session  4 for how many seconds
 -- Returns OK
-end_session(ARGV[3], ARGV[4])
+local Shared = require 'shared'
+
+Shared.end_session(ARGV[3], ARGV[4])
 return 'OK'

@@ -1,4 +1,6 @@
 -- Returns the entries of tokens, tokens:links or tokens:sessions by their fields. Damaged entries are left out.
+local Clock = require 'lib.clock'
+
 local function json_entries(key)
   local stored, entries = redis.call('HGETALL', key), {}
   for i = 1, #stored, 2 do
@@ -12,7 +14,7 @@ end
 local function end_session(session, seconds)
   local key = space .. 'tokens:logout:' .. session
   redis.call('SET', key, '1')
-  delete_after(key, seconds * 1000)
+  Clock.delete_after(key, seconds * 1000)
   redis.call('HDEL', KEYS[12], session)
 end
 
@@ -30,3 +32,5 @@ local function end_links_of(creator, seconds)
     end
   end
 end
+
+return { json_entries = json_entries, end_session = end_session, end_links_of = end_links_of }

@@ -9,9 +9,13 @@
 --         {TAKEN}, {TAKEN_DIRECT}, {TAKEN_REVOKED}: the name is; {BUSY}: its last owner still has a lease or tasks
 --         {HAS_SECRET}: a secret is limited to this name; {RUNNING}: its labels would change while it has a lease
 --         {FOREIGN}: the name is taken outside the token's project; {OTHER_PROJECT}: the credential has another owner
+local Joined = require 'stage5.joined'
+local Machines = require 'stage5.machines'
+local Time = require 'lib.time'
+
 local agent, credential = ARGV[3], ARGV[4]
 local token = cjson.decode(redis.call('HGET', KEYS[10], ARGV[5]) or '{}')
-local project, its_project = token.project or 'default', owner_in(redis.call('HGET', space .. 'agents:projects', agent))
+local project, its_project = token.project or 'default', Machines.owner_in(redis.call('HGET', space .. 'agents:projects', agent))
 if token.project then
   -- The tokens of a removed project don't work for a later one with the same id.
   local settings = redis.call('HGET', space .. 'projects:all', project)
@@ -25,19 +29,19 @@ local function changes_identity(identity)
     return false
   end
   local old, new = cjson.decode(identity.labels), cjson.decode(token.labels)
-  return project ~= its_project or next(new) ~= nil and not same_labels(old, new)
+  return project ~= its_project or next(new) ~= nil and not Joined.same_labels(old, new)
 end
 
 local function enroll()
-  local identity = cjson.encode({ agent = agent, labels = token.labels, joinedAt = stamp, token = ARGV[5] })
+  local identity = cjson.encode({ agent = agent, labels = token.labels, joinedAt = Time.stamp, token = ARGV[5] })
   token.used = token.used + 1
   redis.call('HSET', KEYS[10], ARGV[5], cjson.encode(token))
   redis.call('HSET', KEYS[9], credential, identity)
   redis.call('HSET', KEYS[8], agent, credential)
   if project == its_project then
-    ask_guests_again(agent)
+    Machines.ask_guests_again(agent)
   else
-    set_ownership(agent, project, {}, {})
+    Machines.set_ownership(agent, project, {}, {})
   end
   return { 'OK', identity }
 end
@@ -60,7 +64,7 @@ elseif token.revokedAt then
   return { 'REVOKED' }
 elseif token.used >= token.uses then
   return { 'USED' }
-elseif token.expiresAt <= stamp then
+elseif token.expiresAt <= Time.stamp then
   return { 'EXPIRED' }
 elseif token.reuse and token.reuse ~= agent then
   return { 'RESERVED' }

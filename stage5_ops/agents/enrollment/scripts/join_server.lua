@@ -2,6 +2,8 @@
 -- KEYS    8 join:tokens
 -- ARGV    3 the token's id  4 its hash  5 the hash of a secret that only the new server has  6 '0' only checks
 -- Returns OK, also for a repeat by the same server; UNKNOWN, REVOKED, USED, EXPIRED: the token is
+local Time = require 'lib.time'
+
 local token = cjson.decode(redis.call('HGET', KEYS[8], ARGV[3]) or '{}')
 if token.serverDigest ~= ARGV[4] then
   return 'UNKNOWN'
@@ -9,7 +11,7 @@ elseif token.revokedAt then
   return 'REVOKED'
 elseif token.used > 0 and token.claim ~= ARGV[5] then
   return 'USED'
-elseif token.expiresAt <= stamp then
+elseif token.expiresAt <= Time.stamp then
   return 'EXPIRED'
 end
 if ARGV[6] == '1' then

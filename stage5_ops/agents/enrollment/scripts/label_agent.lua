@@ -3,6 +3,9 @@
 -- ARGV    3 agent  4 the labels to set as JSON  5 the names of those to remove as JSON  6 how many an agent may have
 -- Returns {OK, the identity}; {SAME, the identity}; {NOT_FOUND}; {REVOKED}; {LOCAL}: it is a server's own agent;
 --         {FULL}: it would have too many
+local Machines = require 'stage5.machines'
+local Queue = require 'lib.queue'
+
 local agent = ARGV[3]
 local credential = redis.call('HGET', KEYS[8], agent)
 local before = credential and redis.call('HGET', KEYS[9], credential)
@@ -42,9 +45,9 @@ local text = count > 0 and cjson.encode(labels) or '{}'
 local after = with_member(before, 'labels', text)
 redis.call('HSET', KEYS[9], credential, after)
 if gains then
-  ask_guests_again(agent)
+  Machines.ask_guests_again(agent)
 end
-local joined, info = unpack(fields(KEYS[12], 'joined', 'info'), 1, 2)
+local joined, info = fields(KEYS[12], 'joined', 'info')
 if joined then
   redis.call('HSET', KEYS[12], 'labels', text, 'info', with_member(info, 'labels', labels))
 end
@@ -57,6 +60,6 @@ if boot and expiry then
   redis.call('HSET', KEYS[17], agent, with_member(boot, 'info', with_member(decoded(boot).info, 'labels', labels)))
   -- Schedulers read an agent again when its score has changed.
   redis.call('ZADD', KEYS[16], expiry + 1, agent)
-  ring('bell:pending')
+  Queue.ring('bell:pending')
 end
 return { 'OK', after }

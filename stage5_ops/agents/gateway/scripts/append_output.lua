@@ -5,11 +5,14 @@
 -- Returns per chunk {answer, the length of the log}
 --         OK; GAP: it begins after the end of the log; FULL: only what fits was stored; FENCED: the attempt does not
 --         run in this boot of this agent
+local Attempts = require 'lib.attempts'
+local Watches = require 'lib.watches'
+
 local answers = {}
 local k = 8
 
 local function write(task, log, attempt, boot, offset, text)
-  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'outputLimit', 'watches')
+  local found = { fields(task, 'status', 'attempt', 'agent', 'boot', 'outputLimit', 'watches') }
   if found[1] ~= 'RUNNING' or found[2] ~= attempt or found[3] ~= by or found[4] ~= boot then
     return { 'FENCED', 0 }
   end
@@ -19,9 +22,9 @@ local function write(task, log, attempt, boot, offset, text)
     return { have < most and 'GAP' or 'FULL', have }
   end
   local fitting = string.sub(text, 1, math.max(0, most - offset))
-  have = math.max(have, (append(log, offset, fitting)))
+  have = math.max(have, (Attempts.append(log, offset, fitting)))
   if found[6] then
-    wake(string.sub(task, #space + 6), task, found[6])
+    Watches.wake(string.sub(task, #space + 6), task, found[6])
   end
   return { #fitting < #text and 'FULL' or 'OK', have }
 end

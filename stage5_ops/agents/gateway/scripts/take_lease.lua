@@ -6,6 +6,9 @@
 -- Returns {answer, the length of the lease in ms}
 --         OK; SAME: this boot has it already; FENCED: another boot has it; TERMINAL: this boot was evicted, or its id
 --         is that of another agent's boot; STALE_STATE: its labels have just changed
+local Joined = require 'stage5.joined'
+local Time = require 'lib.time'
+
 local boot = ARGV[3]
 local held = redis.call('HMGET', KEYS[8], 'boot', 'joined', 'leaseMs')
 if redis.call('ZSCORE', KEYS[10], boot) then
@@ -28,13 +31,13 @@ end
 -- A label that an admin has just removed must not come back with the lease: it could give the agent secrets.
 local identity = decoded(redis.call('HGET', KEYS[13], redis.call('HGET', KEYS[12], by) or ''))
 for at = 6, identity.labels and #ARGV or 0, 2 do
-  if ARGV[at] == 'labels' and not same_labels(decoded(ARGV[at + 1]), decoded(identity.labels)) then
+  if ARGV[at] == 'labels' and not Joined.same_labels(decoded(ARGV[at + 1]), decoded(identity.labels)) then
     return { 'STALE_STATE', 0 }
   end
 end
 -- First, because a full Redis refuses nothing after a deletion. Without agents it would never get room again.
 redis.call('DEL', KEYS[8])
 redis.call('SADD', KEYS[9], by)
-redis.call('HSET', KEYS[8], 'boot', boot, 'startedAt', stamp, 'joined', '1', 'leaseMs', ARGV[4], unpack(ARGV, 6))
+redis.call('HSET', KEYS[8], 'boot', boot, 'startedAt', Time.stamp, 'joined', '1', 'leaseMs', ARGV[4], unpack(ARGV, 6))
 redis.call('PEXPIRE', KEYS[8], ARGV[4])
 return { 'OK', tonumber(ARGV[4]) }

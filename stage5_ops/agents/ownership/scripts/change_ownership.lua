@@ -5,6 +5,8 @@
 --         6 the most loans of a machine
 -- Returns OK; SAME; NOT_FOUND: the machine, or with `accept` the offer; DIRECT, LOCAL, REVOKED: the agent is;
 --         BUSY: it has tasks; NO_PROJECT; OWNER: the guest owns it; FULL: it has too many loans
+local Machines = require 'stage5.machines'
+
 local agent, verb, project = ARGV[3], ARGV[4], ARGV[5]
 local machine = decoded(redis.call('HGET', KEYS[8], agent))
 local owner, guests, offered = machine.owner or 'default', machine.guests or {}, machine.offered or {}
@@ -51,5 +53,5 @@ else
   -- The guests have trusted the earlier owner, so their loans end.
   owner, guests, offered = project, {}, {}
 end
-set_ownership(agent, owner, guests, offered)
+Machines.set_ownership(agent, owner, guests, offered)
 return 'OK'

@@ -2,6 +2,9 @@
 -- KEYS    8 the agent's lease  9 joined:leases  10 joined:boots  11 joined:heartbeats  12 agents:evicted  13 agents:seen
 -- ARGV    3 boot  4 for how many ms  5 '1' if the next one is given  6 why it is unready, or ''  7 its heartbeat, or ''
 -- Returns OK; FENCED: another boot has the lease, it has expired, or this boot was evicted
+local Agents = require 'lib.agents'
+local Time = require 'lib.time'
+
 local boot, ttl = ARGV[3], tonumber(ARGV[4])
 local lease = redis.call('HMGET', KEYS[8], 'boot', 'silent', 'unready', 'stalledUntil')
 if lease[1] ~= boot or redis.call('ZSCORE', KEYS[12], boot) then
@@ -9,7 +12,7 @@ if lease[1] ~= boot or redis.call('ZSCORE', KEYS[12], boot) then
 end
 -- First, because renewing must work while Redis is full, and it refuses nothing after a script's first write.
 redis.call('PEXPIRE', KEYS[8], ttl)
-local stalled = ARGV[6] == '' and (tonumber(lease[4]) or 0) > now
+local stalled = ARGV[6] == '' and (tonumber(lease[4]) or 0) > Time.now
 local changed = lease[2] or ARGV[5] == '1' and not stalled and ARGV[6] ~= (lease[3] or '')
 if changed then
   redis.call('HDEL', KEYS[8], 'silent', 'unready', 'unreadyId')
@@ -18,7 +21,7 @@ if changed then
   end
 end
 -- Schedulers read an agent again when its score has changed.
-local expiry = now + ttl
+local expiry = Time.now + ttl
 if tonumber(redis.call('ZSCORE', KEYS[9], by)) == expiry then
   expiry = expiry + 1
 end
@@ -39,5 +42,5 @@ end
 if ARGV[7] ~= '' then
   redis.call('HSET', KEYS[11], by, ARGV[7])
 end
-redis.call('HSET', KEYS[13], by, seen_entry(KEYS[8]))
+redis.call('HSET', KEYS[13], by, Agents.seen_entry(KEYS[8]))
 return 'OK'

@@ -2,5 +2,7 @@
 -- KEYS    8 joined:wakeups
 -- ARGV    3 about how many wake-ups to keep  4 the agents, separated by spaces
 -- Returns the id of the wake-up
-skip_disk()
+local Tools = require 'lib.tools'
+
+Tools.skip_disk()
 return redis.call('XADD', KEYS[8], 'MAXLEN', '~', ARGV[3], '*', 'agents', ARGV[4])

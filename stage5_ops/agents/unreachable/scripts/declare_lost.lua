@@ -4,16 +4,18 @@
 -- ARGV    3 agent  4 for how many ms to remember an evicted boot
 -- Returns {answer, task id, ...}
 --         OK; SAME: no attempt waits, or all were declared lost before; STALE_STATE: the agent has a lease
+local Time = require 'lib.time'
+
 if redis.call('EXISTS', KEYS[8]) == 1 then
   return { 'STALE_STATE' }
 end
 local answer = { 'SAME' }
 for _, id in ipairs(redis.call('ZRANGE', KEYS[9], 0, -1)) do
   local task = KEYS[11] .. id
-  local found = fields(task, 'status', 'onAgentLost', 'agent', 'boot', 'declaredLostBy')
+  local found = { fields(task, 'status', 'onAgentLost', 'agent', 'boot', 'declaredLostBy') }
   if found[1] == 'RUNNING' and found[2] == 'wait' and found[3] == ARGV[3] then
     if not found[5] then
-      redis.call('ZADD', KEYS[10], now + tonumber(ARGV[4]), found[4])
+      redis.call('ZADD', KEYS[10], Time.now + tonumber(ARGV[4]), found[4])
       redis.call('HSET', task, 'declaredLostBy', by)
       answer[1] = 'OK'
     end

@@ -5,8 +5,8 @@
 for at = 3, #ARGV do
   local id = ARGV[at]
   local task = KEYS[9] .. id
-  local status, agent, boot, since = unpack(fields(task, 'status', 'agent', 'boot', 'unreachableSince'), 1, 4)
-  if status ~= 'RUNNING' or not since or fields(KEYS[10] .. (agent or ''), 'boot')[1] == boot then
+  local status, agent, boot, since = fields(task, 'status', 'agent', 'boot', 'unreachableSince')
+  if status ~= 'RUNNING' or not since or fields(KEYS[10] .. (agent or ''), 'boot') == boot then
     redis.call('ZREM', KEYS[8], id)
     if since then
       redis.call('HDEL', task, 'unreachableSince')

@@ -6,14 +6,23 @@
 -- Returns OK; SAME: this caller has decided so before; NOT_FOUND; CLOSED: no request is open, or it has just expired;
 --         RENEWED: another request is open; ANONYMOUS: the caller has no token; OWN: the caller asked for the run;
 --         AUTHOR: the caller wrote a part of it, and is not an admin; ROLE: it needs an admin
+local ApprovalRules = require 'stage5.approval_rules'
+local Approvals = require 'stage5.approvals'
+local Deadlines = require 'lib.deadlines'
+local Notifications = require 'stage5.notifications'
+local People = require 'stage5.people'
+local Queue = require 'lib.queue'
+local Steps = require 'stage5.steps'
+local Time = require 'lib.time'
+
 local id, decision, comment, seen, admin = unpack(ARGV, 3, 7)
 local work = decoded(ARGV[8])
 
-local caller = identity(by)
+local caller = People.identity(by)
 
 local function has_caller(people)
   for _, one in ipairs(people) do
-    if identity(one) == caller then
+    if People.identity(one) == caller then
       return true
     end
   end
@@ -21,14 +30,14 @@ end
 
 local function was_approved(member)
   local before, parts = member.approval.work, work[member.id]
-  return before and parts and #union(before.parts, parts) == #before.parts
+  return before and parts and #People.union(before.parts, parts) == #before.parts
 end
 
 -- Returns who has asked for a task. A retry is the request of its caller alone, if a second person has approved the
 -- same work before, or if that caller has also started the run.
 local function requesters(member)
-  local starter, retrier = fields(member.task, 'jobStartedBy')[1] or '', member.approval.retriedBy or ''
-  if identity(retrier) and (was_approved(member) or identity(retrier) == identity(starter)) then
+  local starter, retrier = fields(member.task, 'jobStartedBy') or '', member.approval.retriedBy or ''
+  if People.identity(retrier) and (was_approved(member) or People.identity(retrier) == People.identity(starter)) then
     return { retrier }
   end
   return { starter, retrier, unpack(member.approval.scheduledBy or {}) }
@@ -36,8 +45,8 @@ end
 
 -- Otherwise, a retry of its step would bring back a rejected item as work that was approved before.
 local function forget_work_of_step(item)
-  local step = space .. 'task:' .. (fields(item.task, 'itemOf')[1] or '')
-  local approval = decoded(fields(step, 'approval')[1])
+  local step = space .. 'task:' .. (fields(item.task, 'itemOf') or '')
+  local approval = decoded(fields(step, 'approval'))
   if approval.work then
     approval.work = nil
     redis.call('HSET', step, 'approval', cjson.encode(approval))
@@ -47,8 +56,8 @@ end
 -- Keeps the work for the later child runs of a rollout; none after a rejection. That is final, because the approval of
 -- another machine must not bring back the rejected one.
 local function share_work(member, approved)
-  local rollout, field = rollout_work(member.id)
-  if rollout and fields(rollout, field)[1] ~= '{}' then
+  local rollout, field = Approvals.rollout_work(member.id)
+  if rollout and fields(rollout, field) ~= '{}' then
     redis.call('HSET', rollout, field, approved and cjson.encode(approved) or '{}')
   end
 end
@@ -59,48 +68,48 @@ local function approve(member)
     approval.work = parts and { by = by, parts = parts }
     share_work(member, approval.work)
   end
-  approval.state, approval.askedAt, approval.decidedBy, approval.decidedAt = 'approved', seen, by, stamp
+  approval.state, approval.askedAt, approval.decidedBy, approval.decidedAt = 'approved', seen, by, Time.stamp
   approval.comment = comment ~= '' and comment or nil
   redis.call('HDEL', task, 'unapproved', 'waiting', 'waitingIds')
   redis.call('ZREM', KEYS[13], member.id)
-  note_approval(member.id, task, approval, 'approve', (admin ~= '1' and ',"byOperator":true' or '')
+  Approvals.note_approval(member.id, task, approval, 'approve', (admin ~= '1' and ',"byOperator":true' or '')
     .. (parts and ',"work":' .. cjson.encode(parts) or '')
     .. (comment ~= '' and ',"comment":' .. cjson.encode(comment) or ''))
   if not member.needs then
-    restart_deadline(KEYS[12], task, member.id)
+    Deadlines.restart_deadline(KEYS[12], task, member.id)
     redis.call('ZREM', KEYS[9], member.id)
     redis.call('ZREM', KEYS[10], member.id)
-    wait_in_turn(KEYS[9], KEYS[10], KEYS[11], member.id, turn(task))
-    wake_step(member.id)
+    Queue.wait_in_turn(KEYS[9], KEYS[10], KEYS[11], member.id, Queue.turn(task))
+    Steps.wake_step(member.id)
   end
 end
 
 -- Adds the decision to the task's workflow, and to the runs around it. A task without a workflow has it in its history.
 local function note_decision(scope)
-  local workflow = fields(KEYS[8], 'workflow')[1]
-  local made = { state = decision, decidedBy = by, decidedAt = stamp, comment = comment ~= '' and comment or nil,
-    workflowId = workflow, step = scope ~= 'workflow' and step_name(id, workflow) or '' }
+  local workflow = fields(KEYS[8], 'workflow')
+  local made = { state = decision, decidedBy = by, decidedAt = Time.stamp, comment = comment ~= '' and comment or nil,
+    workflowId = workflow, step = scope ~= 'workflow' and ApprovalRules.step_name(id, workflow) or '' }
   while workflow and redis.call('HEXISTS', space .. 'workflow:' .. workflow, 'spec') == 1 do
-    local lines, step = unpack(fields(space .. 'workflow:' .. workflow, 'decisions', 'parent'), 1, 2)
+    local lines, step = fields(space .. 'workflow:' .. workflow, 'decisions', 'parent')
     redis.call('HSET', space .. 'workflow:' .. workflow, 'decisions', (lines or '') .. cjson.encode(made) .. '\n')
-    local outer, title = unpack(step and fields(space .. 'task:' .. step, 'workflow', 'title') or {}, 1, 2)
-    made.step = outer and step_name(step, outer) .. (title and ' (' .. title .. ')' or '')
+    local outer, title = unpack(step and { fields(space .. 'task:' .. step, 'workflow', 'title') } or {}, 1, 2)
+    made.step = outer and ApprovalRules.step_name(step, outer) .. (title and ' (' .. title .. ')' or '')
       .. (made.step ~= '' and '/' .. made.step or '')
     workflow = outer
   end
 end
 
-local status, unapproved, text = unpack(fields(KEYS[8], 'status', 'unapproved', 'approval'), 1, 3)
+local status, unapproved, text = fields(KEYS[8], 'status', 'unapproved', 'approval')
 local approval = decoded(text)
 if not status then
   return 'NOT_FOUND'
 elseif approval.state == decision and approval.askedAt == seen and caller
-  and identity(approval.decidedBy or '') == caller then
+  and People.identity(approval.decidedBy or '') == caller then
   return 'SAME'
 elseif status ~= 'PENDING' or not unapproved or approval.state ~= 'waiting' then
   return 'CLOSED'
-elseif (instant(approval['until'] or '') or now) <= now then
-  await_approval(id, KEYS[8])
+elseif (Time.instant(approval['until'] or '') or Time.now) <= Time.now then
+  Approvals.await_approval(id, KEYS[8])
   return 'CLOSED'
 elseif approval.askedAt ~= seen then
   return 'RENEWED'
@@ -108,7 +117,7 @@ elseif not caller then
   return 'ANONYMOUS'
 end
 
-local members = approval_members(id, approval.scope)
+local members = Approvals.approval_members(id, approval.scope)
 for _, member in ipairs(members) do
   local rule = member.approval
   if has_caller(requesters(member)) then
@@ -130,8 +139,8 @@ else
     forget_work_of_step(member)
     share_work(member)
   end
-  close_request(members, { state = 'rejected', askedAt = seen, decidedBy = by, decidedAt = stamp,
+  Approvals.close_request(members, { state = 'rejected', askedAt = seen, decidedBy = by, decidedAt = Time.stamp,
     comment = comment ~= '' and comment or nil })
-  notable({ event = 'rejected', taskId = id, data = { decidedBy = by, comment = comment, scope = approval.scope } })
+  Notifications.notable({ event = 'rejected', taskId = id, data = { decidedBy = by, comment = comment, scope = approval.scope } })
 end
 return 'OK'

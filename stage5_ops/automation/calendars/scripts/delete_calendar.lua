@@ -4,7 +4,7 @@
 -- Returns {answer, the ids of the schedules that use it}
 --         OK; NOT_FOUND; CONFLICT: it has another revision; FENCED: schedules use it
 local name, seen = ARGV[3], ARGV[4]
-local revision = fields(KEYS[8], 'revision')[1]
+local revision = fields(KEYS[8], 'revision')
 if not revision then
   return { 'NOT_FOUND', {} }
 elseif seen ~= '' and seen ~= revision then
@@ -12,7 +12,7 @@ elseif seen ~= '' and seen ~= revision then
 end
 local users = {}
 for _, id in ipairs(redis.call('SMEMBERS', KEYS[9])) do
-  if fields(KEYS[12] .. id, 'calendar')[1] == name then
+  if fields(KEYS[12] .. id, 'calendar') == name then
     users[#users + 1] = id
   end
 end

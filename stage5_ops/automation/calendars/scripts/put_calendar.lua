@@ -6,10 +6,14 @@
 --         6 its score in calendars:all  7 its source ('' leaves it as it is)
 -- Returns {answer, '1' if it is new}
 --         OK; SAME: it has this definition and source already; CONFLICT: it has another revision; NOT_FOUND: it was deleted
+local History = require 'lib.history'
+local Queue = require 'lib.queue'
+local Time = require 'lib.time'
+
 local KEPT = 1000
 local calendar = KEYS[8]
 local name, seen, spec, score, source = unpack(ARGV, 3, 7)
-local old, old_spec, old_source = unpack(fields(calendar, 'revision', 'spec', 'source'), 1, 3)
+local old, old_spec, old_source = fields(calendar, 'revision', 'spec', 'source')
 
 -- Before the check of the revision, because the first of two equal calls has changed it.
 if old and old_spec == spec and (source == '' or source == old_source) then
@@ -25,20 +29,20 @@ if old and old_spec == spec then
 end
 
 -- Larger than all earlier revisions, even those of a deleted calendar with this name.
-local revision = string.format('%.0f', math.max(now, (tonumber(old) or 0) + 1))
-redis.call('HSETNX', calendar, 'createdAt', stamp)
-redis.call('HSET', calendar, 'calendarId', name, 'revision', revision, 'spec', spec, 'updatedAt', stamp, 'updatedBy', by)
+local revision = string.format('%.0f', math.max(Time.now, (tonumber(old) or 0) + 1))
+redis.call('HSETNX', calendar, 'createdAt', Time.stamp)
+redis.call('HSET', calendar, 'calendarId', name, 'revision', revision, 'spec', spec, 'updatedAt', Time.stamp, 'updatedBy', by)
 redis.call('ZADD', KEYS[10], score, name)
 
 local function in_seconds(ms)
-  return (string.gsub(iso(ms), '%.%d+Z$', 'Z'))
+  return (string.gsub(Time.iso(ms), '%.%d+Z$', 'Z'))
 end
 
 -- The new calendar decides from the schedule's next time on if that is due already, and otherwise from now on. So a due
 -- run is not lost, and a day that becomes a working day does not make up for its past times.
 local function follow(id)
   local schedule = KEYS[12] .. id
-  local used, following, last, paused = unpack(fields(schedule, 'calendar', 'next', 'last', 'paused'), 1, 4)
+  local used, following, last, paused = fields(schedule, 'calendar', 'next', 'last', 'paused')
   if used ~= name then
     -- A command of an earlier release has deleted it.
     redis.call('SREM', KEYS[9], id)
@@ -46,14 +50,14 @@ local function follow(id)
   end
   redis.call('HSET', schedule, 'calendarRevision', revision)
   if paused ~= 'true' then
-    local from = math.min(instant((string.gsub(following or '', 'Z$', '.000Z'))) or math.huge, now + 1000)
+    local from = math.min(Time.instant((string.gsub(following or '', 'Z$', '.000Z'))) or math.huge, Time.now + 1000)
     local before = in_seconds(from - 1000)
     last = last and last > before and last or before
     -- The leader computes the true next time at once.
-    redis.call('HSET', schedule, 'since', last, 'last', last, 'next', in_seconds(from), 'looksAt', now_text)
-    redis.call('ZADD', KEYS[11], now_text, id)
+    redis.call('HSET', schedule, 'since', last, 'last', last, 'next', in_seconds(from), 'looksAt', Time.now_text)
+    redis.call('ZADD', KEYS[11], Time.now_text, id)
   end
-  redis.call('RPUSH', schedule .. ':history', '{"at":"' .. stamp .. '","verb":"calendar","by":' .. by_json
+  redis.call('RPUSH', schedule .. ':history', '{"at":"' .. Time.stamp .. '","verb":"calendar","by":' .. History.author.json
     .. ',"calendar":"' .. name .. '","since":"' .. (last or '') .. '"}')
   redis.call('LTRIM', schedule .. ':history', -KEPT, -1)
 end
@@ -61,5 +65,5 @@ end
 for _, id in ipairs(redis.call('SMEMBERS', KEYS[9])) do
   follow(id)
 end
-ring('bell:schedules')
+Queue.ring('bell:schedules')
 return { 'OK', old and '' or '1' }

@@ -3,7 +3,7 @@
 -- KEYS    8 the task's hash
 -- ARGV    3 attempt  4 the entry for the field `tokens`  5 how many characters of earlier entries to keep
 -- Returns OK; STALE_ATTEMPT: that attempt does not run
-local status, attempt, tokens = unpack(fields(KEYS[8], 'status', 'attempt', 'tokens'), 1, 3)
+local status, attempt, tokens = fields(KEYS[8], 'status', 'attempt', 'tokens')
 if status ~= 'RUNNING' or attempt ~= ARGV[3] then
   return 'STALE_ATTEMPT'
 end

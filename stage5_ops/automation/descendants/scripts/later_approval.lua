@@ -2,8 +2,10 @@
 -- KEYS    none of its own; it builds those of the jobs
 -- ARGV    per run: job, revision, when the run was created, the name of a step or ''
 -- Returns the id of the job, or ''
+local ApprovalRules = require 'stage5.approval_rules'
+
 for at = 3, #ARGV, 4 do
-  if stage5.rule_since(unpack(ARGV, at, at + 3)) then
+  if ApprovalRules.rule_since(unpack(ARGV, at, at + 3)) then
     return ARGV[at]
   end
 end

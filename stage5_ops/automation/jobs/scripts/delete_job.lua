@@ -3,8 +3,11 @@
 --         16 jobs:keep  17 jobs:approvals
 -- ARGV    3 id  4 the revision that the caller saw, or '' for any  5 '1' if the caller is an admin
 -- Returns OK; NOT_FOUND; CONFLICT: it has another revision; FENCED: it has secrets, and the caller is not an admin
+local ProjectLists = require 'stage5.project_lists'
+local Shared = require 'shared'
+
 local id, seen, admin = unpack(ARGV, 3, 5)
-local revision, secrets, summary = unpack(fields(KEYS[8], 'revision', 'secrets', 'summary'), 1, 3)
+local revision, secrets, summary = fields(KEYS[8], 'revision', 'secrets', 'summary')
 if not revision then
   return 'NOT_FOUND'
 elseif admin ~= '1' and secrets == '1' then
@@ -25,9 +28,9 @@ if last.approval then
   redis.call('HSET', KEYS[17], id,
     cjson.encode({ revision = tonumber(revision), approval = last.approval, freeSteps = last.freeSteps }))
 end
-index_follower(id, summary)
+Shared.index_follower(id, summary)
 redis.call('UNLINK', KEYS[8], KEYS[9])
 redis.call('SREM', KEYS[10], id)
-drop_own_schedule(12, id)
-index_name(id, fields(KEYS[14], 'revision')[1])
+Shared.drop_own_schedule(12, id)
+ProjectLists.index_name(id, fields(KEYS[14], 'revision'))
 return 'OK'

@@ -9,14 +9,21 @@
 --         OK; SAME: it has this definition and source already; CONFLICT: it has another revision; NOT_FOUND: it was
 --         deleted; FENCED: the old or the new revision has secrets, and the caller is not an admin;
 --         STALE_STATE: the schedule with its id was changed meanwhile, or is not the job's, or its calendar was changed
+local History = require 'lib.history'
+local JobSchedules = require 'stage5.job_schedules'
+local ProjectLists = require 'stage5.project_lists'
+local Schedules = require 'lib.schedules'
+local Shared = require 'shared'
+local Time = require 'lib.time'
+
 local job, revisions = KEYS[8], KEYS[9]
 local id, seen, admin, spec, digest, secrets = unpack(ARGV, 3, 8)
-local revision, old_digest, old_secrets, old_source = unpack(fields(job, 'revision', 'digest', 'secrets', 'source'), 1, 4)
+local revision, old_digest, old_secrets, old_source = fields(job, 'revision', 'digest', 'secrets', 'source')
 local source = ARGV[9] == '1' and ARGV[10] or old_source or ''
 
 -- Before the check of the revision, because the first of two equal calls has changed it.
 if revision and old_digest == digest and old_source == source then
-  note_trust(job, old_digest, digest, admin)
+  JobSchedules.note_trust(job, old_digest, digest, admin)
   redis.call('HSET', job, 'typed', '1')
   return { 'SAME', '' }
 elseif admin ~= '1' and (secrets == '1' or old_secrets == '1') then
@@ -26,41 +33,41 @@ elseif seen ~= '' and seen ~= (revision or '0') then
 end
 
 if old_digest ~= digest and ARGV[14] then
-  local found, owned = unpack(fields(KEYS[14], 'revision', 'ownedByJob'), 1, 2)
-  if found and not owned or (found or '0') ~= ARGV[15] or write_schedule(12, 14, true)[1] == 'STALE_STATE' then
+  local found, owned = fields(KEYS[14], 'revision', 'ownedByJob')
+  if found and not owned or (found or '0') ~= ARGV[15] or Schedules.write_schedule(12, 14, true)[1] == 'STALE_STATE' then
     return { 'STALE_STATE', '' }
   end
   redis.call('HSET', KEYS[14], 'ownedByJob', '1')
 elseif old_digest ~= digest then
-  drop_own_schedule(12, id)
+  Shared.drop_own_schedule(12, id)
 end
 
 redis.call('HSET', job, 'source', source, 'typed', '1')
-note_trust(job, old_digest, digest, admin)
+JobSchedules.note_trust(job, old_digest, digest, admin)
 if revision and old_digest == digest then
   return { 'OK', '' }
 end
 
 local number = (tonumber(revision or redis.call('HGET', KEYS[11], id)) or 0) + 1
 if not revision then
-  redis.call('HSET', job, 'jobId', id, 'createdAt', stamp)
+  redis.call('HSET', job, 'jobId', id, 'createdAt', Time.stamp)
   redis.call('SADD', KEYS[10], id)
-  index_name(id, true)
+  ProjectLists.index_name(id, true)
   redis.call('HDEL', KEYS[11], id)
 end
 if admin == '1' then
   redis.call('HDEL', KEYS[17], id)
 end
-index_follower(id, fields(job, 'summary')[1], ARGV[12])
+Shared.index_follower(id, fields(job, 'summary'), ARGV[12])
 local text, dropped = string.format('%d', number), string.format('%d', number - tonumber(ARGV[11]))
 redis.call('HSET', job, 'revision', text, 'spec', spec, 'digest', digest, 'secrets', secrets, 'summary', ARGV[12],
-  'updatedAt', stamp, 'updatedBy', by)
+  'updatedAt', Time.stamp, 'updatedBy', by)
 local commit = ARGV[13] ~= '' and ',"commit":' .. cjson.encode(ARGV[13]) or ''
 redis.call('HSET', revisions, text, spec, text .. ':about',
-  '{"updatedAt":"' .. stamp .. '","updatedBy":' .. by_json .. commit .. '}')
+  '{"updatedAt":"' .. Time.stamp .. '","updatedBy":' .. History.author.json .. commit .. '}')
 redis.call('HDEL', revisions, dropped, dropped .. ':about')
 if string.find(spec, '"lateAfter"', 1, true) then
   -- stage5_ops/automation/late_runs then checks the schedules that run it.
-  redis.call('ZADD', space .. 'late:watched', now_text, 'job:' .. id)
+  redis.call('ZADD', space .. 'late:watched', Time.now_text, 'job:' .. id)
 end
 return { 'OK', revision and '' or '1' }

@@ -2,4 +2,6 @@
 -- KEYS    8 its hash
 -- ARGV    3 the warning, as a line
 -- Returns 1 if the warning is new
-return redis.call('HEXISTS', KEYS[8], 'spec') == 1 and add_warnings(KEYS[8], ARGV[3]) and 1 or 0
+local Warnings = require 'stage5.warnings'
+
+return redis.call('HEXISTS', KEYS[8], 'spec') == 1 and Warnings.add_warnings(KEYS[8], ARGV[3]) and 1 or 0

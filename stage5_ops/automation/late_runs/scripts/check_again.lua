@@ -3,13 +3,15 @@
 -- ARGV    from 3 on, per check: name, its time as the caller read it, the time of the next one (ms, '' for none),
 --         the run's changed entry in the list as JSON, or ''
 -- Returns OK
+local Shared = require 'shared'
+
 for at = 3, #ARGV, 4 do
   local name, seen, following, json = unpack(ARGV, at, at + 3)
-  if unchanged(name, seen) then
+  if Shared.unchanged(name, seen) then
     if json ~= '' then
-      list_run(name, json)
+      Shared.list_run(name, json)
     end
-    check_at(name, following)
+    Shared.check_at(name, following)
   end
 end
 return 'OK'

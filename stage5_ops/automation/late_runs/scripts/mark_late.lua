@@ -3,24 +3,31 @@
 -- ARGV    3 task:<id> or workflow:<id>  4 the time of its check as the caller read it (ms)
 --         5 the run for the list, as JSON  6 the note, as JSON
 -- Returns OK; SAME: it is marked already, or was deleted; SHUT: the system is on hold
+local Agents = require 'lib.agents'
+local Archive = require 'stage5.archive'
+local History = require 'lib.history'
+local Notifications = require 'stage5.notifications'
+local Shared = require 'shared'
+local Status = require 'lib.status'
+
 local name, run = ARGV[3], KEYS[13]
 local late_at, marked, created, id, workflow, status, attempt =
-  unpack(fields(run, 'lateAt', 'late', 'createdAt', 'taskId', 'workflow', 'status', 'attempt'), 1, 7)
-if on_hold() then
+  fields(run, 'lateAt', 'late', 'createdAt', 'taskId', 'workflow', 'status', 'attempt')
+if Agents.on_hold() then
   return 'SHUT'
-elseif marked or not late_at or not unchanged(name, ARGV[4]) then
+elseif marked or not late_at or not Shared.unchanged(name, ARGV[4]) then
   return 'SAME'
 end
 redis.call('HSET', run, 'late', 1)
 if id then
-  redis.call('RPUSH', run .. ':history', entry('late', status, status, attempt, ',"lateAt":' .. cjson.encode(late_at)))
-  if final[status] then
-    queue_for_archive(id, run)
+  redis.call('RPUSH', run .. ':history', History.entry('late', status, status, attempt, ',"lateAt":' .. cjson.encode(late_at)))
+  if Status.final[status] then
+    Archive.queue_for_archive(id, run)
   end
 end
-list_run(name, ARGV[5])
+Shared.list_run(name, ARGV[5])
 -- A run that a schedule creates after this time may have been reported by mark_missing.
 if created < late_at or not redis.call('ZSCORE', KEYS[12], workflow or string.match(name, ':(.*)')) then
-  notable(cjson.decode(ARGV[6]))
+  Notifications.notable(cjson.decode(ARGV[6]))
 end
 return 'OK'

@@ -7,11 +7,16 @@
 --         11 the note as JSON, or '' if they are added to an entry that was reported  from 12 on: the runs' ids
 -- Returns OK; SAME: somebody else has checked or changed it; STALE_STATE: one of the runs exists by now;
 --         SHUT: the system is on hold
+local Agents = require 'lib.agents'
+local Notifications = require 'stage5.notifications'
+local Shared = require 'shared'
+local Time = require 'lib.time'
+
 local REPORTED_KEPT = 10000
 local schedule = KEYS[13]
-if on_hold() then
+if Agents.on_hold() then
   return 'SHUT'
-elseif not unchanged(ARGV[3], ARGV[4]) or fields(schedule, 'revision')[1] ~= ARGV[6] then
+elseif not Shared.unchanged(ARGV[3], ARGV[4]) or fields(schedule, 'revision') ~= ARGV[6] then
   return 'SAME'
 end
 for at = 12, #ARGV do
@@ -19,17 +24,17 @@ for at = 12, #ARGV do
     return 'STALE_STATE'
   end
 end
-check_at(ARGV[3], ARGV[5])
+Shared.check_at(ARGV[3], ARGV[5])
 redis.call('HSET', schedule, 'lateChecked', ARGV[7], 'lateNext', ARGV[8])
 if ARGV[9] then
   redis.call('HSET', schedule, 'lateEntry', ARGV[9])
-  list_run(ARGV[9], ARGV[10])
+  Shared.list_run(ARGV[9], ARGV[10])
   for at = 12, #ARGV do
-    redis.call('ZADD', KEYS[12], now_text, ARGV[at])
+    redis.call('ZADD', KEYS[12], Time.now_text, ARGV[at])
   end
   redis.call('ZREMRANGEBYRANK', KEYS[12], 0, -REPORTED_KEPT - 1)
   if ARGV[11] ~= '' then
-    notable(cjson.decode(ARGV[11]))
+    Notifications.notable(cjson.decode(ARGV[11]))
   end
 end
 return 'OK'

@@ -1,5 +1,6 @@
 -- Included after the prelude in the scripts of late runs.
 -- KEYS    8 late:watched  9 late:runs  10 late:open  11 late:ended  12 late:reported
+local Time = require 'lib.time'
 
 -- Returns whether the next check of `name` is still the one that the caller read. Otherwise another task-manager has
 -- done it, or `name` was changed.
@@ -21,11 +22,11 @@ local ENDED_KEPT = 1000
 local function list_run(name, json)
   local run = cjson.decode(json)
   redis.call('HSET', KEYS[9], name, json)
-  check_at(name, run.open and now + 1000 or '')
+  check_at(name, run.open and Time.now + 1000 or '')
   -- Each project keeps its own ended runs, so only its own index deletes their entries.
   local function index_in(open, ended, project)
     redis.call('ZREM', run.open and ended or open, name)
-    redis.call('ZADD', run.open and open or ended, instant(run.lateAt), name)
+    redis.call('ZADD', run.open and open or ended, Time.instant(run.lateAt), name)
     for _, old in ipairs(redis.call('ZRANGE', ended, 0, -ENDED_KEPT - 1)) do
       if (decoded(redis.call('HGET', KEYS[9], old)).project or 'default') == project then
         redis.call('HDEL', KEYS[9], old)
@@ -39,3 +40,5 @@ local function list_run(name, json)
     index_in(prefix .. 'open', prefix .. 'ended', run.project)
   end
 end
+
+return { unchanged = unchanged, check_at = check_at, list_run = list_run }

@@ -7,6 +7,10 @@
 --       5 how many counts of failures in a row change, then per count: the hash that has it, field, value ('' for none)
 --       then per notification: id, count of fields, field, value, ...
 -- Returns OK; SAME: somebody else has decided on this note.
+local Archive = require 'stage5.archive'
+local Notifications = require 'stage5.notifications'
+local Status = require 'lib.status'
+
 local oldest = redis.call('LINDEX', KEYS[8], 0)
 if oldest == ARGV[3] then
   redis.call('LPOP', KEYS[8])
@@ -21,9 +25,9 @@ for _ = 1, tonumber(ARGV[5]) do
   elseif redis.call('EXISTS', owner) == 1 then
     redis.call('HSET', owner, field, value)
   end
-  local task_id, status = unpack(fields(owner, 'taskId', 'status'), 1, 2)
-  if task_id and final[status] then
-    queue_for_archive(task_id, owner)
+  local task_id, status = fields(owner, 'taskId', 'status')
+  if task_id and Status.final[status] then
+    Archive.queue_for_archive(task_id, owner)
   end
   at = at + 3
 end
@@ -35,7 +39,7 @@ while at <= #ARGV do
       due = ARGV[i + 1] == '0.6' and KEYS[13] or KEYS[12]
     end
   end
-  add_notification(KEYS[11], due, KEYS[10], ARGV[4], id, unpack(ARGV, at + 2, at + 1 + count))
+  Notifications.add_notification(KEYS[11], due, KEYS[10], ARGV[4], id, unpack(ARGV, at + 2, at + 1 + count))
   at = at + 2 + count
 end
 return 'OK'

@@ -4,7 +4,10 @@
 -- ARGV  3 how many at most  4 for how many ms they are taken  5 their project; '' for the rest
 -- Returns per notification its hash as a flat list.
 -- A restored system on hold sends only the message about its hold, whose receiver is in its own settings.
-local held = on_hold()
+local Agents = require 'lib.agents'
+local Time = require 'lib.time'
+
+local held = Agents.on_hold()
 local most, due, taken = tonumber(ARGV[3]), {}, {}
 local sets = held and { KEYS[11] } or { KEYS[8], KEYS[10], KEYS[11] }
 if ARGV[5] ~= '' then
@@ -15,9 +18,9 @@ if ARGV[5] ~= '' then
   end
 end
 for _, set in ipairs(sets) do
-  local found = redis.call('ZRANGEBYSCORE', set, '-inf', now, 'WITHSCORES', 'LIMIT', 0, held and -1 or most)
+  local found = redis.call('ZRANGEBYSCORE', set, '-inf', Time.now, 'WITHSCORES', 'LIMIT', 0, held and -1 or most)
   for i = 1, #found, 2 do
-    local about = held and fields(KEYS[9] .. found[i], 'event', 'about', 'url')
+    local about = held and { fields(KEYS[9] .. found[i], 'event', 'about', 'url') }
     if not held or (about[1] == 'system.problem' and about[2] == 'on-hold' and about[3] == '') then
       due[#due + 1] = { id = found[i], at = tonumber(found[i + 1]), set = set }
     end
@@ -28,9 +31,9 @@ table.sort(due, function(a, b) return a.at < b.at or (a.at == b.at and a.id < b.
 for i = 1, math.min(most, #due) do
   local id, set = due[i].id, due[i].set
   local notification = KEYS[9] .. id
-  if fields(notification, 'state')[1] == 'waiting' then
+  if fields(notification, 'state') == 'waiting' then
     redis.call('HINCRBY', notification, 'tries', 1)
-    redis.call('ZADD', set, now + ARGV[4], id)
+    redis.call('ZADD', set, Time.now + ARGV[4], id)
     taken[#taken + 1] = redis.call('HGETALL', notification)
   else
     redis.call('ZREM', set, id)

@@ -5,6 +5,9 @@
 -- ARGV  3 id  4 its lane; '' for a test, which only keeps to the limit  5 how many turns a bucket holds
 --       6 after how many ms it gets another  7 the limit: how many messages  8 in how many ms
 -- Returns 0 to send it now; otherwise after how many ms to ask again
+local Agents = require 'lib.agents'
+local Time = require 'lib.time'
+
 local GAP, OVERDUE, LONGEST_LIST = 1000, 5000, 27000
 -- If the combined message has not arrived by then, each of its parts is tried again.
 local COMBINED_FOR = 600000
@@ -12,13 +15,13 @@ local chat, id, lane, own = KEYS[8], ARGV[3], ARGV[4], KEYS[9] .. ARGV[3]
 local burst, refill, limit, period = tonumber(ARGV[5]), tonumber(ARGV[6]), tonumber(ARGV[7]), tonumber(ARGV[8])
 
 local function wait_for_bucket()
-  local full_at, first = unpack(fields(chat, lane .. ':fullAt', lane .. ':first'), 1, 2)
+  local full_at, first = fields(chat, lane .. ':fullAt', lane .. ':first')
   -- A later time is from a clock that was wrong.
-  full_at = tonumber(full_at or 0) <= now + burst * refill and tonumber(full_at or 0) or 0
-  local wait = full_at - (burst - 1) * refill - now
-  if first and first ~= id and wait > -OVERDUE and not on_hold() then
-    local state, combined = unpack(fields(KEYS[9] .. first, 'state', 'combined'), 1, 2)
-    combined = (combined or '') .. ' ' .. id .. (fields(own, 'combined')[1] or '')
+  full_at = tonumber(full_at or 0) <= Time.now + burst * refill and tonumber(full_at or 0) or 0
+  local wait = full_at - (burst - 1) * refill - Time.now
+  if first and first ~= id and wait > -OVERDUE and not Agents.on_hold() then
+    local state, combined = fields(KEYS[9] .. first, 'state', 'combined')
+    combined = (combined or '') .. ' ' .. id .. (fields(own, 'combined') or '')
     if state == 'waiting' and #combined <= LONGEST_LIST then
       redis.call('HSET', KEYS[9] .. first, 'combined', combined)
       redis.call('HDEL', own, 'combined')
@@ -30,25 +33,25 @@ local function wait_for_bucket()
     return wait
   end
   redis.call('HDEL', chat, lane .. ':first')
-  redis.call('HSET', chat, lane .. ':fullAt', string.format('%.0f', math.max(full_at, now) + refill))
+  redis.call('HSET', chat, lane .. ':fullAt', string.format('%.0f', math.max(full_at, Time.now) + refill))
   redis.call('HSET', own, 'hasTurn', 1)
 end
 
 local function wait_for_limit()
   local sent = {}
-  for at in string.gmatch(fields(chat, 'sent')[1] or '', '%d+') do
-    sent[#sent + 1] = now - period < tonumber(at) and tonumber(at) <= now and at or nil
+  for at in string.gmatch(fields(chat, 'sent') or '', '%d+') do
+    sent[#sent + 1] = Time.now - period < tonumber(at) and tonumber(at) <= Time.now and at or nil
   end
   if #sent >= limit then
-    return sent[1] + period - now
-  elseif lane ~= '' and sent[1] and sent[#sent] + GAP > now then
-    return sent[#sent] + GAP - now
+    return sent[1] + period - Time.now
+  elseif lane ~= '' and sent[1] and sent[#sent] + GAP > Time.now then
+    return sent[#sent] + GAP - Time.now
   end
-  redis.call('HSET', chat, 'sent', table.concat(sent, ' ') .. ' ' .. now_text)
+  redis.call('HSET', chat, 'sent', table.concat(sent, ' ') .. ' ' .. Time.now_text)
   redis.call('HDEL', own, 'hasTurn')
 end
 
-local state, has_turn = unpack(fields(own, 'state', 'hasTurn'), 1, 2)
+local state, has_turn = fields(own, 'state', 'hasTurn')
 if lane ~= '' and state ~= 'waiting' then
   -- A combined message has reported it meanwhile.
   return GAP

@@ -4,11 +4,15 @@
 --         6 for a new project: when the caller began to look for unfinished runs (ms); otherwise ''
 -- Returns OK; SAME: it is like that already; CONFLICT: it was changed;
 --         FENCED: a run has started since the caller's check, so the project can't be added or removed
+local ProjectIndexes = require 'stage5.project_indexes'
+local ProjectLists = require 'stage5.project_lists'
+local Time = require 'lib.time'
+
 local id, seen, wanted, checked = unpack(ARGV, 3, 6)
 
 local function has_new_run(all, kind)
-  for _, run in ipairs(redis.call('ZRANGEBYSCORE', all, checked, now_text)) do
-    local name = fields(space .. kind .. run, 'job')[1] or run
+  for _, run in ipairs(redis.call('ZRANGEBYSCORE', all, checked, Time.now_text)) do
+    local name = fields(space .. kind .. run, 'job') or run
     if string.sub(name, 1, #id + 1) == id .. '-' then
       return true
     end
@@ -25,17 +29,17 @@ elseif checked ~= '' and (has_new_run(KEYS[9], 'task:') or has_new_run(KEYS[10],
 elseif wanted ~= '' then
   redis.call('HSET', KEYS[8], id, wanted)
   if stored == '' then
-    adopt_names(id)
+    ProjectLists.adopt_names(id)
   end
   return 'OK'
 end
 if id ~= 'default' then
   for _, status in ipairs({ 'PENDING', 'SCHEDULED', 'DISPATCHED', 'RUNNING' }) do
-    if count_in_project(id, status) > 0 then
+    if ProjectIndexes.count_in_project(id, status) > 0 then
       return 'FENCED'
     end
   end
-  drop_project_indexes(id)
+  ProjectLists.drop_project_indexes(id)
 end
 redis.call('HDEL', KEYS[8], id)
 return 'OK'

@@ -4,10 +4,12 @@
 --         this digest, or ''
 -- Returns {the id of its run, the event with which it first came, 'taskId' or 'workflowId' if the run exists, else '',
 --         the ARGV 6 with which it first came}
+local Clock = require 'lib.clock'
+
 local seen = redis.call('EXISTS', KEYS[8]) == 1
 if not seen then
   redis.call('HSET', KEYS[8], 'run', ARGV[3], 'event', ARGV[4], 'key', ARGV[6])
 end
-delete_after(KEYS[8], ARGV[5])
+Clock.delete_after(KEYS[8], ARGV[5])
 local run, event, kind, key = unpack(redis.call('HMGET', KEYS[8], 'run', 'event', 'kind', 'key'), 1, 4)
 return { run, event, kind or '', key or '' }

@@ -6,7 +6,12 @@
 --         A workflow comes before its tasks.
 -- Returns OK; STALE_STATE: the archive has a newer revision by now; CONFLICT: a newer task or workflow has one of the
 --         ids. With these two, nothing was changed.
-if not bound() then
+local ProjectIndexes = require 'stage5.project_indexes'
+local Shared = require 'shared'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+
+if not Shared.bound() then
   return
 end
 local items, at = {}, 5
@@ -15,9 +20,9 @@ while at <= #ARGV do
     revision = ARGV[at + 3], needed = ARGV[at + 4], first = at + 7, history = at + 7 + ARGV[at + 5] }
   at = item.history + ARGV[at + 6]
   item.last = at - 1
-  local created, archived, stub, result_left = unpack(fields(item.key, 'createdAt', 'archived', 'stub', 'resultLeft'), 1, 4)
+  local created, archived, stub, result_left = fields(item.key, 'createdAt', 'archived', 'stub', 'resultLeft')
   local exists = redis.call('EXISTS', item.key) == 1
-  if exists and instant(created or '') ~= tonumber(item.created) then
+  if exists and Time.instant(created or '') ~= tonumber(item.created) then
     return 'CONFLICT'
   elseif (stub or result_left) and (tonumber(archived or 0) or 0) > tonumber(item.revision) then
     return 'STALE_STATE'
@@ -32,14 +37,14 @@ local function write_hash(item)
     redis.call('HSETNX', item.key, ARGV[i], ARGV[i + 1])
   end
   redis.call('HDEL', item.key, 'stub', 'deleted')
-  redis.call('ZREM', archive .. 'stubs', item.name)
+  redis.call('ZREM', Shared.archive .. 'stubs', item.name)
 end
 
 local function restore_run(job, item)
-  local moved = decoded(fields(space .. 'job:' .. job, 'movedRuns')[1])[item.name] or {}
+  local moved = decoded(fields(space .. 'job:' .. job, 'movedRuns'))[item.name] or {}
   redis.call('ZADD', space .. 'job:' .. job .. ':runs', moved[2] == tonumber(item.created) and moved[1] or item.created,
     item.name)
-  local number = tonumber(fields(item.key, 'jobNumber')[1] or '')
+  local number = tonumber(fields(item.key, 'jobNumber') or '')
   if number then
     redis.call('ZADD', space .. 'job:' .. job .. ':numbers', number, item.name)
   end
@@ -48,7 +53,7 @@ end
 local function restore_workflow(item, id)
   write_hash(item)
   redis.call('ZADD', space .. 'workflows:all', item.created, id)
-  index_by_project(item.key, id, space .. 'workflows:all', item.created)
+  ProjectIndexes.index_by_project(item.key, id, space .. 'workflows:all', item.created)
   local job = redis.call('HGET', item.key, 'job')
   if job and redis.call('EXISTS', space .. 'job:' .. job) == 1 then
     restore_run(job, item)
@@ -59,7 +64,7 @@ local function restore_task(item, id)
   local task = item.key
   write_hash(item)
   local status, attempt, job, workflow, request, digest =
-    unpack(fields(task, 'status', 'attempt', 'job', 'workflow', 'requestId', 'digest'), 1, 6)
+    fields(task, 'status', 'attempt', 'job', 'workflow', 'requestId', 'digest')
   redis.call('HSETNX', task, 'revision', item.revision)
   redis.call('HSETNX', task, 'archived', item.revision)
   redis.call('HSET', task, 'outputLeft', attempt)
@@ -69,12 +74,12 @@ local function restore_task(item, id)
   for other in string.gmatch(item.needed, '%S+') do
     redis.call('SADD', task .. ':needed', other)
   end
-  redis.call('ZADD', index[status], item.ended, id)
+  redis.call('ZADD', Status.index[status], item.ended, id)
   redis.call('ZADD', space .. 'tasks:all', item.created, id)
-  index_by_project(task, id, index[status], item.ended)
-  index_by_project(task, id, space .. 'tasks:all', item.created)
+  ProjectIndexes.index_by_project(task, id, Status.index[status], item.ended)
+  ProjectIndexes.index_by_project(task, id, space .. 'tasks:all', item.created)
   if job and redis.call('EXISTS', space .. 'job:' .. job) == 1
-    and not (workflow and fields(space .. 'workflow:' .. workflow, 'job')[1] == job) then
+    and not (workflow and fields(space .. 'workflow:' .. workflow, 'job') == job) then
     restore_run(job, item)
   end
   if (request or '') ~= '' and not redis.call('SET', space .. 'request:' .. request, id .. ' ' .. (digest or ''), 'NX')
@@ -82,9 +87,9 @@ local function restore_task(item, id)
     -- A newer task has it.
     redis.call('HSET', task, 'requestId', '')
   end
-  count_left(task, status, -1)
+  Shared.count_left(task, status, -1)
   -- A count that is under way has to begin again.
-  redis.call('HDEL', archive .. 'state', 'counting')
+  redis.call('HDEL', Shared.archive .. 'state', 'counting')
 end
 
 local function restore_result(item)
@@ -104,13 +109,13 @@ for _, item in ipairs(items) do
     restore_result(item)
   end
   if kind == 'task' then
-    redis.call('ZADD', archive .. 'kept', 'GT', now_text, id)
-    redis.call('ZADD', archive .. 'output', now_text, id)
+    redis.call('ZADD', Shared.archive .. 'kept', 'GT', Time.now_text, id)
+    redis.call('ZADD', Shared.archive .. 'output', Time.now_text, id)
   end
 end
 for id in string.gmatch(ARGV[4], '%S+') do
   local task = space .. 'task:' .. id
-  if fields(task, 'stub')[1] then
+  if fields(task, 'stub') then
     redis.call('HSET', task, 'deleted', 1)
   else
     redis.pcall('HDEL', task, 'resultLeft')

@@ -3,10 +3,13 @@
 -- ARGV    4 'counting': the numbers replace the counts; 'deleting': they are subtracted  5 the token
 --         6 'begin', or 'end' and then: status or <project>:<status>, number, ...
 -- Returns OK; STALE_STATE: the token is gone
-if not bound() then
+local Shared = require 'shared'
+local Time = require 'lib.time'
+
+if not Shared.bound() then
   return
 end
-local state, counting = archive .. 'state', ARGV[4] == 'counting'
+local state, counting = Shared.archive .. 'state', ARGV[4] == 'counting'
 if ARGV[6] == 'begin' then
   if counting or redis.call('HEXISTS', state, 'deleting') == 1 then
     redis.call('HDEL', state, 'counted', 'deleting')
@@ -22,11 +25,11 @@ elseif redis.call('HGET', state, ARGV[4]) ~= ARGV[5] then
 end
 redis.call('HDEL', state, ARGV[4])
 if counting then
-  redis.call('DEL', archive .. 'counts', archive .. 'projects')
-  redis.call('HSET', state, 'counted', 1, 'leftUntil', #ARGV > 6 and now_text or '0')
+  redis.call('DEL', Shared.archive .. 'counts', Shared.archive .. 'projects')
+  redis.call('HSET', state, 'counted', 1, 'leftUntil', #ARGV > 6 and Time.now_text or '0')
 end
 for at = 7, #ARGV, 2 do
-  local key = archive .. (string.find(ARGV[at], ':') and 'projects' or 'counts')
+  local key = Shared.archive .. (string.find(ARGV[at], ':') and 'projects' or 'counts')
   redis.call('HINCRBY', key, ARGV[at], (counting and '' or '-') .. ARGV[at + 1])
 end
 return 'OK'

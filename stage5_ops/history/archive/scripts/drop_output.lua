@@ -3,12 +3,18 @@
 -- ARGV    4 for how many ms they stay after they were archived  5 the most tasks
 --         then per task that the caller has looked up in the database: id, its revision there or 0
 -- Returns {how many tasks it is done with, {{id, created} to look up first}, {}}
-if not bound() or on_hold() then
+local Agents = require 'lib.agents'
+local Retention = require 'lib.retention'
+local Shared = require 'shared'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+
+if not Shared.bound() or Agents.on_hold() then
   return
 end
 local SHORT_RESULT = 200
-local before, done = now - ARGV[4], 0
-local ids = due_in('output', before, ARGV[5])
+local before, done = Time.now - ARGV[4], 0
+local ids = Shared.due_in('output', before, ARGV[5])
 local full = #ids == tonumber(ARGV[5])
 
 -- Returns the ids that the workflow's unended tasks need, as a set.
@@ -16,9 +22,9 @@ local needed_in = {}
 local function needed_by_workflow(workflow)
   if not needed_in[workflow] then
     local needed, seen = {}, {}
-    for _, id in ipairs(members_of(workflow)) do
-      local status = fields(space .. 'task:' .. id, 'status')[1]
-      local needs = status and not final[status] and redis.call('HGET', space .. 'task:' .. id, 'needs')
+    for _, id in ipairs(Shared.members_of(workflow)) do
+      local status = fields(space .. 'task:' .. id, 'status')
+      local needs = status and not Status.final[status] and redis.call('HGET', space .. 'task:' .. id, 'needs')
       -- Shards have the same needs.
       if needs and not seen[needs] then
         seen[needs] = true
@@ -43,26 +49,26 @@ local function compact(task)
 end
 
 local function drop(id, task)
-  local revision, created = archived_revision(id, task)
-  local workflow, linked, stub, result = unpack(fields(task, 'workflow', 'linked', 'stub', 'result'), 1, 4)
+  local revision, created = Shared.archived_revision(id, task)
+  local workflow, linked, stub, result = fields(task, 'workflow', 'linked', 'stub', 'result')
   if not revision or stub then
     -- `mark` adds it again.
-    return redis.call('ZREM', archive .. 'output', id)
-  elseif linked and awaited(task) or workflow and needed_by_workflow(workflow)[id] then
-    redis.call('ZADD', archive .. 'output', postponed(before, full), id)
+    return redis.call('ZREM', Shared.archive .. 'output', id)
+  elseif linked and Retention.awaited(task) or workflow and needed_by_workflow(workflow)[id] then
+    redis.call('ZADD', Shared.archive .. 'output', Shared.postponed(before, full), id)
     return full
-  elseif confirmed(id, task, revision, created) then
-    drop_logs(task)
+  elseif Shared.confirmed(id, task, revision, created) then
+    Shared.drop_logs(task)
     if #(result or '') > SHORT_RESULT then
       redis.call('HDEL', task, 'result')
       redis.call('HSET', task, 'resultLeft', 1)
       compact(task)
     end
-    return redis.call('ZREM', archive .. 'output', id)
+    return redis.call('ZREM', Shared.archive .. 'output', id)
   end
 end
 
 for _, id in ipairs(ids) do
   done = done + (drop(id, space .. 'task:' .. id) and 1 or 0)
 end
-return { done, unchecked, {} }
+return { done, Shared.unchecked, {} }

@@ -3,19 +3,25 @@
 -- ARGV    4 for how many ms stubs are kept, or 'none': delete them all, because the archive is switched off
 --         5 the most stubs
 -- Returns how many it is done with
+local Agents = require 'lib.agents'
+local Clock = require 'lib.clock'
+local Retention = require 'lib.retention'
+local Shared = require 'shared'
+local Time = require 'lib.time'
+
 local all = ARGV[4] == 'none'
-if not bound() or not all and (on_hold() or deletion_waits()) then
+if not Shared.bound() or not all and (Agents.on_hold() or Clock.deletion_waits()) then
   return
 end
-local before = all and '+inf' or now - ARGV[4]
-local names = due_in('stubs', before, ARGV[5])
+local before = all and '+inf' or Time.now - ARGV[4]
+local names = Shared.due_in('stubs', before, ARGV[5])
 local full, done = #names == tonumber(ARGV[5]), 0
 for _, name in ipairs(names) do
   local key = space .. name
   local stub, id, request, revision, archived =
-    unpack(fields(key, 'stub', 'taskId', 'requestId', 'revision', 'archived'), 1, 5)
-  if stub and not all and (revision ~= archived or awaited(key)) then
-    redis.call('ZADD', archive .. 'stubs', postponed(before, full), name)
+    fields(key, 'stub', 'taskId', 'requestId', 'revision', 'archived')
+  if stub and not all and (revision ~= archived or Retention.awaited(key)) then
+    redis.call('ZADD', Shared.archive .. 'stubs', Shared.postponed(before, full), name)
   else
     if stub then
       redis.call('UNLINK', key, key .. ':needed', key .. ':late')
@@ -24,7 +30,7 @@ for _, name in ipairs(names) do
         redis.call('UNLINK', space .. 'request:' .. request)
       end
     end
-    done = done + redis.call('ZREM', archive .. 'stubs', name)
+    done = done + redis.call('ZREM', Shared.archive .. 'stubs', name)
   end
 end
 return full and #names or done

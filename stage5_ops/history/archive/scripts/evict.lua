@@ -4,12 +4,21 @@
 -- ARGV    4 the retention in ms  5 about how many tasks
 --         then per task that the caller has looked up in the database: id, its revision there or 0
 -- Returns {how many tasks it is done with, {{id, created} to look up first}, {{id, hash} of workflows to store first}}
-if not bound() or on_hold() then
+local Agents = require 'lib.agents'
+local Descendants = require 'stage5.descendants'
+local OldRuns = require 'stage5.old_runs'
+local ProjectIndexes = require 'stage5.project_indexes'
+local Retention = require 'lib.retention'
+local Shared = require 'shared'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+
+if not Shared.bound() or Agents.on_hold() then
   return
 end
 local UPLOAD_WITHIN = 3600000
-local before, done, workflows = now - ARGV[4], 0, {}
-local due = due_in('kept', before, ARGV[5])
+local before, done, workflows = Time.now - ARGV[4], 0, {}
+local due = Shared.due_in('kept', before, ARGV[5])
 local full = #due == tonumber(ARGV[5])
 
 -- What repeated requests, `needs`, retries and late output look at.
@@ -30,25 +39,25 @@ local function cut_to_stub(name)
   end
   redis.call('UNLINK', space .. name)
   redis.call('HSET', space .. name, unpack(stub))
-  redis.call('ZADD', archive .. 'stubs', now_text, name)
+  redis.call('ZADD', Shared.archive .. 'stubs', Time.now_text, name)
 end
 
 local left_until = 0
 local function remove(id, created, workflow)
   local task = space .. 'task:' .. id
-  local status, job = unpack(fields(task, 'status', 'job'), 1, 2)
-  left_until = math.max(left_until, created, tonumber(redis.call('ZSCORE', index[status], id) or 0))
-  leave_schedule(task, id, workflow)
-  on_remove(task, id, workflow, job)
-  unindex_by_project(task, id, index[status], space .. 'tasks:all')
-  drop_logs(task)
+  local status, job = fields(task, 'status', 'job')
+  left_until = math.max(left_until, created, tonumber(redis.call('ZSCORE', Status.index[status], id) or 0))
+  Retention.leave_schedule(task, id, workflow)
+  OldRuns.on_remove(task, id, workflow, job)
+  ProjectIndexes.unindex_by_project(task, id, Status.index[status], space .. 'tasks:all')
+  Shared.drop_logs(task)
   cut_to_stub('task:' .. id)
   redis.call('UNLINK', task .. ':history')
-  for _, key in ipairs({ index[status], space .. 'tasks:all', space .. 'tasks:expiring', archive .. 'kept',
-    archive .. 'output' }) do
+  for _, key in ipairs({ Status.index[status], space .. 'tasks:all', space .. 'tasks:expiring', Shared.archive .. 'kept',
+    Shared.archive .. 'output' }) do
     redis.call('ZREM', key, id)
   end
-  count_left(task, status, 1)
+  Shared.count_left(task, status, 1)
 end
 
 -- Returns {id, revision, created} of those of the tasks that are in Redis, or nothing if one of them has to stay.
@@ -56,12 +65,12 @@ local function leaving(ids)
   local found = {}
   for _, id in ipairs(ids) do
     local task = space .. 'task:' .. id
-    local stub, linked, uploading, path = unpack(fields(task, 'stub', 'linked', 'artifactsAt', 'ancestry'), 1, 4)
+    local stub, linked, uploading, path = fields(task, 'stub', 'linked', 'artifactsAt', 'ancestry')
     if not stub and redis.call('EXISTS', task) == 1 then
-      local revision, created = archived_revision(id, task)
-      if not revision or tonumber(redis.call('ZSCORE', archive .. 'kept', id) or now + 1) > before
-        or linked and awaited(task) or now - (tonumber(uploading or 0) or 0) < UPLOAD_WITHIN
-        or path and has_open_descendants(path) then
+      local revision, created = Shared.archived_revision(id, task)
+      if not revision or tonumber(redis.call('ZSCORE', Shared.archive .. 'kept', id) or Time.now + 1) > before
+        or linked and Retention.awaited(task) or Time.now - (tonumber(uploading or 0) or 0) < UPLOAD_WITHIN
+        or path and Descendants.has_open_descendants(path) then
         return
       end
       found[#found + 1] = { id, revision, created }
@@ -75,15 +84,15 @@ local function evict(ids, workflow, is_item)
   local tasks, sure = leaving(ids), true
   if not tasks then
     for _, id in ipairs(ids) do
-      redis.call('ZADD', archive .. 'kept', 'XX', 'GT', postponed(before, full), id)
+      redis.call('ZADD', Shared.archive .. 'kept', 'XX', 'GT', Shared.postponed(before, full), id)
     end
     return full
   end
   for _, one in ipairs(tasks) do
-    sure = confirmed(one[1], space .. 'task:' .. one[1], one[2], one[3]) and sure
+    sure = Shared.confirmed(one[1], space .. 'task:' .. one[1], one[2], one[3]) and sure
   end
   local name = workflow and not is_item and 'workflow:' .. workflow
-  local job, created = unpack(name and fields(space .. name, 'job', 'createdAt') or {}, 1, 2)
+  local job, created = unpack(name and { fields(space .. name, 'job', 'createdAt') } or {}, 1, 2)
   if not sure then
     -- Its hash can change after its last task has ended.
     workflows[#workflows + 1] = created and { workflow, redis.call('HGETALL', space .. name) } or nil
@@ -96,7 +105,7 @@ local function evict(ids, workflow, is_item)
     cut_to_stub(name)
     redis.call('UNLINK', space .. 'values:' .. workflow)
     redis.call('ZREM', space .. 'workflows:all', workflow)
-    unindex_by_project(space .. name, workflow, space .. 'workflows:all')
+    ProjectIndexes.unindex_by_project(space .. name, workflow, space .. 'workflows:all')
   end
   if job then
     redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', name)
@@ -107,26 +116,26 @@ end
 
 local seen, looked, leaves = {}, 0, {}
 for _, id in ipairs(due) do
-  local status, workflow, stub, step = unpack(fields(space .. 'task:' .. id, 'status', 'workflow', 'stub', 'itemOf'), 1, 4)
+  local status, workflow, stub, step = fields(space .. 'task:' .. id, 'status', 'workflow', 'stub', 'itemOf')
   -- A step leaves before its items, so that any retry of them brings the whole workflow back.
-  local after_step = step and fields(space .. 'task:' .. step, 'itemsDigest')[1]
+  local after_step = step and fields(space .. 'task:' .. step, 'itemsDigest')
   if after_step and leaves[workflow] == nil then
-    leaves[workflow] = leaving(members_of(workflow)) or false
+    leaves[workflow] = leaving(Shared.members_of(workflow)) or false
   end
-  if stub or not final[status] then
+  if stub or not Status.final[status] then
     -- If it runs again, `mark` adds it again. If somebody has spoilt or deleted it, `read_queue` deals with that.
-    done = done + redis.call('ZREM', archive .. 'kept', id)
-    if not index[status] then
-      redis.call('ZADD', archive .. 'queue', 'NX', now_text, id)
+    done = done + redis.call('ZREM', Shared.archive .. 'kept', id)
+    if not Status.index[status] then
+      redis.call('ZADD', Shared.archive .. 'queue', 'NX', Time.now_text, id)
     end
   elseif step and not after_step then
     done = done + (evict({ id }, workflow, true) and 1 or 0)
   elseif step and not leaves[workflow] then
-    redis.call('ZADD', archive .. 'kept', postponed(before, full), id)
+    redis.call('ZADD', Shared.archive .. 'kept', Shared.postponed(before, full), id)
     done = done + (full and 1 or 0)
   elseif not seen[step or id] and looked < tonumber(ARGV[5]) then
     local first = step or id
-    local ids = workflow and members_of(workflow) or {}
+    local ids = workflow and Shared.members_of(workflow) or {}
     for _, member in ipairs(ids) do
       seen[member] = true
     end
@@ -135,7 +144,7 @@ for _, id in ipairs(due) do
     done = done + (evict(ids, seen[first] and workflow) and #ids or 0)
   end
 end
-if left_until > (tonumber(redis.call('HGET', archive .. 'state', 'leftUntil') or math.huge) or 0) then
-  redis.call('HSET', archive .. 'state', 'leftUntil', string.format('%d', left_until))
+if left_until > (tonumber(redis.call('HGET', Shared.archive .. 'state', 'leftUntil') or math.huge) or 0) then
+  redis.call('HSET', Shared.archive .. 'state', 'leftUntil', string.format('%d', left_until))
 end
-return { done, unchecked, workflows }
+return { done, Shared.unchecked, workflows }

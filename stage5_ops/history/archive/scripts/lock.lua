@@ -2,11 +2,16 @@
 -- ARGV    4 for how many ms; 0 gives the lock back
 -- Returns {'OK', 1 if archive:counts can be trusted, 1 if the system is on hold, 1 if a large run is being cancelled};
 --         {'CONFLICT'}: another one has it
-if not bound() then
+local Agents = require 'lib.agents'
+local Shared = require 'shared'
+local Tools = require 'lib.tools'
+local Turns = require 'stage5.turns'
+
+if not Shared.bound() then
   return
 end
-if not set_lock(archive .. 'lock', by, ARGV[4]) then
+if not Tools.set_lock(Shared.archive .. 'lock', by, ARGV[4]) then
   return { 'CONFLICT' }
 end
-local counted, deleting = unpack(fields(archive .. 'state', 'counted', 'deleting'), 1, 2)
-return { 'OK', counted and not deleting and 1 or 0, on_hold() and 1 or 0, large_cancel_goes_on() and 1 or 0 }
+local counted, deleting = fields(Shared.archive .. 'state', 'counted', 'deleting')
+return { 'OK', counted and not deleting and 1 or 0, Agents.on_hold() and 1 or 0, Turns.large_cancel_goes_on() and 1 or 0 }

@@ -5,12 +5,17 @@
 -- Returns {now, 1 if more tasks follow, tasks, {{id, hash} of their workflows}}
 --         a task is {id, revision, what is wrong with it} or
 --         {id, revision, '', created (ms), ended (ms), hash, history, who needs it, late output, {{attempt, length, log}}}
-if not bound() then
+local ProjectIndexes = require 'stage5.project_indexes'
+local Shared = require 'shared'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+
+if not Shared.bound() then
   return
 end
-for _, id in ipairs(due_in('failed', now_text, ARGV[5])) do
-  redis.call('ZREM', archive .. 'failed', id)
-  redis.call('ZADD', archive .. 'queue', 'NX', now_text, id)
+for _, id in ipairs(Shared.due_in('failed', Time.now_text, ARGV[5])) do
+  redis.call('ZREM', Shared.archive .. 'failed', id)
+  redis.call('ZADD', Shared.archive .. 'queue', 'NX', Time.now_text, id)
 end
 local room, longest = tonumber(ARGV[6]), tonumber(ARGV[7])
 local workflows, seen = {}, {}
@@ -23,10 +28,10 @@ local function counted(texts)
 end
 
 local function remove_id(id, task)
-  for status in pairs(final) do
-    if redis.call('ZREM', index[status], id) == 1 then
+  for status in pairs(Status.final) do
+    if redis.call('ZREM', Status.index[status], id) == 1 then
       redis.call('ZREM', space .. 'tasks:all', id)
-      unindex_by_project(task, id, index[status], space .. 'tasks:all')
+      ProjectIndexes.unindex_by_project(task, id, Status.index[status], space .. 'tasks:all')
       redis.call('UNLINK', task .. ':history', task .. ':late', task .. ':needed')
     end
   end
@@ -49,19 +54,19 @@ end
 
 local function read(id, task)
   local status, revision, created, workflow, linked, left =
-    unpack(fields(task, 'status', 'revision', 'createdAt', 'workflow', 'linked', 'outputLeft'), 1, 6)
+    fields(task, 'status', 'revision', 'createdAt', 'workflow', 'linked', 'outputLeft')
   if not status and redis.call('EXISTS', task) == 0 then
     return remove_id(id, task)
-  elseif not index[status] then
+  elseif not Status.index[status] then
     return { id, '', 'it is not a hash with a valid status' }
-  elseif not final[status] then
+  elseif not Status.final[status] then
     return
   elseif not string.match(revision or '', '^%d+$') then
-    queue_again(id, task)
+    Shared.queue_again(id, task)
     revision = redis.call('HGET', task, 'revision')
   end
-  created = instant(created or '')
-  local first, last = attempts_in_redis(task)
+  created = Time.instant(created or '')
+  local first, last = Shared.attempts_in_redis(task)
   if not (created and first) then
     return { id, revision, (created and 'attempt' or 'createdAt') .. ' is invalid' }
   end
@@ -76,22 +81,22 @@ local function read(id, task)
     local hash = redis.pcall('HGETALL', space .. 'workflow:' .. workflow)
     workflows[#workflows + 1] = hash[1] and { workflow, counted(hash) } or nil
   end
-  local ended = tonumber(redis.call('ZSCORE', index[status], id) or now)
+  local ended = tonumber(redis.call('ZSCORE', Status.index[status], id) or Time.now)
   return { id, revision, '', created, ended, counted(redis.call('HGETALL', task)), counted(history), needed, counted(late),
     logs }
 end
 
 local tasks = {}
-local ids = redis.call('ZRANGE', archive .. 'queue', ARGV[4], ARGV[4] + ARGV[5])
+local ids = redis.call('ZRANGE', Shared.archive .. 'queue', ARGV[4], ARGV[4] + ARGV[5])
 for i, id in ipairs(ids) do
   if room <= 0 or i > tonumber(ARGV[5]) then
-    return { now, 1, tasks, workflows }
+    return { Time.now, 1, tasks, workflows }
   end
   local task = read(id, space .. 'task:' .. id)
   if task then
     tasks[#tasks + 1] = task
   else
-    redis.call('ZREM', archive .. 'queue', id)
+    redis.call('ZREM', Shared.archive .. 'queue', id)
   end
 end
-return { now, 0, tasks, workflows }
+return { Time.now, 0, tasks, workflows }

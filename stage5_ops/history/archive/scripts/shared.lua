@@ -1,5 +1,10 @@
 -- Included after the prelude in the archive's scripts. They find their tasks in the store, so they build all keys.
 -- ARGV    3 the id of the caller's archive
+local Archive = require 'stage5.archive'
+local ProjectIndexes = require 'stage5.project_indexes'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+local Workflows = require 'lib.workflows'
 
 local archive = space .. 'archive:'
 
@@ -16,7 +21,7 @@ end
 -- Returns the first and last attempt whose log can be in Redis. Returns nothing if the task's number is invalid.
 local MOST_ATTEMPTS = 1000000
 local function attempts_in_redis(task)
-  local last, left = unpack(fields(task, 'attempt', 'outputLeft'), 1, 2)
+  local last, left = fields(task, 'attempt', 'outputLeft')
   last = string.match(last or '', '^%d+$') and tonumber(last)
   if last and last <= MOST_ATTEMPTS then
     return (tonumber(left or 0) or 0) + 1, last
@@ -34,30 +39,30 @@ end
 
 -- Returns whether an ended task has changed without a new revision. Older programs do that with their own scripts.
 local function changed_unnoticed(task)
-  local revision, updated = unpack(fields(task, 'revision', 'updatedAt'), 1, 2)
-  return (instant(updated or '') or 0) > (tonumber(revision or 0) or 0)
+  local revision, updated = fields(task, 'revision', 'updatedAt')
+  return (Time.instant(updated or '') or 0) > (tonumber(revision or 0) or 0)
 end
 
 -- Queues a task again, or for the first time.
 local function queue_again(id, task)
   if changed_unnoticed(task) then
     -- Its time can be in the future, if the clock was set back.
-    redis.call('HSET', task, 'revision', string.format('%d', instant(redis.call('HGET', task, 'updatedAt'))))
+    redis.call('HSET', task, 'revision', string.format('%d', Time.instant(redis.call('HGET', task, 'updatedAt'))))
   end
   if redis.call('TYPE', task).ok == 'hash' then
-    queue_for_archive(id, task)
+    Archive.queue_for_archive(id, task)
   else
-    redis.call('ZADD', archive .. 'queue', 'NX', now_text, id)
+    redis.call('ZADD', archive .. 'queue', 'NX', Time.now_text, id)
   end
 end
 
 -- Returns the archived revision and the creation time (ms) of a task that has ended and not changed since it was archived.
 local function archived_revision(id, task)
-  local status, revision, archived, created = unpack(fields(task, 'status', 'revision', 'archived', 'createdAt'), 1, 4)
-  if not (final[status] and revision and revision == archived) then
+  local status, revision, archived, created = fields(task, 'status', 'revision', 'archived', 'createdAt')
+  if not (Status.final[status] and revision and revision == archived) then
     return
   end
-  created = instant(created or '')
+  created = Time.instant(created or '')
   if created and attempts_in_redis(task) and not changed_unnoticed(task) then
     return tonumber(revision), created
   end
@@ -85,7 +90,7 @@ end
 -- Returns the ids of a workflow's tasks, without its items.
 local function members_of(workflow)
   local ids = {}
-  for name in string.gmatch(step_names(space .. 'workflow:' .. workflow), '%S+') do
+  for name in string.gmatch(Workflows.step_names(space .. 'workflow:' .. workflow), '%S+') do
     ids[#ids + 1] = workflow .. '.' .. name
   end
   return ids
@@ -94,14 +99,20 @@ end
 -- Returns the new score of a task that has to stay, with which it is due again in 20 s at most. In a full batch, it
 -- has to make room for those behind it.
 local function postponed(before, full)
-  return before + math.max(full and 1000 or 0, math.min(20000, now - before))
+  return before + math.max(full and 1000 or 0, math.min(20000, Time.now - before))
 end
 
 -- Changes the number of tasks that are only in the archive, because this task leaves Redis or comes back.
 local function count_left(task, status, change)
-  local project = indexed_under(task)
+  local project = ProjectIndexes.indexed_under(task)
   redis.call('HINCRBY', archive .. 'counts', status, change)
   if project then
     redis.call('HINCRBY', archive .. 'projects', project .. ':' .. status, change)
   end
 end
+
+return {
+  archive = archive, bound = bound, due_in = due_in, attempts_in_redis = attempts_in_redis, drop_logs = drop_logs,
+  changed_unnoticed = changed_unnoticed, queue_again = queue_again, archived_revision = archived_revision,
+  unchecked = unchecked, confirmed = confirmed, members_of = members_of, postponed = postponed, count_left = count_left,
+}

@@ -2,8 +2,10 @@
 -- KEYS    from 8 on: the hashes of the tasks
 -- Returns {the time in ms, then per task: {name, value, ...} of the fields below and of `artifacts:<attempt>`}.
 --         A task without a hash has no fields.
+local Time = require 'lib.time'
+
 local WANTED = { createdAt = true, attempt = true, status = true, reason = true }
-local answers = { now_text }
+local answers = { Time.now_text }
 for k = 8, #KEYS do
   local found, names = {}, redis.pcall('HKEYS', KEYS[k])
   for _, name in ipairs(names) do

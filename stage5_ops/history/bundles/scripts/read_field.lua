@@ -4,6 +4,6 @@
 -- Returns the values; '' where the field is missing, or the key is not a hash
 local values = {}
 for at = 8, #KEYS do
-  values[at - 7] = fields(KEYS[at], ARGV[3])[1] or ''
+  values[at - 7] = fields(KEYS[at], ARGV[3]) or ''
 end
 return values

@@ -4,12 +4,16 @@
 --         then per task: id
 -- Returns per task OK; SAME: it has that bundle; STALE_STATE: it runs; TERMINAL: it succeeded, and no retry repeats it;
 --         FENCED: only an admin may change it; NOT_FOUND: also if it is in the archive, or its id has a new task
+local Archive = require 'stage5.archive'
+local History = require 'lib.history'
+local Status = require 'lib.status'
+
 local bundle, admin, answers = ARGV[3], ARGV[5] == '1', {}
 
 local function replace(id)
   local task = space .. 'task:' .. id
   local status, attempt, created, old, when, trusted, workflow, linked =
-    unpack(fields(task, 'status', 'attempt', 'createdAt', 'files', 'when', 'trusted', 'workflow', 'linked'), 1, 8)
+    fields(task, 'status', 'attempt', 'createdAt', 'files', 'when', 'trusted', 'workflow', 'linked')
   if created ~= ARGV[4] or not old then
     return 'NOT_FOUND'
   elseif old == bundle then
@@ -20,7 +24,7 @@ local function replace(id)
     return 'TERMINAL'
   elseif trusted and not admin then
     -- Trusted tasks may rely on its results.
-    if workflow or linked or fields(task, 'submittedBy')[1] then
+    if workflow or linked or fields(task, 'submittedBy') then
       return 'FENCED'
     end
     redis.call('HDEL', task, 'trusted', 'input')
@@ -29,9 +33,9 @@ local function replace(id)
     redis.call('HSET', task, 'trustedAttempts', tonumber(attempt) - (assigned and 1 or 0))
   end
   redis.call('HSET', task, 'files', bundle)
-  redis.call('RPUSH', task .. ':history', entry('files', status, status, attempt, ',"oldFiles":' .. cjson.encode(old)))
-  if final[status] then
-    queue_for_archive(id, task)
+  redis.call('RPUSH', task .. ':history', History.entry('files', status, status, attempt, ',"oldFiles":' .. cjson.encode(old)))
+  if Status.final[status] then
+    Archive.queue_for_archive(id, task)
   end
   return 'OK'
 end

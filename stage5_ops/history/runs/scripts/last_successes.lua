@@ -1,18 +1,20 @@
 -- last_successes: sorts out the jobs that are plainly well, so that few have to be read in full. Writes nothing.
 -- ARGV    3 the ids of the jobs, separated by spaces
 -- Returns JSON, per job: the place (ms) of its newest run, which succeeded; 0: Redis has no run; false: it may be failing
+local Shared = require 'shared'
+
 local function succeeded(name)
   if string.sub(name, 1, 5) == 'task:' then
-    return fields(space .. name, 'status')[1] == 'SUCCESS'
+    return fields(space .. name, 'status') == 'SUCCESS'
   end
-  local run = read_run(name, 'ended')
+  local run = Shared.read_run(name, 'ended')
   return run and #run.tasks == 1 and run.tasks[1][1] == 'SUCCESS'
 end
 
 local function last_success(id)
   local job = space .. 'job:' .. id
-  local trouble, missed = schedule_state(id)
-  local moved, purged = unpack(fields(job, 'movedRuns', 'purgedStatus'), 1, 2)
+  local trouble, missed = Shared.schedule_state(id)
+  local moved, purged = fields(job, 'movedRuns', 'purgedStatus')
   if trouble ~= '' or missed or moved then
     return false
   end

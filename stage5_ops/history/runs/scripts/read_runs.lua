@@ -9,6 +9,9 @@
 --         A run has `run` (its name in the index), fields like those of its hash, and `tasks`: the different
 --         states of its tasks; a workflow may have `warnedTasks`: {name, warnings} of each.
 --         A deleted run follows if it is the only one that is known to have ended.
+local Shared = require 'shared'
+local Status = require 'lib.status'
+
 local count, after_time, after, detail = tonumber(ARGV[3]), ARGV[4], ARGV[5], ARGV[6]
 
 local function first_rank(runs)
@@ -24,7 +27,7 @@ local function of_job(id)
   local first = first_rank(job .. ':runs')
   local names = redis.call('ZREVRANGE', job .. ':runs', first, first + count)
   for i, name in ipairs(names) do
-    if not is_visible(ARGV[7], name) and redis.call('EXISTS', space .. name) == 1 then
+    if not Shared.is_visible(ARGV[7], name) and redis.call('EXISTS', space .. name) == 1 then
       names = { unpack(names, 1, i - 1) }
       break
     end
@@ -32,7 +35,7 @@ local function of_job(id)
   local last = names[count + 1] and names[count]
   local more = last and string.format('%.0f:', tonumber(redis.call('ZSCORE', job .. ':runs', last))) .. last or ''
   for i = 1, math.min(#names, count) do
-    local run = read_run(names[i], detail)
+    local run = Shared.read_run(names[i], detail)
     listed[names[i]] = run
     ended = ended or run and not run.open
     if run and (detail ~= 'ended' or ended) then
@@ -43,16 +46,16 @@ local function of_job(id)
     end
   end
   if not ended and after == '' and #names < count then
-    local name, status, finished = unpack(fields(job, 'purgedRun', 'purgedStatus', 'purgedFinishedAt'), 1, 3)
+    local name, status, finished = fields(job, 'purgedRun', 'purgedStatus', 'purgedFinishedAt')
     -- A retry can have brought that run back from the archive.
-    if name and index[status] and not listed[name] and among(ARGV[7], fields(job, 'purgedProject')[1]) then
+    if name and Status.index[status] and not listed[name] and Shared.among(ARGV[7], fields(job, 'purgedProject')) then
       found[#found + 1] = { run = name, deleted = true, finishedAt = finished, tasks = { { status, '', true } },
-        warnings = fields(job, 'purgedWarnings')[1] or nil }
+        warnings = fields(job, 'purgedWarnings') or nil }
     end
   end
-  local trouble, missed = schedule_state(id)
+  local trouble, missed = Shared.schedule_state(id)
   return { runs = found, more = more, trouble = trouble, missed = missed or '',
-    moved = fields(job, 'movedRuns')[1] or '{}' }
+    moved = fields(job, 'movedRuns') or '{}' }
 end
 
 local answers = {}

@@ -3,7 +3,7 @@
 -- Returns JSON: their ids
 local found = {}
 for _, id in ipairs(ARGV[3] and cjson.decode(ARGV[3]) or redis.call('ZRANGE', space .. 'schedules:next', 0, -1)) do
-  if not fields(space .. 'schedule:' .. id, 'ownedByJob')[1] then
+  if not fields(space .. 'schedule:' .. id, 'ownedByJob') then
     found[#found + 1] = id
   end
 end

@@ -1,15 +1,18 @@
 -- Included in the scripts of this folder.
 -- Defines read_run, schedule_state, among, is_visible
+local ProjectIndexes = require 'stage5.project_indexes'
+local Status = require 'lib.status'
+local Workflows = require 'lib.workflows'
 
 local function add_task(run, key, seen, member)
-  local status, attempt, cause, started, finished, reason, code, warnings, approval = unpack(fields(key,
-    'status', 'attempt', 'cause', 'startedAt', 'finishedAt', 'reason', 'exitCode', 'warnings', 'approval'), 1, 9)
-  if not (status and index[status]) then
+  local status, attempt, cause, started, finished, reason, code, warnings, approval = fields(key,
+    'status', 'attempt', 'cause', 'startedAt', 'finishedAt', 'reason', 'exitCode', 'warnings', 'approval')
+  if not (status and Status.index[status]) then
     return
   end
   if run.agents then
     -- A step of `onEach` with a child run has no agent. Its title is its machine.
-    local agent, child, title, item = unpack(fields(key, 'agent', 'child', 'title', 'itemOf'), 1, 4)
+    local agent, child, title, item = fields(key, 'agent', 'child', 'title', 'itemOf')
     run.agents[child and not item and title or agent or ''] = true
   end
   if member and warnings and status == 'SUCCESS' then
@@ -32,7 +35,7 @@ local function add_task(run, key, seen, member)
   if started and started ~= '' and (not run.startedAt or started < run.startedAt) then
     run.startedAt = started
   end
-  if not final[status] then
+  if not Status.final[status] then
     run.open = true
   elseif finished and finished > (run.finishedAt or '') then
     run.finishedAt = finished
@@ -46,11 +49,11 @@ end
 local function read_run(name, detail)
   local key, run = space .. name, { run = name, tasks = {}, agents = detail == 'agents' and {} or nil }
   local created, warned, late, warnings, number =
-    unpack(fields(key, 'createdAt', 'hadWarnings', 'late', 'warnings', 'jobNumber'), 1, 5)
+    fields(key, 'createdAt', 'hadWarnings', 'late', 'warnings', 'jobNumber')
   local workflow, seen = string.match(name, '^workflow:(.*)'), {}
   if workflow then
     -- A step stands for its items, except for their warnings.
-    for member in string.gmatch(warned and fields(key, 'tasks')[1] or step_names(key), '%S+') do
+    for member in string.gmatch(warned and fields(key, 'tasks') or Workflows.step_names(key), '%S+') do
       add_task(run, space .. 'task:' .. workflow .. '.' .. member, seen, member)
     end
   else
@@ -59,7 +62,7 @@ local function read_run(name, detail)
   run.createdAt, run.late, run.warnings, run.jobNumber = created or nil, late or nil, warnings or nil, number or nil
   if detail == 'whole' then
     run.jobRevision, run.jobParams, run.jobStartedBy =
-      unpack(fields(key, 'jobRevision', 'jobParams', 'jobStartedBy'), 1, 3)
+      fields(key, 'jobRevision', 'jobParams', 'jobStartedBy')
   end
   return run.tasks[1] and run
 end
@@ -67,7 +70,7 @@ end
 -- Returns why a job's own schedule can't start runs, or ''; and its last time if that was missed.
 local function schedule_state(id)
   local key, time = space .. 'schedule:' .. id, nil
-  local trouble, missed = unpack(fields(key, 'trouble', 'missed'), 1, 2)
+  local trouble, missed = fields(key, 'trouble', 'missed')
   -- Changes of the schedule can follow its last outcome.
   for _, text in ipairs((missed or '0') ~= '0' and redis.call('LRANGE', key .. ':history', -3, -1) or {}) do
     local outcome = string.match(text, '"outcome":"(%l+)"')
@@ -85,5 +88,7 @@ end
 
 -- The same for the project of a run like `task:<id>`.
 local function is_visible(projects, name)
-  return projects == '*' or among(projects, indexed_under(space .. name))
+  return projects == '*' or among(projects, ProjectIndexes.indexed_under(space .. name))
 end
+
+return { read_run = read_run, schedule_state = schedule_state, among = among, is_visible = is_visible }

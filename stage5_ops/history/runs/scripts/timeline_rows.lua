@@ -1,11 +1,13 @@
 -- timeline_rows: returns the jobs and schedules that ran since one time or run before another. Writes nothing.
 -- ARGV    3 and 4 these times (ms)  5 and 6 optional: the schedules and the jobs to choose from, as JSON
 -- Returns JSON: a list of {job or '', schedule or ''}. A job can occur several times.
-local since, before, found = iso(tonumber(ARGV[3])), iso(tonumber(ARGV[4])), {}
+local Time = require 'lib.time'
+
+local since, before, found = Time.iso(tonumber(ARGV[3])), Time.iso(tonumber(ARGV[4])), {}
 local planned = {}
 for _, id in ipairs(ARGV[5] and cjson.decode(ARGV[5]) or redis.call('ZRANGE', space .. 'schedules:next', 0, -1)) do
   local key = space .. 'schedule:' .. id
-  local following, owned = unpack(fields(key, 'next', 'ownedByJob'), 1, 2)
+  local following, owned = fields(key, 'next', 'ownedByJob')
   local active = (following or '') ~= '' and following < before
   -- Changes of the schedule can follow its last run.
   for _, text in ipairs(not (active or owned) and redis.call('LRANGE', key .. ':history', -10, -1) or {}) do
@@ -14,7 +16,7 @@ for _, id in ipairs(ARGV[5] and cjson.decode(ARGV[5]) or redis.call('ZRANGE', sp
   if active and owned then
     found[#found + 1], planned[id] = { id, id }, true
   elseif active then
-    local _, spec = pcall(cjson.decode, fields(key, 'spec')[1])
+    local _, spec = pcall(cjson.decode, fields(key, 'spec'))
     found[#found + 1] = { type(spec) == 'table' and type(spec.job) == 'string' and spec.job or '', id }
   end
 end

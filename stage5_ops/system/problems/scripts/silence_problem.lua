@@ -2,8 +2,10 @@
 -- KEYS  8 problems
 -- ARGV  3 the field of the silence  4 for how many ms; 0 ends it
 -- Returns OK; SAME: there was none to end
+local Time = require 'lib.time'
+
 if ARGV[4] ~= '0' then
-  redis.call('HSET', KEYS[8], ARGV[3], iso(now + ARGV[4]))
+  redis.call('HSET', KEYS[8], ARGV[3], Time.iso(Time.now + ARGV[4]))
 elseif redis.call('HDEL', KEYS[8], ARGV[3]) == 0 then
   return 'SAME'
 end

@@ -7,13 +7,24 @@
 --         the approval of the steps before it as JSON or '', number of fields, field, value, ...
 -- Returns OK; STALE_STATE: the workflow has changed, or is not whole in Redis; CONFLICT: another task has one of the ids;
 --         {FULL, the reason}: the project is at its quota
+local ApprovalRules = require 'stage5.approval_rules'
+local Approvals = require 'stage5.approvals'
+local Ends = require 'stage5.ends'
+local History = require 'lib.history'
+local NewTask = require 'lib.new_task'
+local People = require 'stage5.people'
+local Quotas = require 'stage5.quotas'
+local Shared = require 'shared'
+local Warnings = require 'stage5.warnings'
+local Workflows = require 'lib.workflows'
+
 local run, workflow = KEYS[13], ARGV[3]
-local created_at, names, stub = unpack(fields(run, 'createdAt', 'tasks', 'stub'), 1, 3)
-if stub or created_at ~= ARGV[4] or names ~= ARGV[5] or workflow_end(workflow) ~= 'SUCCESS' then
+local created_at, names, stub = fields(run, 'createdAt', 'tasks', 'stub')
+if stub or created_at ~= ARGV[4] or names ~= ARGV[5] or Ends.workflow_end(workflow) ~= 'SUCCESS' then
   return 'STALE_STATE'
 end
-for name in string.gmatch(step_names(run), '%S+') do
-  local found = fields(space .. 'task:' .. workflow .. '.' .. name, 'createdAt', 'stub')
+for name in string.gmatch(Workflows.step_names(run), '%S+') do
+  local found = { fields(space .. 'task:' .. workflow .. '.' .. name, 'createdAt', 'stub') }
   if found[1] ~= created_at or found[2] then
     return 'STALE_STATE'
   end
@@ -25,7 +36,7 @@ while ARGV[at] do
   end
   starts[#starts + 1], at = at, at + 4 + tonumber(ARGV[at + 3])
 end
-local over_quota = over_max_waiting(project_of_task(ARGV[9]), 1)
+local over_quota = Quotas.over_max_waiting(Quotas.project_of_task(ARGV[9]), 1)
 if over_quota then
   return { 'FULL', over_quota }
 end
@@ -33,30 +44,30 @@ end
 for name, value in pairs(cjson.decode(ARGV[7])) do
   redis.call('HSET', run, name, value)
 end
-withdraw_left_out(run)
+Warnings.withdraw_left_out(run)
 -- The followers that are left wait for a failure, and would act on all machines.
 redis.call('HDEL', run, 'followers', 'cancelled')
 for _, start in ipairs(starts) do
   local id, task = ARGV[start], space .. 'task:' .. ARGV[start]
-  local digest, approval, job = unpack(fields(space .. 'task:' .. ARGV[start + 1], 'digest', 'approval', 'job'), 1, 3)
-  create(task, task .. ':history', id, digest, '', start + 4, start + 3 + tonumber(ARGV[start + 3]))
-  backdate(task, id, job, created_at)
+  local digest, approval, job = fields(space .. 'task:' .. ARGV[start + 1], 'digest', 'approval', 'job')
+  NewTask.create(task, task .. ':history', id, digest, '', start + 4, start + 3 + tonumber(ARGV[start + 3]))
+  Shared.backdate(task, id, job, created_at)
   redis.call('HSET', task, 'linked', 1, 'followed', 1)
-  if job and identity(by) then
+  if job and People.identity(by) then
     -- Only the caller asks for this machine, so the person who started the run may approve it.
     redis.call('HSET', task, 'jobStartedBy', by)
   end
   local own, gate = decoded(approval), decoded(ARGV[start + 2])
-  if strictness(gate) > strictness(own) then
+  if ApprovalRules.strictness(gate) > ApprovalRules.strictness(own) then
     own.role = gate.role
     approval = cjson.encode(approval and own or gate)
   end
-  local rule = on_retry(task, workflow, approval, job, ARGV[6])
+  local rule = Approvals.on_retry(task, workflow, approval, job, ARGV[6])
   -- The history checker treats this entry like a retry.
   redis.call('DEL', task .. ':history')
-  redis.call('RPUSH', task .. ':history', entry('submit', '', 'PENDING', '0', ',"addedLater":true'))
+  redis.call('RPUSH', task .. ':history', History.entry('submit', '', 'PENDING', '0', ',"addedLater":true'))
   if rule and redis.call('ZREM', KEYS[9], id) == 1 then
-    wait_for_approval(id, task)
+    Approvals.wait_for_approval(id, task)
   end
 end
 return 'OK'

@@ -2,4 +2,6 @@
 -- KEYS    8 after:due
 -- ARGV    3 the time (ms)  4 the most starts to return
 -- Returns their members of after:due
-return due_in_turns(KEYS[8], ARGV[3], tonumber(ARGV[4]))
+local Turns = require 'stage5.turns'
+
+return Turns.due_in_turns(KEYS[8], ARGV[3], tonumber(ARGV[4]))

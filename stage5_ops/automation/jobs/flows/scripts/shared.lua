@@ -1,10 +1,15 @@
 -- Gives a task that is added to a workflow the workflow's time of creation, by which the archive finds its tasks.
+local ProjectIndexes = require 'stage5.project_indexes'
+local Time = require 'lib.time'
+
 local function backdate(task, id, job, created_at)
-  local created_ms = instant(created_at)
+  local created_ms = Time.instant(created_at)
   redis.call('HSET', task, 'createdAt', created_at)
   redis.call('ZADD', space .. 'tasks:all', created_ms, id)
-  index_by_project(task, id, space .. 'tasks:all', created_ms)
+  ProjectIndexes.index_by_project(task, id, space .. 'tasks:all', created_ms)
   if job then
     redis.call('ZADD', space .. 'job:' .. job .. ':runs', 'XX', created_ms, 'task:' .. id)
   end
 end
+
+return { backdate = backdate }

@@ -5,23 +5,41 @@
 --         The ids come from the store, so the script builds the keys of the tasks.
 -- ARGV    3 the most steps to take  4 '1' to pass over the steps of large runs  5 as ARGV[3] of cancel.lua
 -- Returns {0 if there was nothing to do, the ids, 1 if a large run has had this turn while other work is active, else 0}
-local stopped = on_hold()
+local Agents = require 'lib.agents'
+local ApprovalRules = require 'stage5.approval_rules'
+local Attempts = require 'lib.attempts'
+local Cancel = require 'cancel'
+local Cancels = require 'stage5.cancels'
+local Deadlines = require 'lib.deadlines'
+local Ending = require 'lib.ending'
+local Ends = require 'stage5.ends'
+local History = require 'lib.history'
+local Items = require 'stage5.items'
+local Lanes = require 'stage5.lanes'
+local Queue = require 'lib.queue'
+local Status = require 'lib.status'
+local Steps = require 'stage5.steps'
+local Time = require 'lib.time'
+local Watches = require 'lib.watches'
+local Workflows = require 'lib.workflows'
+
+local stopped = Agents.on_hold()
 
 -- Opens a server step unless something keeps it waiting. These are the checks of `assign`. Returns whether it is open.
 local function open_step(id, task)
   local attempt, unapproved, job, due, expires, watches =
-    unpack(fields(task, 'attempt', 'unapproved', 'job', 'dueAt', 'expiresAt', 'watches'), 1, 6)
-  if keeps_waiting(id, unapproved, job) or too_late(nil, expires) then
+    fields(task, 'attempt', 'unapproved', 'job', 'dueAt', 'expiresAt', 'watches')
+  if ApprovalRules.keeps_waiting(id, unapproved, job) or Deadlines.too_late(nil, expires) then
     return false
-  elseif (instant(due or '') or now) > now then
-    redis.call('ZADD', KEYS[9], instant(due), id)
+  elseif (Time.instant(due or '') or Time.now) > Time.now then
+    redis.call('ZADD', KEYS[9], Time.instant(due), id)
     return false
   end
-  attempt = next_attempt(attempt)
-  redis.call('HSET', task, 'unresolved', 'open', 'attempt', attempt, 'startedAt', stamp, 'updatedAt', stamp)
-  redis.call('RPUSH', task .. ':history', entry('resolve', 'PENDING', 'PENDING', attempt, ',"opened":true'))
+  attempt = Attempts.next_attempt(attempt)
+  redis.call('HSET', task, 'unresolved', 'open', 'attempt', attempt, 'startedAt', Time.stamp, 'updatedAt', Time.stamp)
+  redis.call('RPUSH', task .. ':history', History.entry('resolve', 'PENDING', 'PENDING', attempt, ',"opened":true'))
   if watches then
-    wake(id, task, watches)
+    Watches.wake(id, task, watches)
   end
   return true
 end
@@ -30,7 +48,7 @@ end
 local function next_step()
   local only_small = ARGV[4] == '1'
   for _, id in ipairs(redis.call('ZRANGE', KEYS[8], 0, only_small and 9 or 0)) do
-    if not only_small or lane_of(id) == 0 then
+    if not only_small or Lanes.lane_of(id) == 0 then
       redis.call('ZREM', KEYS[8], id)
       return id
     end
@@ -39,9 +57,9 @@ end
 
 -- Returns whether a task outside of large runs has just been created, or has just succeeded.
 local function others_are_active()
-  for key, within in pairs({ [space .. 'tasks:all'] = 200, [index.SUCCESS] = 100 }) do
-    for _, id in ipairs(redis.call('ZRANGE', key, now, now - within, 'BYSCORE', 'REV', 'LIMIT', 0, 5)) do
-      if lane_of(id) == 0 then
+  for key, within in pairs({ [space .. 'tasks:all'] = 200, [Status.index.SUCCESS] = 100 }) do
+    for _, id in ipairs(redis.call('ZRANGE', key, Time.now, Time.now - within, 'BYSCORE', 'REV', 'LIMIT', 0, 5)) do
+      if Lanes.lane_of(id) == 0 then
         return true
       end
     end
@@ -55,30 +73,30 @@ local work = 0
 
 -- Cancels tasks in the name of whoever has cancelled the step with this hash.
 local function cancel_for(step, ids)
-  local keys, own = { unpack(KEYS, 1, 7) }, by_json
+  local keys, own = { unpack(KEYS, 1, 7) }, History.author.json
   keys[8], keys[9], keys[10], keys[11] = space .. 'queue:pending', KEYS[9], space .. 'agent:', space .. 'tasks:cancelling'
   for at, id in ipairs(ids) do
     keys[10 + 2 * at], keys[11 + 2 * at] = space .. 'task:' .. id, space .. 'task:' .. id .. ':history'
   end
   for _, text in ipairs(redis.call('LRANGE', step .. ':history', 0, -1)) do
     local event = decoded(text)
-    by_json = event.verb == 'cancel' and cjson.encode(event.by) or by_json
+    History.author.json = event.verb == 'cancel' and cjson.encode(event.by) or History.author.json
   end
-  cancel(keys, { ARGV[1], by, ARGV[5], unpack(ids) })
-  by_json = own
+  Cancel.run(keys, { ARGV[1], by, ARGV[5], unpack(ids) })
+  History.author.json = own
 end
 
 -- Returns which of a child run's tasks to cancel in this turn, and whether more are left. Those with an agent never wait.
 local function next_to_cancel(ids)
-  local waits, done = redis.call('ZMSCORE', index.PENDING, unpack(ids)), redis.call('ZMSCORE', index.CANCELLED, unpack(ids))
+  local waits, done = redis.call('ZMSCORE', Status.index.PENDING, unpack(ids)), redis.call('ZMSCORE', Status.index.CANCELLED, unpack(ids))
   local chosen, size, more = {}, 0, false
   for at, id in ipairs(ids) do
     if waits[at] and size >= 2 * BATCH then
       more = true
     elseif not done[at] then
       local status, when, requested, items =
-        unpack(fields(space .. 'task:' .. id, 'status', 'when', 'cancelRequested', 'itemsMade'), 1, 4)
-      if index[status] and not final[status] and when ~= 'always' and requested ~= '1' then
+        fields(space .. 'task:' .. id, 'status', 'when', 'cancelRequested', 'itemsMade')
+      if Status.index[status] and not Status.final[status] and when ~= 'always' and requested ~= '1' then
         chosen[#chosen + 1], size = id, size + 1 + (tonumber(items or 0) or 0)
       end
     end
@@ -90,19 +108,19 @@ end
 -- Passes the cancel of a step on to its child run, or ends the step if that run is CANCELLED. Returns false for the rare
 -- cases that children.py decides: the run is gone, has ended otherwise, or waits for an approval.
 local function cancel_child(id, task)
-  local child, round = unpack(fields(task, 'child', 'childRound'), 1, 2)
+  local child, round = fields(task, 'child', 'childRound')
   local key, ids = space .. 'workflow:' .. (child or ''), {}
-  local parent, stub = unpack(fields(key, 'parent', 'stub'), 1, 2)
-  if parent ~= id or stub or not (round and step_is(task, 'open', round)) then
+  local parent, stub = fields(key, 'parent', 'stub')
+  if parent ~= id or stub or not (round and Steps.step_is(task, 'open', round)) then
     return false
   end
-  for name in string.gmatch(step_names(key), '%S+') do
+  for name in string.gmatch(Workflows.step_names(key), '%S+') do
     ids[#ids + 1] = child .. '.' .. name
   end
   work = work + #ids / 10
-  local ended = workflow_end(child)
+  local ended = Ends.workflow_end(child)
   if ended == 'CANCELLED' then
-    end_step(id, task, ended, ended, '')
+    Steps.end_step(id, task, ended, ended, '')
     return true
   elseif ended then
     return false
@@ -117,9 +135,9 @@ local function cancel_child(id, task)
     cancel_for(task, chosen)
   end
   redis.call('HSET', key, 'cancelled', 1)
-  redis.call('ZADD', KEYS[9], now + OPEN_AGAIN, id)
+  redis.call('ZADD', KEYS[9], Time.now + OPEN_AGAIN, id)
   if more then
-    queue_step(id)
+    Steps.queue_step(id)
   end
   return true
 end
@@ -130,15 +148,15 @@ while work < BATCH do
   if not id then
     break
   end
-  large, work = large or lane_of(id) > 0, work + 1
-  redis.call('SET', KEYS[10], now_text, 'PX', 600000)
+  large, work = large or Lanes.lane_of(id) > 0, work + 1
+  redis.call('SET', KEYS[10], Time.now_text, 'PX', 600000)
   local task = space .. 'task:' .. id
   local status, waits, phase, cancelled, plan =
-    unpack(fields(task, 'status', 'waitsFor', 'unresolved', 'cancelRequested', 'step'), 1, 5)
-  if status == 'PENDING' and phase and not waits and (cancelled or not leave_to_cancel(id)) then
-    redis.call('ZADD', KEYS[9], now + LOOK_AGAIN, id)
-    if cancelled and skip_waiting_items(id, 'CANCELLED', settle, BATCH) then
-      queue_step(id)
+    fields(task, 'status', 'waitsFor', 'unresolved', 'cancelRequested', 'step')
+  if status == 'PENDING' and phase and not waits and (cancelled or not Cancels.leave_to_cancel(id)) then
+    redis.call('ZADD', KEYS[9], Time.now + Queue.LOOK_AGAIN, id)
+    if cancelled and Items.skip_waiting_items(id, 'CANCELLED', Ending.settle, BATCH) then
+      Steps.queue_step(id)
       break
     end
     local for_manager = not stopped

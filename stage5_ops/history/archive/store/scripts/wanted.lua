@@ -3,9 +3,11 @@
 -- KEYS    8 archive:wanted
 -- ARGV    3 the most tasks
 -- Returns their ids
+local Retention = require 'lib.retention'
+
 local ids = {}
 for _, id in ipairs(redis.call('HRANDFIELD', KEYS[8], ARGV[3])) do
-  if awaited(space .. 'task:' .. id) then
+  if Retention.awaited(space .. 'task:' .. id) then
     ids[#ids + 1] = id
   else
     redis.call('HDEL', KEYS[8], id)

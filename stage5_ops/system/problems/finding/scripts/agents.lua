@@ -5,7 +5,7 @@
 --         a lease {id, '', its entry in agents:seen, '1' if it is joined and the leader has not given it up}}
 local found = { redis.call('SMEMBERS', KEYS[9]), redis.call('ZRANGE', KEYS[10], 0, -1, 'WITHSCORES') }
 for _, agent in ipairs(redis.call('HKEYS', KEYS[8])) do
-  local values = fields(KEYS[12] .. agent, unpack(ARGV, 3))
+  local values = { fields(KEYS[12] .. agent, unpack(ARGV, 3)) }
   if values[1] then
     local lease = {}
     for i = 3, #ARGV do

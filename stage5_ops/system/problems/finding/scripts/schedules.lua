@@ -2,6 +2,11 @@
 -- KEYS    8 the prefix of schedules  9 the prefix of tasks' hashes  10 the prefix of workflows
 -- ARGV    3 after how many ms a time without an outcome is overdue  then the ids of the schedules to check
 -- Returns per such schedule the fields of a Suspect (store.py)
+local Groups = require 'stage5.groups'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+local Workflows = require 'lib.workflows'
+
 local found = {}
 
 -- Returns whether the newest time of a schedule got no run. Changes and runs by hand are no times.
@@ -36,17 +41,17 @@ end
 -- It stops at the first task that an agent has, or after MOST_OPEN tasks that have not ended.
 local MOST_OPEN = 50
 local function inspect(id, state)
-  local task = fields(KEYS[9] .. id, 'status', 'limits', 'limitedBy', 'unapproved', 'waitsFor', 'itemsMade', 'child')
+  local task = { fields(KEYS[9] .. id, 'status', 'limits', 'limitedBy', 'unapproved', 'waitsFor', 'itemsMade', 'child') }
   local inner = {}
   if not task[1] then
-    for name in string.gmatch(step_names(KEYS[10] .. id), '%S+') do
+    for name in string.gmatch(Workflows.step_names(KEYS[10] .. id), '%S+') do
       inner[#inner + 1] = id .. '.' .. name
     end
-  elseif not final[task[1]] then
+  elseif not Status.final[task[1]] then
     state.open, state.running = state.open + 1, task[1] ~= 'PENDING'
     state.approval = state.approval or task[4] and not task[5]
     state.limit = state.limit or full_limit(id, task[2], task[3])
-    inner = task[6] and redis.call('SRANDMEMBER', select(2, group_keys(id)), MOST_OPEN) or { task[7] or nil }
+    inner = task[6] and redis.call('SRANDMEMBER', select(2, Groups.group_keys(id)), MOST_OPEN) or { task[7] or nil }
   end
   for _, other in ipairs(inner) do
     if state.running or state.open >= MOST_OPEN then
@@ -61,7 +66,7 @@ end
 local function open_run(run)
   local state = { open = 0 }
   local kind = inspect(run, state)
-  local about = fields(KEYS[kind == 'task' and 9 or 10] .. run, 'createdAt', 'job')
+  local about = { fields(KEYS[kind == 'task' and 9 or 10] .. run, 'createdAt', 'job') }
   local waits_for = not state.running and (state.limit and 'limit:' .. state.limit or state.approval and 'approval')
   return state.open > 0 and kind, about[1], about[2], waits_for
 end
@@ -74,13 +79,13 @@ local function skips_at_limit(history)
 end
 
 local function overdue(since)
-  return now - (tonumber(since) or now) > tonumber(ARGV[3])
+  return Time.now - (tonumber(since) or Time.now) > tonumber(ARGV[3])
 end
 
 for at = 4, #ARGV do
   local id = ARGV[at]
-  local schedule = fields(KEYS[8] .. id, 'trouble', 'troubleId', 'paused', 'runs', 'overlap', 'looksAt', 'waiting',
-    'waitsSince', 'skipped', 'replaced')
+  local schedule = { fields(KEYS[8] .. id, 'trouble', 'troubleId', 'paused', 'runs', 'overlap', 'looksAt', 'waiting',
+    'waitsSince', 'skipped', 'replaced') }
   local replaced = schedule[5] == 'replace' and schedule[10]
   local run = string.match(schedule[4] or '', '%S+')
   if (schedule[1] or '') ~= '' then

@@ -3,12 +3,12 @@
 -- Returns one line for each job, schedule and secret: its kind, its id, and a text that changes with it
 local lines = {}
 for _, id in ipairs(redis.call('SMEMBERS', KEYS[8])) do
-  local job = fields(KEYS[9] .. id, 'revision', 'trusted', 'digest')
+  local job = { fields(KEYS[9] .. id, 'revision', 'trusted', 'digest') }
   lines[#lines + 1] = 'job ' .. id .. ' ' .. (job[1] or '') .. (job[2] == job[3] and ' trusted' or '')
 end
 for _, id in ipairs(redis.call('ZRANGE', KEYS[10], 0, -1)) do
   -- A schedule that is deleted and stored again repeats its revisions, so the digest counts.
-  local schedule = fields(KEYS[11] .. id, 'digest', 'trusted', 'paused', 'calendarRevision', 'next')
+  local schedule = { fields(KEYS[11] .. id, 'digest', 'trusted', 'paused', 'calendarRevision', 'next') }
   lines[#lines + 1] = 'schedule ' .. id .. ' ' .. (schedule[1] or '') .. (schedule[3] or '') .. (schedule[4] or '')
     .. (schedule[2] == schedule[1] and ' trusted' or '') .. (schedule[5] == '' and ' ended' or '')
 end

@@ -1,11 +1,14 @@
 -- Included after the prelude in scripts that remove ended tasks: purge, and those of plug-ins.
 -- Defines awaited, remember, leave_schedule
+local ProjectLists = require 'stage5.project_lists'
+local Status = require 'lib.status'
+local Warnings = require 'stage5.warnings'
 
 -- Returns whether a task that needs this one has not ended.
 local function awaited(task)
   for _, id in ipairs(redis.pcall('SMEMBERS', task .. ':needed')) do
-    local status = fields(space .. 'task:' .. id, 'status')[1]
-    if status and not final[status] then
+    local status = fields(space .. 'task:' .. id, 'status')
+    if status and not Status.final[status] then
       return true
     end
   end
@@ -13,11 +16,11 @@ end
 
 -- Notes the status of the newest deleted run in its owner's hash, so that a monthly schedule keeps its last result.
 local function remember(owner, run, task)
-  local kept = fields(owner, 'revision', 'purgedRun', 'purgedStatus', 'purgedFinishedAt')
+  local kept = { fields(owner, 'revision', 'purgedRun', 'purgedStatus', 'purgedFinishedAt') }
   if not kept[1] then
     return
   end
-  local status, finished, cause = unpack(fields(task, 'status', 'finishedAt', 'cause'), 1, 3)
+  local status, finished, cause = fields(task, 'status', 'finishedAt', 'cause')
   if not (status and finished) then
     return
   elseif string.match(cause or '', '^ok') and not (status == 'FAILED' and task == space .. run) then
@@ -31,8 +34,8 @@ local function remember(owner, run, task)
     return
   end
   redis.call('HSET', owner, 'purgedRun', run, 'purgedStatus', status, 'purgedFinishedAt', finished)
-  stage5.remember_warnings(owner, task, kept[2] ~= run)
-  stage5.remember_project(owner, task)
+  Warnings.remember_warnings(owner, task, kept[2] ~= run)
+  ProjectLists.remember_project(owner, task)
 end
 
 -- Updates the schedule of a task that is about to be deleted.
@@ -42,3 +45,5 @@ local function leave_schedule(task, id, workflow)
     remember(space .. 'schedule:' .. schedule, workflow or id, task)
   end
 end
+
+return { awaited = awaited, remember = remember, leave_schedule = leave_schedule }

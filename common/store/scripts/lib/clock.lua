@@ -1,40 +1,42 @@
 -- Included after the prelude. Notices when the clock of Redis jumps, and keeps data that a wrong clock would delete.
 -- The hash `clock` has, in ms: `seen`, its last known time; `from` and `to` of the last `jump`; `keepUntil`; `doubtUntil`;
 -- and `back`, the length of a step back whose timers are not reset yet (clock_chores.lua).
+local Time = require 'lib.time'
+
 local clock_key, DAY, SMALL_STEP = space .. 'clock', 86400000, 60000
 
 -- Compares the clock with its last known time. Returns whether deletion has to wait, and whether timers have to be reset.
 -- Without `first`, it does nothing in a store where no process watches the clock.
 local function note_clock(first)
-  local known = fields(clock_key, 'seen', 'keepUntil', 'back', 'doubtUntil')
+  local known = { fields(clock_key, 'seen', 'keepUntil', 'back', 'doubtUntil') }
   local seen, keep_until, back = tonumber(known[1]), tonumber(known[2]) or 0, known[3]
-  local step = seen and now - seen or 0
+  local step = seen and Time.now - seen or 0
   if step > DAY or step < -SMALL_STEP then
     -- Delete first: a full Redis allows a deletion, and then refuses none of the script's further writes.
     redis.call('HDEL', clock_key, 'seen', 'back', 'resetUntil')
-    keep_until, back = step > 0 and now + DAY or math.max(0, keep_until + step), step < 0
-    redis.call('HSET', clock_key, 'seen', now_text, 'jump', back and 'back' or 'gap', 'from', known[1], 'to', now_text,
+    keep_until, back = step > 0 and Time.now + DAY or math.max(0, keep_until + step), step < 0
+    redis.call('HSET', clock_key, 'seen', Time.now_text, 'jump', back and 'back' or 'gap', 'from', known[1], 'to', Time.now_text,
       'keepUntil', keep_until, unpack(back and { 'back', -step } or {}))
   elseif first and not seen or math.abs(step) >= 5000 then
     redis.pcall('HDEL', clock_key, 'seen')
-    redis.pcall('HSET', clock_key, 'seen', now_text)
+    redis.pcall('HSET', clock_key, 'seen', Time.now_text)
   end
   if math.abs(step) > SMALL_STEP then
     -- The doubt lasts long enough for a process to measure whether this time has really passed.
-    redis.pcall('HSET', clock_key, 'doubtUntil', step > 0 and now + 10000 or (tonumber(known[4]) or 0) + step)
+    redis.pcall('HSET', clock_key, 'doubtUntil', step > 0 and Time.now + 10000 or (tonumber(known[4]) or 0) + step)
   end
-  return keep_until > now, back
+  return keep_until > Time.now, back
 end
 
 -- Returns whether a jump ahead may have ended leases on which their agents still count.
 local function leases_in_doubt()
   note_clock()
-  return (tonumber(fields(clock_key, 'doubtUntil')[1]) or 0) > now
+  return (tonumber(fields(clock_key, 'doubtUntil')) or 0) > Time.now
 end
 
 -- Returns by how many ms the clock is known to have jumped ahead since this time (ms).
 local function jumped_since(time)
-  local jump, from, to = unpack(fields(clock_key, 'jump', 'from', 'to'), 1, 3)
+  local jump, from, to = fields(clock_key, 'jump', 'from', 'to')
   return jump == 'ahead' and time < tonumber(to) and to - from or 0
 end
 
@@ -46,18 +48,18 @@ end
 -- Like PEXPIRE, for keys that must survive a wrong clock. Redis would delete them at the moment of the jump.
 local function delete_after(key, ms)
   redis.call('PERSIST', key)
-  redis.call('ZADD', space .. 'clock:deletions', now + ms, string.sub(key, #space + 1))
+  redis.call('ZADD', space .. 'clock:deletions', Time.now + ms, string.sub(key, #space + 1))
 end
 
 -- Returns the names of up to `most` keys of `delete_after` whose time is over.
 local function due_deletions(most)
-  return redis.call('ZRANGEBYSCORE', space .. 'clock:deletions', '-inf', now, 'LIMIT', 0, most)
+  return redis.call('ZRANGEBYSCORE', space .. 'clock:deletions', '-inf', Time.now, 'LIMIT', 0, most)
 end
 
 -- Makes the members of a sorted set due now that would be due within `ms` after the time `from`.
 local function make_due(key, from, ms)
-  for _, member in ipairs(redis.call('ZRANGEBYSCORE', key, math.max(now, from), ms and from + ms or '+inf')) do
-    redis.call('ZADD', key, now_text, member)
+  for _, member in ipairs(redis.call('ZRANGEBYSCORE', key, math.max(Time.now, from), ms and from + ms or '+inf')) do
+    redis.call('ZADD', key, Time.now_text, member)
   end
 end
 
@@ -67,3 +69,9 @@ local function shorten(key, ms)
     redis.call('PEXPIRE', key, ms)
   end
 end
+
+return {
+  clock_key = clock_key, SMALL_STEP = SMALL_STEP, note_clock = note_clock, leases_in_doubt = leases_in_doubt,
+  jumped_since = jumped_since, deletion_waits = deletion_waits, delete_after = delete_after,
+  due_deletions = due_deletions, make_due = make_due, shorten = shorten,
+}

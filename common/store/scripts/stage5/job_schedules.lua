@@ -1,6 +1,11 @@
 -- Schedules with a calendar, a job, an approval or `lateAfter` (stage5_ops/automation). The arguments of a schedule
 -- begin at ARGV[at], as in schedule.lua. The last three are its calendar or '', the revision of that with which its
 -- times were computed, and '1' if an admin stores it. `by_owner` is true if the job that owns the schedule writes it.
+local History = require 'lib.history'
+local ProjectLists = require 'stage5.project_lists'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+local Workflows = require 'lib.workflows'
 
 -- Removes a schedule from those that use a calendar, if it has one.
 local function leave_calendar(calendar, id)
@@ -12,11 +17,11 @@ end
 -- Returns FENCED if a job owns the schedule and somebody else changes more than `paused`, STALE_STATE if its calendar
 -- was changed or deleted, else nil.
 local function refuse_schedule(schedule, at, by_owner)
-  local digest, owned = unpack(fields(schedule, 'digest', 'ownedByJob'), 1, 2)
+  local digest, owned = fields(schedule, 'digest', 'ownedByJob')
   local source, calendar, calendar_revision = unpack(ARGV, at + 9, at + 11)
   if owned and not by_owner and (digest ~= ARGV[at + 3] or source ~= '') then
     return 'FENCED'
-  elseif calendar ~= '' and fields(space .. 'calendar:' .. calendar, 'revision')[1] ~= calendar_revision then
+  elseif calendar ~= '' and fields(space .. 'calendar:' .. calendar, 'revision') ~= calendar_revision then
     return 'STALE_STATE'
   end
 end
@@ -31,9 +36,9 @@ end
 
 -- Called before a schedule is created or changed.
 local function on_write_schedule(schedule, at, by_owner)
-  local digest, old_calendar = unpack(fields(schedule, 'digest', 'calendar'), 1, 2)
+  local digest, old_calendar = fields(schedule, 'digest', 'calendar')
   local id, spec, calendar = ARGV[at], ARGV[at + 2], ARGV[at + 10]
-  index_name(id, true)
+  ProjectLists.index_name(id, true)
   leave_calendar(old_calendar, id)
   if calendar ~= '' then
     redis.call('HSET', schedule, 'calendar', calendar, 'calendarRevision', ARGV[at + 11])
@@ -48,15 +53,15 @@ local function on_write_schedule(schedule, at, by_owner)
   if string.find(spec, '"lateAfter"', 1, true)
     or string.find(spec, '"job"', 1, true) and redis.call('SISMEMBER', space .. 'features:used', 'lateAfter') == 1 then
     -- A task-manager finds out whether and when its runs can be late.
-    redis.call('ZADD', space .. 'late:watched', now_text, 'schedule:' .. id)
+    redis.call('ZADD', space .. 'late:watched', Time.now_text, 'schedule:' .. id)
   end
 end
 
 -- Called before a schedule is deleted. Returns false, and changes nothing, if a job owns it.
 local function release_schedule(schedule, id)
-  local owned, calendar = unpack(fields(schedule, 'ownedByJob', 'calendar'), 1, 2)
+  local owned, calendar = fields(schedule, 'ownedByJob', 'calendar')
   leave_calendar(not owned and calendar, id)
-  index_name(id, fields(space .. 'job:' .. id, 'revision')[1])
+  ProjectLists.index_name(id, fields(space .. 'job:' .. id, 'revision'))
   return not owned
 end
 
@@ -68,7 +73,7 @@ end
 -- If the caller has `asked` for runs, adds it to the `askers`: the people whose runs wait in this schedule. They can't
 -- approve its runs (approvals.lua). Returns whether there are any.
 local function note_asker(schedule, askers, asked)
-  if asked and not string.find(askers or '', by_json, 1, true) then
+  if asked and not string.find(askers or '', History.author.json, 1, true) then
     local people = decoded(askers)
     people[#people + 1] = by
     redis.call('HSET', schedule, 'askedBy', cjson.encode(people))
@@ -83,28 +88,15 @@ local function forget_askers(schedule, askers, waiting)
   end
 end
 
--- Returns who has written the schedule of a job's task, or has asked it for runs; nil if nobody has.
-local function schedulers_of(task)
-  local started_by, job = unpack(fields(task, 'jobStartedBy', 'job'), 1, 2)
-  local schedule = string.match(started_by, '^schedule:(.+)$')
-  local found = schedule and fields(space .. 'schedule:' .. schedule, 'ownedByJob', 'writtenBy', 'updatedBy', 'askedBy')
-  local people = decoded(found and found[4])
-  -- The job's own schedule is a part of what admins have written. That of another job, which names this one, is not.
-  if found and not (found[1] and schedule == job) then
-    people[#people + 1] = found[1] and fields(space .. 'job:' .. schedule, 'updatedBy')[1] or found[2] or found[3] or nil
-  end
-  return people[1] and people or nil
-end
-
 -- Returns whether a run has a task that has started, or has started items or a child run, and has not ended.
 local function is_at_work(run)
   local ids = { run }
-  for name in string.gmatch(step_names(space .. 'workflow:' .. run), '%S+') do
+  for name in string.gmatch(Workflows.step_names(space .. 'workflow:' .. run), '%S+') do
     ids[#ids + 1] = run .. '.' .. name
   end
   for _, id in ipairs(ids) do
-    local task = fields(space .. 'task:' .. id, 'status', 'startedAt', 'unresolved')
-    if task[1] and not final[task[1]] and ((task[2] or '') ~= '' or task[3] == 'open') then
+    local task = { fields(space .. 'task:' .. id, 'status', 'startedAt', 'unresolved') }
+    if task[1] and not Status.final[task[1]] and ((task[2] or '') ~= '' or task[3] == 'open') then
       return true
     end
   end
@@ -121,3 +113,9 @@ local function count_replaced(one, how)
     redis.call('HINCRBY', space .. 'schedule:' .. one.id, 'replaced', is_at_work(one.runs[1]) and 1 or 0)
   end
 end
+
+return {
+  leave_calendar = leave_calendar, refuse_schedule = refuse_schedule, note_trust = note_trust,
+  on_write_schedule = on_write_schedule, release_schedule = release_schedule, revision_of = revision_of,
+  note_asker = note_asker, forget_askers = forget_askers, count_replaced = count_replaced,
+}

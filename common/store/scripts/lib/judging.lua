@@ -3,11 +3,26 @@
 -- KEYS    8 queue:delayed  9 queue:pending  10 bell:pending  11 the prefix of tasks' hashes  12 tasks:expiring
 --         13 tasks:ended
 -- Defines judge, follow_hints
+local Approvals = require 'stage5.approvals'
+local Archived = require 'stage5.archived'
+local Beginnings = require 'stage5.beginnings'
+local Deadlines = require 'lib.deadlines'
+local Ending = require 'lib.ending'
+local GroupPlaces = require 'stage5.group_places'
+local History = require 'lib.history'
+local Lanes = require 'stage5.lanes'
+local Needs = require 'lib.needs'
+local Queue = require 'lib.queue'
+local Status = require 'lib.status'
+local Steps = require 'stage5.steps'
+local Time = require 'lib.time'
+local Watches = require 'lib.watches'
+
 local OUTPUT_WITHIN, OUTPUT_AGAIN = 2000, 100
 
 -- Returns whether the last output of an ended task is still on its way. The tasks that need it will read that output.
 local function output_comes(id, bytes, attempt, reported)
-  if not bytes or now - (instant(reported or '') or 0) >= OUTPUT_WITHIN then
+  if not bytes or Time.now - (Time.instant(reported or '') or 0) >= OUTPUT_WITHIN then
     return false
   end
   local have = redis.pcall('STRLEN', KEYS[11] .. id .. ':log:' .. attempt)
@@ -17,17 +32,17 @@ end
 -- Returns how a needed task ended ('ok', 'failure', 'cancel' or 'gone'), and the id of the task that is the cause. If
 -- it has not ended, returns nil and the number of ms after which to check again.
 local function ended_as(id)
-  local found = fields(KEYS[11] .. id, 'status', 'reason', 'cause', 'logBytes', 'attempt', 'updatedAt', 'stub',
-    'outputLeft', 'deleted')
+  local found = { fields(KEYS[11] .. id, 'status', 'reason', 'cause', 'logBytes', 'attempt', 'updatedAt', 'stub',
+    'outputLeft', 'deleted') }
   local status = found[1]
   if not status or found[9] then
     return 'gone', id
-  elseif not final[status] then
-    return nil, LOOK_AGAIN
+  elseif not Status.final[status] then
+    return nil, Queue.LOOK_AGAIN
   elseif output_comes(id, found[4], found[5], found[6]) then
     return nil, OUTPUT_AGAIN
   end
-  stage5.note_need(id, found[5], found[7], found[8])
+  Archived.note_need(id, found[5], found[7], found[8])
   if status == 'SUCCESS' or found[3] == 'ok' then
     return 'ok', id
   elseif status == 'FAILED' then
@@ -49,15 +64,15 @@ local function skip(id, task, attempt, causes, linked, watches)
   local how = causes.failure and 'failure' or causes.cancel and 'cancel' or causes.gone and 'gone' or 'ok'
   local cause = causes[how] or id
   local why = string.format(causes.why or WHY[how], cause)
-  move(id, task, 'PENDING', 'CANCELLED', 'reason', 'SKIPPED', 'error', 'skipped: ' .. why, 'cause',
-    how .. ' ' .. cause, 'finishedAt', stamp)
-  redis.call('RPUSH', task .. ':history', entry('judge', 'PENDING', 'CANCELLED', attempt,
+  Status.move(id, task, 'PENDING', 'CANCELLED', 'reason', 'SKIPPED', 'error', 'skipped: ' .. why, 'cause',
+    how .. ' ' .. cause, 'finishedAt', Time.stamp)
+  redis.call('RPUSH', task .. ':history', History.entry('judge', 'PENDING', 'CANCELLED', attempt,
     ',"reason":"SKIPPED","because":' .. cjson.encode(why)))
   if linked then
-    settle(task, id, 'CANCELLED')
+    Ending.settle(task, id, 'CANCELLED')
   end
   if watches then
-    wake(id, task, watches, true)
+    Watches.wake(id, task, watches, true)
   end
 end
 
@@ -65,14 +80,14 @@ end
 -- choice is random, so a task that needs 1,000 others goes through them only about seven times, in whatever order they
 -- end.
 local function one_of_many(needs)
-  local succeeded, others = redis.call('ZMSCORE', index.SUCCESS, unpack(needs)), {}
+  local succeeded, others = redis.call('ZMSCORE', Status.index.SUCCESS, unpack(needs)), {}
   for i, need in ipairs(needs) do
     if not succeeded[i] then
       others[#others + 1] = need
     end
   end
   for i = 1, #others do
-    local need = others[(clock[2] + i) % #others + 1]
+    local need = others[(Time.clock[2] + i) % #others + 1]
     local how, again = ended_as(need)
     if not how then
       return need, again
@@ -133,12 +148,12 @@ end
 local repaired_groups = {}
 local function judge(id, hint)
   local task = KEYS[11] .. id
-  local found = fields(task, 'status', 'waitsFor', 'needs', 'when', 'attempt', 'linked', 'workflow', 'watches',
-    'unapproved', 'group', 'unresolved', 'itemOf', 'parked')
+  local found = { fields(task, 'status', 'waitsFor', 'needs', 'when', 'attempt', 'linked', 'workflow', 'watches',
+    'unapproved', 'group', 'unresolved', 'itemOf', 'parked') }
   if found[1] ~= 'PENDING' or not found[2] or hint and found[2] ~= hint then
     return
   elseif found[13] then
-    redis.call('ZADD', KEYS[8], now + stage5.repair_after(id, 12 * LOOK_AGAIN), id)
+    redis.call('ZADD', KEYS[8], Time.now + Lanes.repair_after(id, 12 * Queue.LOOK_AGAIN), id)
     return
   elseif found[12] then
     -- The step of an item has judged `needs` and `when` (stage5/items.lua).
@@ -148,37 +163,37 @@ local function judge(id, hint)
     -- Most checks without a hint come too early, so first check only the task that this task waits for.
     local how, again = ended_as(found[2])
     if not how then
-      redis.call('ZADD', KEYS[8], now + stage5.repair_after(id, again), id)
+      redis.call('ZADD', KEYS[8], Time.now + Lanes.repair_after(id, again), id)
       return
     end
   end
   local verdict = verdict_on(found[3] or '[]')
   if not verdict then
-    redis.call('ZADD', KEYS[8], now, id)
+    redis.call('ZADD', KEYS[8], Time.now, id)
     return
   end
   local causes, goes_on, again = verdict.causes, verdict.goes_on, verdict.again
-  if found[12] and fields(KEYS[11] .. found[12], 'cancelRequested')[1] then
+  if found[12] and fields(KEYS[11] .. found[12], 'cancelRequested') then
     causes = { cancel = found[12] }
   end
   local runs = causes and RUNS[found[4] or 'success'](causes)
   if runs then
-    goes_on, again = stage5.fetch_needs(id, verdict.needs, found[7]), LOOK_AGAIN
+    goes_on, again = Archived.fetch_needs(id, verdict.needs, found[7]), Queue.LOOK_AGAIN
     needs_read = needs_read + ((goes_on or not found[7]) and #verdict.needs or 0)
   end
   if goes_on then
     if goes_on ~= found[2] then
-      join(id, goes_on)
+      Needs.join(id, goes_on)
       redis.call('HSET', task, 'waitsFor', goes_on)
     end
-    redis.call('ZADD', KEYS[8], now + again, id)
+    redis.call('ZADD', KEYS[8], Time.now + again, id)
     return
   end
-  local reached = runs and found[7] and fields(task, 'reached')[1]
-  if reached and not stage5.ever_began(KEYS[11] .. reached) then
+  local reached = runs and found[7] and fields(task, 'reached')
+  if reached and not Beginnings.ever_began(KEYS[11] .. reached) then
     runs, causes = false, { ok = reached, why = '%s never began' }
   elseif runs and found[10] then
-    runs, causes = stage5.take_group_place(task, id, found[10], repaired_groups)
+    runs, causes = GroupPlaces.take_group_place(task, id, found[10], repaired_groups)
     if not (runs or causes) then
       return
     end
@@ -190,15 +205,15 @@ local function judge(id, hint)
   redis.call('HDEL', task, 'waitsFor')
   redis.call('ZREM', KEYS[8], id)
   if runs then
-    redis.call('RPUSH', task .. ':history', entry('judge', 'PENDING', 'PENDING', found[5], ''))
+    redis.call('RPUSH', task .. ':history', History.entry('judge', 'PENDING', 'PENDING', found[5], ''))
     if found[11] then
-      return stage5.wait_for_server(id)
+      return Steps.wait_for_server(id)
     end
     if found[9] then
-      return stage5.await_approval(id, task)
+      return Approvals.await_approval(id, task)
     end
-    restart_deadline(KEYS[12], task, id)
-    wait_in_turn(KEYS[8], KEYS[9], KEYS[10], id, turn(task))
+    Deadlines.restart_deadline(KEYS[12], task, id)
+    Queue.wait_in_turn(KEYS[8], KEYS[9], KEYS[10], id, Queue.turn(task))
   else
     skip(id, task, found[5], causes, found[6], found[8])
   end
@@ -219,3 +234,5 @@ local function follow_hints(limit)
     looks = looks + 1
   end
 end
+
+return { MOST_NEEDS = MOST_NEEDS, needs_read = needs_read, judge = judge, follow_hints = follow_hints }

@@ -1,0 +1,21 @@
+-- What the store knows about agents besides their leases.
+local Time = require 'lib.time'
+
+-- Returns an agent's entry for agents:seen. It outlasts the lease, and shows which tasks wait for an agent that is away.
+local function seen_entry(lease, stopped)
+  local about = redis.call('HMGET', lease, 'host', 'labels', 'types', 'users', 'untrusted', 'joined')
+  return cjson.encode({ at = Time.stamp, host = about[1] or '', labels = about[2] or nil, types = about[3] or nil,
+    users = about[4] or nil, untrusted = about[5] or nil, joined = about[6] or nil, stopped = stopped })
+end
+
+-- Returns whether an agent is in quarantine, which means that it gets no new tasks for a while.
+local function quarantined(key, agent)
+  return (tonumber(redis.call('ZSCORE', key, agent) or 0)) > Time.now
+end
+
+-- Returns whether the system was restored from a backup and not resumed yet. Nothing may start then.
+local function on_hold()
+  return redis.call('EXISTS', space .. 'restore:hold') == 1
+end
+
+return { seen_entry = seen_entry, quarantined = quarantined, on_hold = on_hold }

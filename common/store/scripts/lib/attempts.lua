@@ -1,0 +1,59 @@
+-- The attempts of a task: their numbers, agents, results and output.
+local Hooks = require 'hooks'
+local Time = require 'lib.time'
+
+-- Returns the number of the last attempt, or a false value if the hash is not a valid task with this id.
+local function last_attempt(id, task_id, attempt)
+  return task_id == id and attempt and string.match(attempt, '^%d+$')
+end
+
+-- Returns the number of the next attempt, as text.
+local function next_attempt(attempt)
+  return attempt == '0' and '1' or string.format('%d', attempt + 1)
+end
+
+-- Adds a task to its agent's list. Returns 1 if it is new there, else 0. The list limits how many tasks an agent gets,
+-- and says which ones to take back if the agent is lost.
+local function hold(held, id)
+  return redis.call('ZADD', held, Time.now_text, id)
+end
+
+-- Removes a task from its agent's list.
+local function let_go(held, id)
+  redis.call('ZREM', held, id)
+  Hooks.moved.from_agent(id)
+end
+
+-- Removes the result of the last attempt from the hash. It is still in the history.
+local function forget_result(task)
+  redis.call('HDEL', task, 'reason', 'exitCode', 'error', 'result', 'outputBytes', 'backgroundEnded', 'logBytes', 'cause',
+    'returned', 'gaps', 'exception', 'resultLeft', 'errorIds')
+end
+
+-- Adds a note to tasks:dead about a task that failed because it lost too many agents. The newest 10,000 are kept.
+local function give_up(dead, id, lost)
+  redis.call('LPUSH', dead, '{"at":"' .. Time.stamp .. '","taskId":"' .. id .. '","lost":' .. lost .. '}')
+  redis.call('LTRIM', dead, 0, 9999)
+end
+
+-- Appends text that begins at this offset of a log. Bytes that are stored already are left out. Returns the new length
+-- of the log, and the length that it has if nothing before this text is missing.
+local function append(log, offset, text)
+  local length = offset + #text
+  if length == 0 then
+    return 0, 0
+  end
+  local have = redis.call('STRLEN', log)
+  if have > offset then
+    text = string.sub(text, have - offset + 1)
+  end
+  if text ~= '' then
+    have = redis.call('APPEND', log, text)
+  end
+  return have, length
+end
+
+return {
+  last_attempt = last_attempt, next_attempt = next_attempt, hold = hold, let_go = let_go, forget_result = forget_result,
+  give_up = give_up, append = append,
+}

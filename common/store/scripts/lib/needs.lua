@@ -1,0 +1,40 @@
+-- Tasks that wait for the end of other tasks.
+local Hooks = require 'hooks'
+local Lanes = require 'stage5.lanes'
+local Queue = require 'lib.queue'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+
+-- Adds a task to those that are judged when `need` has ended. Returns the status of `need`, if it exists.
+local function join(id, need)
+  local needed = space .. 'task:' .. need
+  local status = fields(needed, 'status')
+  if status then
+    redis.call('HSET', needed, 'linked', 1)
+    if redis.call('SADD', needed .. ':needed', id) == 1 and Status.final[status] then
+      Hooks.changed.ended_task(need, needed)
+    end
+  end
+  return status
+end
+
+-- Lets a PENDING task wait until all tasks in its field `needs` have ended. It waits for one needed task at a time, so
+-- only the end of that task has to be followed. A task outside of a workflow joins the `needed` sets of all its needed
+-- tasks, because that keeps them from being deleted.
+local function wait_for_needs(delayed, task, id, needs, workflow)
+  needs = decoded(needs)
+  local status = nil
+  for i = workflow and math.max(1, #needs) or 1, #needs do
+    status = join(id, needs[i])
+  end
+  redis.call('HSET', task, 'waitsFor', needs[#needs] or '')
+  if status and not Status.final[status] then
+    redis.call('ZADD', delayed, Time.now + Lanes.repair_after(id, Queue.LOOK_AGAIN), id)
+  else
+    -- The needed task has ended or is gone, so no hint may come any more. Check this task at once.
+    redis.call('ZADD', delayed, Time.now, id)
+    Queue.ring('bell:needs')
+  end
+end
+
+return { join = join, wait_for_needs = wait_for_needs }

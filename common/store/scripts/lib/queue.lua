@@ -1,0 +1,64 @@
+-- The queues of ready and of delayed tasks. They are only hints: the hash of a task decides.
+local Hooks = require 'hooks'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+
+-- Wakes whoever waits for this bell. One element is enough.
+local function ring(bell)
+  if redis.call('LLEN', space .. bell) == 0 then
+    redis.call('LPUSH', space .. bell, 1)
+  end
+end
+
+-- Removes an id that has no task from the queue and the PENDING index, or it would be returned again and again.
+local function forget_id(pending, id)
+  redis.call('ZREM', pending, id)
+  redis.call('ZREM', Status.index.PENDING, id)
+  Hooks.removed.id(id)
+end
+
+-- Adds a task to the queue of ready tasks with its turn `at` (ms), and wakes a waiting agent or leader.
+local rung = false
+local function ready_at(pending, bell, id, at)
+  redis.call('ZADD', pending, at, id)
+  -- One element in the bell is enough.
+  if not rung and redis.call('LLEN', bell) == 0 then
+    redis.call('LPUSH', bell, '1')
+  end
+  rung = true
+end
+
+-- Adds a task to the queue of ready tasks. Its turn is when it became ready: at `since` (ms), or now. Each level of
+-- priority above the default of 4 counts as a minute of waiting, so tasks of a low priority are not delayed forever.
+local function ready(pending, bell, id, priority, since)
+  local usual = not (priority or since)
+  local at = usual and Time.now_text or (since or Time.now) - ((tonumber(priority) or 4) - 4) * 60000
+  ready_at(pending, bell, id, Hooks.turn.task(id, at))
+end
+
+-- Adds a PENDING task to the delayed ones if it is due later, else to the ready ones. `due` is ISO 8601 text or nil.
+local function wait_in_turn(delayed, pending, bell, id, due, priority)
+  local at = due and Time.instant(due)
+  if at and at > Time.now then
+    redis.call('ZADD', delayed, at, id)
+    -- Wake the leader for the first delayed task, because a leader without tasks rarely looks for delayed ones.
+    if redis.call('ZCARD', delayed) == 1 and redis.call('LLEN', space .. 'bell:needs') == 0 then
+      redis.call('LPUSH', space .. 'bell:needs', '1')
+    end
+  else
+    ready(pending, bell, id, priority)
+  end
+end
+
+-- Returns when a task is due, and its priority, as arguments for `wait_in_turn`. A task that waits for others, for a
+-- place under a limit or for stage 5, is checked again after LOOK_AGAIN ms.
+local LOOK_AGAIN = 5000
+local function turn(task)
+  local found = { fields(task, 'dueAt', 'priority', 'waitsFor', 'limitedBy', 'unapproved', 'unresolved') }
+  return (found[3] or found[4] or found[5] or found[6]) and Time.iso(Time.now + LOOK_AGAIN) or found[1], found[2]
+end
+
+return {
+  ring = ring, forget_id = forget_id, ready_at = ready_at, ready = ready, wait_in_turn = wait_in_turn,
+  LOOK_AGAIN = LOOK_AGAIN, turn = turn,
+}

@@ -1,0 +1,187 @@
+-- Which approval a task needs now, and who may not give it. approvals.lua has the requests.
+local Attempts = require 'lib.attempts'
+local Ending = require 'lib.ending'
+local History = require 'lib.history'
+local People = require 'stage5.people'
+local Queue = require 'lib.queue'
+local Status = require 'lib.status'
+local Steps = require 'stage5.steps'
+local Time = require 'lib.time'
+local Trust = require 'stage5.trust'
+local Watches = require 'lib.watches'
+
+-- Records in a task's approval who has scheduled its run, and who wrote its jobs and workflow. They can't approve it.
+local function note_people(task)
+  local text, workflow, scheduled_by = fields(task, 'approval', 'workflow', 'scheduledBy')
+  local approval, whole = decoded(text), workflow and space .. 'workflow:' .. workflow
+  local lineage = decoded(fields(whole or task, 'lineage'))
+  approval.writtenBy = People.union(approval.writtenBy or {}, decoded(whole and fields(whole, 'writtenBy')),
+    { People.author_of(task) }, { whole and People.author_of(whole) or nil }, lineage.authors or {})
+  -- Runs of 0.5.0 have no field `scheduledBy`.
+  approval.scheduledBy = People.union(approval.scheduledBy or scheduled_by and decoded(scheduled_by) or People.schedulers_of(task) or {},
+    lineage.askers or {})
+  redis.call('HSET', task, 'approval', cjson.encode(approval))
+end
+
+-- Returns the rule of a job, if it has an approval and has changed since a run of this revision was created.
+-- With the name of a `step`, returns nil if the job has that step, and it needs no approval.
+local function rule_since(job, revision, created, step)
+  local current = job and { fields(space .. 'job:' .. job, 'revision', 'summary', 'updatedAt') } or {}
+  -- After a restore, a number can be used again while the archive has runs of it.
+  if not job or current[1] == revision and (current[3] or '') <= (created or '') then
+    return
+  end
+  local summary = decoded(current[2])
+  if not summary.approval then
+    -- A removed job keeps its last rule, also if an operator has taken its id since.
+    local removed = decoded(fields(space .. 'jobs:approvals', job))
+    summary = (tonumber(revision) or 0) < (removed.revision or 0) and removed or summary
+  end
+  return not (step and (summary.freeSteps or {})[step]) and summary.approval or nil
+end
+
+-- Like rule_since, for the task or workflow with the key `run`.
+local function newer_rule(run, step)
+  local job, revision, created = fields(run, 'job', 'jobRevision', 'createdAt')
+  return rule_since(job, revision, created, step)
+end
+
+-- Returns how strict a rule is: 0 without one, 1 if an operator may decide, and 2 if only an admin may.
+local function strictness(rule)
+  return not (rule and rule.role) and 0 or rule.role == 'operator' and 1 or 2
+end
+
+-- Returns the name that a task has in the definition of its workflow. Shards and items have that of their step.
+local function step_name(id, workflow)
+  return workflow and string.match(string.sub(id, #workflow + 2), '^[^.]*')
+end
+
+-- Returns the rule that a child run inherits: the strictest one of the steps around it, and of their jobs as they are
+-- now. Also returns whether one of these jobs now needs an approval that the steps did not get, and the work
+-- that was approved for the nearest step.
+local function inherited_rule(workflow)
+  local rule, given, lacking, seen, work = nil, 0, false, {}, nil
+  local step = workflow and fields(space .. 'workflow:' .. workflow, 'parent')
+  while step and not seen[step] do
+    local text, outer = fields(space .. 'task:' .. step, 'approval', 'workflow')
+    local had, newer = decoded(text), outer and newer_rule(space .. 'workflow:' .. outer, step_name(step, outer))
+    given = math.max(given, had.state == 'approved' and strictness(had) or 0)
+    work = work or had.state == 'approved' and had.work or nil
+    lacking = lacking or strictness(newer) > given
+    for _, found in ipairs({ had, newer or nil }) do
+      if strictness(found) > strictness(rule) then
+        rule = { role = found.role, within = found.within }
+      end
+    end
+    seen[step] = true
+    step = outer and fields(space .. 'workflow:' .. outer, 'parent')
+  end
+  return rule, lacking, work
+end
+
+-- Called with a new task that has its own approval. In a child run, that approval can't lower the role of the runs around it.
+local function inherit_role(task, workflow)
+  if strictness((inherited_rule(workflow))) == 2 then
+    local approval = decoded(fields(task, 'approval'))
+    approval.role = 'admin'
+    redis.call('HSET', task, 'approval', cjson.encode(approval))
+  end
+end
+
+-- Returns the strictest of the rule that a task had (`text`), those that its jobs have now, and the one that its run
+-- inherits; nil if it needs no approval. The approval of a step covers its child run, except for a task that was
+-- `retried_alone`, without that step.
+local function present_rule(task, workflow, text, step, retried_alone)
+  local own, whole = newer_rule(task, step), workflow and newer_rule(space .. 'workflow:' .. workflow, step)
+  local inherited, lacking, work = inherited_rule(workflow)
+  local covered = not (text or own or whole or lacking)
+  whole = whole or (lacking or retried_alone) and inherited
+  local rule = text and decoded(text) or whole or own
+  if not rule then
+    return
+  end
+  -- Not from `text`, which can be the rule of the task for another machine.
+  local before = text and decoded(fields(task, 'approval')) or {}
+  local admin = math.max(strictness(own), strictness(whole), strictness(inherited)) == 2
+  return { within = rule.within, role = admin and 'admin' or rule.role,
+    scope = not text and (whole and 'workflow' or fields(task, 'itemOf') and 'shards') or rule.scope,
+    work = covered and work or before.state ~= 'rejected' and before.work or nil,
+    scheduledBy = rule.scheduledBy, writtenBy = rule.writtenBy, retriedBy = fields(task, 'retriedBy') or rule.retriedBy }
+end
+
+-- Returns the present rule of a task that has not started, if that is stricter than the one that the task has.
+local function stricter_rule(id)
+  local task = space .. 'task:' .. id
+  local started, text, job, workflow = fields(task, 'startedAt', 'approval', 'job', 'workflow')
+  local rule = job and not started and present_rule(task, workflow, text, step_name(id, workflow))
+  return strictness(rule) > strictness(decoded(text)) and rule
+end
+
+-- Makes a task unapproved under this rule.
+local function require_approval(task, rule)
+  redis.call('HSET', task, 'unapproved', 1, 'linked', 1, 'stage5', 1, 'approval', cjson.encode(rule))
+  note_people(task)
+end
+
+-- Gives a task that has not started the approval that its job has got meanwhile. Returns whether it needs that. The
+-- other steps of its workflow get it too, so that one decision is for all.
+local function follow_present_rule(id)
+  local workflow = fields(space .. 'task:' .. id, 'workflow')
+  local function follow(task_id)
+    local task = space .. 'task:' .. task_id
+    local status, text, job, attempt = fields(task, 'status', 'approval', 'job', 'attempt')
+    local rule = status == 'PENDING' and stricter_rule(task_id)
+    if rule then
+      require_approval(task, rule)
+      -- For the history checker: the last attempt that needed no approval.
+      redis.call('HSETNX', task, 'approvalAfter', text and 0 or attempt or 0)
+      Trust.guard_input(task, workflow, job)
+      -- It may already have values that it must not get any more.
+      Steps.resolve_again(task)
+    end
+    return rule
+  end
+  local needed = follow(id)
+  for name in string.gmatch(needed and workflow and fields(space .. 'workflow:' .. workflow, 'tasks') or '', '%S+') do
+    follow(workflow .. '.' .. name)
+  end
+  return needed
+end
+
+-- Takes an assigned task back from its agent if it needs an approval that it did not need at its assignment. Returns
+-- whether it does. `held` is the agent's list of tasks.
+local function take_back_for_approval(id, held)
+  if not stricter_rule(id) then
+    return false
+  end
+  local task = space .. 'task:' .. id
+  local status, attempt, agent, boot, watches, cancelled =
+    fields(task, 'status', 'attempt', 'agent', 'boot', 'watches', 'cancelRequested')
+  if cancelled == '1' then
+    -- `requeue` ends it.
+    return true
+  end
+  Status.move(id, task, status, 'PENDING')
+  Attempts.let_go(held, id)
+  redis.call('RPUSH', task .. ':history',
+    History.entry('requeue', status, 'PENDING', attempt, ',"reason":"UNAPPROVED"' .. History.where_of(agent, boot)))
+  Ending.settle(task, id, 'PENDING')
+  follow_present_rule(id)
+  Queue.wait_in_turn(space .. 'queue:delayed', nil, nil, id, Time.iso(Time.now + 1))
+  if watches then
+    Watches.wake(id, task, watches)
+  end
+  return true
+end
+
+-- Returns whether a task that was in the queue still needs an approval. `promote` then looks after it.
+local function keeps_waiting(id, unapproved)
+  unapproved = unapproved or follow_present_rule(id)
+  return unapproved and redis.call('ZADD', space .. 'queue:delayed', Time.now, id)
+end
+
+return {
+  note_people = note_people, rule_since = rule_since, strictness = strictness, step_name = step_name,
+  inherit_role = inherit_role, present_rule = present_rule, require_approval = require_approval,
+  take_back_for_approval = take_back_for_approval, keeps_waiting = keeps_waiting,
+}
