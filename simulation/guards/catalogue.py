@@ -108,8 +108,8 @@ GUARDS: Mapping[str, Guard] = {
         stage=4,
         prevents="I5",
         edits=[
-            Edit(SCRIPTS, "local mine = found.attempt == attempt and found.agent", "local mine = found.agent"),
-            Edit(SCRIPTS, "elseif found.attempt ~= attempt then", "elseif false then"),
+            Edit(SCRIPTS, "local mine = task.attempt == result.attempt and task.agent", "local mine = task.agent"),
+            Edit(SCRIPTS, "elseif task.attempt ~= result.attempt then", "elseif false then"),
         ],
         tasks=[TaskKind(0.2, failures=2)],
         faults=[Fault(0.1, "repeat", seconds=2.0)],
@@ -119,7 +119,11 @@ GUARDS: Mapping[str, Guard] = {
         stage=4,
         prevents="I7",
         edits=[
-            Edit(SCRIPTS, "elseif its_agent ~= agent or its_boot ~= boot or not leased then", "elseif false then"),
+            Edit(
+                SCRIPTS,
+                "elseif task.agent ~= agent.name or task.boot ~= agent.boot or not leased then",
+                "elseif false then",
+            ),
             Edit("stage3_kafka/agent", "if message.body.boot == self._assigned.boot:", "if True:"),
         ],
         tasks=[TaskKind(0.5)],

@@ -11,11 +11,11 @@ AUTOMATION = "stage5_ops/automation"
 GUARDS = (
     *tested_by(
         "stage5/hosting/backup/test_hold.py::test_the_start_gate_refuses_an_assigned_task_until_the_resume",
-        ("start gate: nothing starts on hold", f"{STORE}/start.lua", "elseif stopped or found[9]", "elseif found[9]"),
+        ("start gate: nothing starts on hold", f"{STORE}/start.lua", "elseif stopped or not", "elseif not"),
     ),
     *tested_by(
         "common/store/test_verbs.py::test_a_verb_answers_and_changes_as_the_table_says",
-        ("start gate: only for the boot that got the task", f"{STORE}/start.lua", " or its_boot ~= boot", ""),
+        ("start gate: only for the boot that got the task", f"{STORE}/start.lua", " or task.boot ~= agent.boot", ""),
     ),
     *tested_by(
         "stage2/test_scans.py::test_a_boot_whose_task_exceeds_its_time_limit_by_far_loses_its_lease",
@@ -58,8 +58,8 @@ GUARDS = (
         (
             "scheduler: a batch counts against the agent's limit",
             f"{STORE}/assign.lua",
-            "given.holds = given.holds + hold(held, id)",
-            "hold(held, id)",
+            "agent.holds = agent.holds + Attempts.hold(held, task.id)",
+            "Attempts.hold(held, task.id)",
         ),
     ),
     *tested_by(
@@ -67,7 +67,7 @@ GUARDS = (
         (
             "scheduler: no task for an agent in quarantine",
             f"{STORE}/assign.lua",
-            " or quarantined(KEYS[11], agent)",
+            " or Agents.quarantined(quarantined, name)",
             "",
         ),
     ),
@@ -258,9 +258,9 @@ GUARDS = (
         "stage5/agents/ownership/test_owners.py::test_tasks_go_only_to_the_machines_of_their_project",
         (
             "loan: default needs one for a project's machine",
-            f"{STORE}/assign.lua",
-            "(given.projects or found[15])",
-            "found[15]",
+            f"{STORE}/hooks.lua",
+            "(owners or task.project) and not",
+            "task.project and not",
         ),
     ),
     *tested_by(

@@ -91,10 +91,10 @@ GUARDS = (
         "a result is stored once",
         "common/store/scripts/report.lua",
         (
-            ("elseif found.reported == attempt and mine then", "elseif false then"),
-            ("elseif final[found.status] then", "elseif false then"),
+            ("elseif task.reported == result.attempt and mine then", "elseif false then"),
+            ("elseif Status.final[task.status] then", "elseif false then"),
             (
-                "elseif found.status ~= 'RUNNING' and (gated or not begin[found.status]) then",
+                "elseif task.status ~= 'RUNNING' and (result.began_ago == '' or not Status.begin[task.status]) then",
                 "elseif false then",
             ),
         ),
@@ -103,7 +103,10 @@ GUARDS = (
     Guard(
         "only the current attempt and boot may report",
         "common/store/scripts/report.lua",
-        (("elseif found.attempt ~= attempt then", "elseif false then"), ("elseif not mine then", "elseif false then")),
+        (
+            ("elseif task.attempt ~= result.attempt then", "elseif false then"),
+            ("elseif not mine then", "elseif false then"),
+        ),
         (
             "tests/stage1/test_killed.py::test_a_frozen_agent_is_replaced_and_ends_itself_when_it_resumes",
             "tests/common/store/test_verbs.py",

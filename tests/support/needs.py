@@ -27,6 +27,7 @@ PROGRAMS = {
     "ip": "iproute2",
     "iptables": "iptables",
     "java": "default-jre-headless",
+    "luacheck": "lua-check",
     "nginx": "nginx-light",
     "node": "nodejs",
     "openssl": "openssl",

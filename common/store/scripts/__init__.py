@@ -6,12 +6,12 @@ from functools import cache
 from typing import Any
 
 from redis import Redis
-from redis.exceptions import NoScriptError
+from redis.exceptions import NoScriptError, ResponseError
 
 from common.domain.output import as_bytes
 from common.domain.status import FINAL
 from common.store.keys import Keys
-from common.store.scripts.linker import link
+from common.store.scripts.linker import Line, link
 from common.transports.redis.client import redis_errors
 from common.transports.redis.replication import ReplicatedClient, run_script
 
@@ -21,6 +21,8 @@ READING = frozenset(
 """Scripts that write nothing that a replica must have."""
 
 _FINAL = ",".join(sorted(FINAL))
+_LINE = re.compile(r'(?:user_script|\[string "[^"]*"\]):(\d+)')
+"""How Redis and fakeredis name a line."""
 
 
 @cache
@@ -37,7 +39,7 @@ class Scripts:
     """
 
     def __init__(self, redis: Redis, keys: Keys, folder: str = __name__) -> None:
-        """`folder` is the package that has the scripts. The scripts of a plug-in can use the prelude, too."""
+        """`folder` is the package that has the scripts. The scripts of a plug-in can require the modules of the core, too."""
         self._redis, self._folder = redis, folder
         self._reading = READING if folder == __name__ else frozenset()
         self._direct = redis if isinstance(redis, ReplicatedClient) else None
@@ -65,24 +67,45 @@ class Scripts:
         script = self._registered.get(name)
         if script is None:
             script = self._registered[name] = self._redis.register_script(source(name, self._folder))
-        all_keys, all_args = [*self._indexes, *keys], [_FINAL, by, *args]
         with redis_errors():
-            if after and (self._direct is None or self._direct.copies):
-                self._redis.execute_command(*after)  # type: ignore[no-untyped-call]
-            if self._direct is None:
-                return script(keys=all_keys, args=all_args)
-            if self._direct.copies and name not in self._reading:
-                return run_script(self._direct, script.sha, source(name, self._folder), all_keys, all_args)
             try:
-                # This takes a quarter less processor time than calling `script`, which also loads a missing script.
-                return self._direct.execute_command(
-                    "EVALSHA", script.sha, len(all_keys), *all_keys, *all_args, after=after, meanwhile=meanwhile
-                )
-            except NoScriptError:
-                return script(keys=all_keys, args=all_args)
-            except UnicodeEncodeError:
-                # Somebody stored bytes that are not UTF-8, and hiredis takes them only as bytes.
-                return script(
-                    keys=[as_bytes(key) for key in all_keys],
-                    args=[as_bytes(value) if isinstance(value, str) else value for value in all_args],
-                )
+                return self._send(name, script, ([*self._indexes, *keys], [_FINAL, by, *args]), after, meanwhile)
+            except ResponseError as error:
+                if _LINE.search(str(error)):
+                    error.args = (_with_places(str(error), link(name, self._folder)),)
+                raise
+
+    def _send(
+        self,
+        name: str,
+        script: Any,
+        request: tuple[list[str], list[Any]],
+        after: Sequence[str | float],
+        meanwhile: Callable[[], object] | None,
+    ) -> Any:
+        all_keys, all_args = request
+        if after and (self._direct is None or self._direct.copies):
+            self._redis.execute_command(*after)  # type: ignore[no-untyped-call]
+        if self._direct is None:
+            return script(keys=all_keys, args=all_args)
+        if self._direct.copies and name not in self._reading:
+            return run_script(self._direct, script.sha, source(name, self._folder), all_keys, all_args)
+        try:
+            # This takes a quarter less processor time than calling `script`, which also loads a missing script.
+            return self._direct.execute_command(
+                "EVALSHA", script.sha, len(all_keys), *all_keys, *all_args, after=after, meanwhile=meanwhile
+            )
+        except NoScriptError:
+            return script(keys=all_keys, args=all_args)
+        except UnicodeEncodeError:
+            # Somebody stored bytes that are not UTF-8, and hiredis takes them only as bytes.
+            return script(
+                keys=[as_bytes(key) for key in all_keys],
+                args=[as_bytes(value) if isinstance(value, str) else value for value in all_args],
+            )
+
+
+def _with_places(message: str, lines: Sequence[Line]) -> str:
+    """Replace the numbers of linked lines in an error of Redis by their source files and lines."""
+    places = {str(number): line.place for number, line in enumerate(lines, 1)}
+    return _LINE.sub(lambda found: places.get(found[1]) or found[0], message)

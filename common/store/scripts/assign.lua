@@ -22,7 +22,7 @@ local Watches = require 'lib.watches'
 
 local newest_epoch, pending, drained, quarantined, known_agents = unpack(KEYS, 8, 12)
 local epoch = ARGV[3]
-local FIELDS = { 'status', 'attempt', 'taskId', 'startedAt', 'expiresAt', 'waiting', 'limits', 'watches',
+local FIELDS = { 'status', 'attempt', 'taskId', 'expiresAt', 'waiting', 'limits', 'watches',
   unpack(Hooks.fields.assign) }
 local count = (#ARGV - 3) / 6
 local function request(n)
@@ -69,7 +69,7 @@ local function take(task)
   local its_turn = task.limits and redis.call('ZSCORE', pending, task.id)
   if redis.call('ZREM', pending, task.id) == 0 or not Hooks.may_assign.task(task) then
     return 'STALE_STATE'
-  elseif task.expiresAt and Deadlines.too_late(task.startedAt, task.expiresAt) then
+  elseif task.expiresAt and Deadlines.too_late(fields(task.key, 'startedAt'), task.expiresAt) then
     Ending.expire(task.id, task.key, task.history, 'PENDING', task.attempt, task.expiresAt)
     return 'TERMINAL'
   elseif task.limits and not Limits.take_places(task.key, task.id, task.limits, its_turn) then

@@ -1,6 +1,7 @@
 -- The moments at which the core asks the features of stage 5, and which features answer, in their order.
 -- A hook is named Hooks.MOMENT.SUBJECT. It tests a field or `Used` before it names a feature, so that other tasks don't
 -- load that feature. All stages link the hooks, so even an agent of stage 1 respects an approval.
+-- Each field costs time to read, so some hooks first look for the dot that the id of each step has.
 local Allowed = require 'stage5.allowed'
 local ApprovalRules = require 'stage5.approval_rules'
 local Archive = require 'stage5.archive'
@@ -27,7 +28,7 @@ local Warnings = require 'stage5.warnings'
 ---- fields: what a script reads for its hooks, along with its own fields of a task
 
 Hooks.fields.assign = { 'unapproved', 'job', 'unresolved', 'group', 'project', 'ancestry' }
-Hooks.fields.start = { 'unapproved', 'job', 'project', 'onAgentLost', 'workflow' }
+Hooks.fields.start = { 'unapproved', 'job', 'project', 'onAgentLost' }
 Hooks.fields.settle = { 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed', 'ancestry' }
 
 ---- may_see: does something that exists count for new work?
@@ -69,7 +70,7 @@ end
 
 -- The task has left the queue. A feature that says no lets it wait elsewhere.
 function Hooks.may_assign.task(task)
-  local first_of_job = task.job and not task.startedAt and Used.uses_approvals()
+  local first_of_job = task.job and Used.uses_approvals() and not fields(task.key, 'startedAt')
   if (task.unapproved or first_of_job) and ApprovalRules.keeps_waiting(task.id, task.unapproved) then
     return false
   elseif (task.ancestry or string.find(task.id, '.', 1, true)) and Cancels.leave_to_cancel(task.id, task.ancestry) then
@@ -114,7 +115,7 @@ function Hooks.started.grant(task, agent, hash)
   if (owners or task.project) and Machines.is_guest(owners, task.project) then
     hash[#hash + 1], hash[#hash + 2] = 'guest', '1'
   end
-  return task.workflow and Values.size_with_values(hash) or 0
+  return string.find(task.id, '.', 1, true) and Values.size_with_values(hash) or 0
 end
 
 ---- reported: an agent has sent something about its attempt

@@ -89,7 +89,7 @@ STORE_ERROR = "store-error"
 
 _CODE = re.compile(rf"(?:^(?:ERR )?|: -)({'|'.join(ERROR_TABLE)})\b")
 """At the start of an error, or where older servers quote it in that of a script."""
-_AROUND = re.compile(r"^Command # \d+ .* caused error: |\.? script: \w+, on @user_script:\d+\.?$", re.DOTALL)
+_AROUND = re.compile(r"^Command # \d+ .* caused error: |\.? script: \w+, on @\S+:\d+\.?$", re.DOTALL)
 """Text that redis-py and the server add to an error message, such as the command."""
 _OF_CLASS: Mapping[type[Exception], str] = {
     exceptions.BusyLoadingError: "LOADING",

@@ -56,8 +56,13 @@ GUARDS = (
     ),
     *tested_by(
         "stage5/automation/approvals/test_tasks.py",
-        ("approval: the leader assigns no unapproved task", f"{STORE}/assign.lua", "id, found[11]", "id, false"),
-        ("approval: the start gate refuses it", f"{STORE}/start.lua", "stopped or found[9] or", "stopped or"),
+        (
+            "approval: the leader assigns no unapproved task",
+            f"{STORE}/hooks.lua",
+            "(task.id, task.unapproved)",
+            "(task.id)",
+        ),
+        ("approval: the start gate refuses it", f"{STORE}/hooks.lua", "return not task.unapproved", "return true"),
         ("approval: the end uses it up", f"{STAGE_5}/tasks.lua", "if approval then", "if false then"),
         ("approval: a retry needs a new one", f"{STORE}/retry.lua", "found[10], found[11],", "found[10], false,"),
         ("approval: not by who asked for the run", DECIDE, "has_caller(requesters(member))", "false"),

@@ -14,7 +14,7 @@ from common.store.keys import Keys
 from common.store.scripts import Scripts, source
 from common.store.scripts.linker import CORE, read
 from tests.support.doc_pages import ROOT
-from tests.support.servers import RedisServer
+from tests.support.servers import RedisProcess
 
 FOLDER = ROOT / "common/store/scripts"
 FILES = sorted([*FOLDER.rglob("*.lua"), *ROOT.glob("stage5_ops/**/*.lua")])
@@ -120,7 +120,7 @@ def test_an_error_names_its_file_and_line(redis: Redis, plugin: Path) -> None:
     assert "ms / 86400000" in (FOLDER / "lib/time.lua").read_text().splitlines()[number - 1]
 
 
-def test_a_failed_command_names_its_file_and_line(server: RedisServer, plugin: Path) -> None:
+def test_a_failed_command_names_its_file_and_line(server: RedisProcess, plugin: Path) -> None:
     (redis := server.client()).set("key", "text")
     with pytest.raises(CorruptTask, match=r"own\.lua:2"):
         call(redis, plugin, "-- own\nredis.call('HGET', KEYS[8], 'a')")

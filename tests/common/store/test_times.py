@@ -2,12 +2,12 @@
 
 import random
 from datetime import UTC, datetime, timedelta
-from importlib.resources import files
 
 from redis import Redis
 
 from common.domain.status import Status
 from common.store.keys import Keys
+from common.store.scripts.linker import CORE, read
 from common.store.tasks import TaskStore
 from tests.support.task_driver import TaskDriver
 
@@ -27,9 +27,9 @@ INSTANTS = [
 
 
 def iso_of(redis: Redis, instants: list[datetime]) -> list[str]:
-    """Return the results of `iso` in prelude.lua."""
-    prelude = files("common.store.scripts").joinpath("prelude.lua").read_text()
-    script = prelude + "local all = {} for i = 3, #ARGV do all[#all + 1] = iso(tonumber(ARGV[i])) end return all"
+    """Return the results of `iso` in lib/time.lua."""
+    script = "\n".join(line.text for line in read(CORE, "lib.time").code)
+    script += " local all = {} for i = 3, #ARGV do all[#all + 1] = iso(tonumber(ARGV[i])) end return all"
     indexes = Keys().indexes
     millis = [str((instant - EPOCH) // timedelta(milliseconds=1)) for instant in instants]
     return [str(text) for text in redis.eval(script, len(indexes), *indexes, "", "tester", *millis)]

@@ -13,9 +13,8 @@ local begin = { SCHEDULED = true, DISPATCHED = true }
 
 -- Returns a task as a table: its `id`, the `key` of its hash and of its `history`, and the fields with these names.
 local function read(id, key, history, names)
-  -- It has room for the usual fields, because growing a table takes longer than reading them.
-  local task = { id = id, key = key, history = history, status = false, attempt = false, agent = false, boot = false,
-    createdAt = false, startedAt = false }
+  -- It has room for the usual fields, because a table is copied whenever it grows.
+  local task = { id = id, key = key, history = history, status = false, attempt = false }
   local values = redis.pcall('HMGET', key, unpack(names))
   for at = 1, #values do
     if values[at] then

@@ -45,8 +45,8 @@ GUARDS = (
         (
             "a repeated grant counts anew",
             "common/store/scripts/start.lua",
-            "return 'SAME', found[7]",
-            "return 'SAME', nil",
+            "Hooks.started.task(task, agent.name)",
+            "Hooks.started.task(answer == 'OK' and task or {}, agent.name)",
         ),
         ("the store accepts only a certain proof", WAIT, " and proof.certain ~= false", ""),
         ("a result on disk is awaited", WAIT, "if other == id then", "if false then"),
