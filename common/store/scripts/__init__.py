@@ -39,7 +39,7 @@ class Scripts:
     """
 
     def __init__(self, redis: Redis, keys: Keys, folder: str = __name__) -> None:
-        """`folder` is the package that has the scripts. The scripts of a plug-in can require the modules of the core, too."""
+        """`folder` is the package that has the scripts. Those of a plug-in can also require modules of the core."""
         self._redis, self._folder = redis, folder
         self._reading = READING if folder == __name__ else frozenset()
         self._direct = redis if isinstance(redis, ReplicatedClient) else None

@@ -4,6 +4,7 @@ import shlex
 import shutil
 import sys
 from dataclasses import asdict
+from pathlib import Path
 
 import click
 
@@ -11,21 +12,25 @@ from dts_tools.cli.commands.demo import LANGUAGES
 from dts_tools.cli.options import json_option
 from dts_tools.output.console import colour_wanted, on_terminal, page_console, print_json
 
+SCRIPTS = ("submit", "assign", "start", "report")
+
 
 @click.command(short_help="Show a stage's real code beside its tiny version.")
-@click.argument("stage", type=click.IntRange(1, 5))
+@click.argument("stage", metavar="STAGE|SCRIPT", type=click.Choice([1, 2, 3, 4, 5, *SCRIPTS]))
 @click.option("--lang", type=click.Choice(LANGUAGES), help="The language of the texts.  [default: from $LANG]")
 @json_option
-def read(stage: int, lang: str | None, as_json: bool) -> None:
+def read(stage: int | str, lang: str | None, as_json: bool) -> None:
     """Show the interface of STAGE, 1 to 5, then excerpts of its real code with the tiny lines that they replace.
 
     Two sentences say what goes wrong in the tiny version, and how the real code prevents it. The two versions are side
     by side if the terminal has at least 160 columns.
 
+    A SCRIPT is one of the four that change a task in Redis: submit, assign, start or report.
+
     \b
     Examples:
       dts read 2
-      dts read 2 | less
+      dts read start | less
       vim $(dts read 2 --json | jq -r '.files[]')
 
     Exit codes: 0 shown · 1 an excerpt is missing, because its file was changed · 2 there is no such stage.
@@ -37,6 +42,9 @@ def read(stage: int, lang: str | None, as_json: bool) -> None:
     from dts_tools.learning_path.source import ExcerptError
     from dts_tools.learning_path.steps import PathStep
 
+    if isinstance(stage, str):
+        _print_script(source_path(f"common/store/scripts/{stage}.lua"), as_json=as_json)
+        return
     language = lang or language_of()
     texts = load(TEXTS, language)
     try:
@@ -56,3 +64,14 @@ def read(stage: int, lang: str | None, as_json: bool) -> None:
     click.echo(f"{texts('read.more')}\n  less {shlex.quote(str(guide.readme))}")
     click.echo(texts("read.server"))
     console.print(what_next(PathStep(stage, "read"), language), style="bold", soft_wrap=True)
+
+
+def _print_script(file: str, *, as_json: bool) -> None:
+    from rich.syntax import Syntax
+
+    text = Path(file).read_text("utf-8")
+    if as_json:
+        print_json({"files": [file], "text": text})
+    else:
+        syntax = Syntax("", "lua", theme="ansi_dark", background_color="default")
+        page_console().print(syntax.highlight(text), soft_wrap=True, end="")

@@ -14,7 +14,6 @@ from common.store.keys import Keys
 from common.store.scripts import Scripts, source
 from common.store.scripts.linker import CORE, read
 from tests.support.doc_pages import ROOT
-from tests.support.servers import RedisProcess
 
 FOLDER = ROOT / "common/store/scripts"
 FILES = sorted([*FOLDER.rglob("*.lua"), *ROOT.glob("stage5_ops/**/*.lua")])
@@ -96,7 +95,8 @@ def call(redis: Redis, plugin: Path, text: str) -> object:
 def test_a_module_is_loaded_once_and_only_if_it_is_used(redis: Redis, plugin: Path) -> None:
     for name in ("used", "skipped"):
         (plugin / f"{name}.lua").write_text(f"local loads = redis.call('INCR', '{name}')\nreturn {{ loads = loads }}\n")
-    text = "local Used = require 'used'\nlocal Skipped = require 'skipped'\nreturn Used.loads + Used.loads or Skipped.loads"
+    text = "local Used = require 'used'\nlocal Skipped = require 'skipped'\n"
+    text += "return Used.loads + Used.loads or Skipped.loads"
     assert (call(redis, plugin, text), redis.get("skipped")) == (2, None)
 
 
@@ -120,7 +120,7 @@ def test_an_error_names_its_file_and_line(redis: Redis, plugin: Path) -> None:
     assert "ms / 86400000" in (FOLDER / "lib/time.lua").read_text().splitlines()[number - 1]
 
 
-def test_a_failed_command_names_its_file_and_line(server: RedisProcess, plugin: Path) -> None:
-    (redis := server.client()).set("key", "text")
+def test_a_failed_command_names_its_file_and_line(redis: Redis, plugin: Path) -> None:
+    redis.set("key", "text")
     with pytest.raises(CorruptTask, match=r"own\.lua:2"):
         call(redis, plugin, "-- own\nredis.call('HGET', KEYS[8], 'a')")

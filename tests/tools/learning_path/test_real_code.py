@@ -175,3 +175,8 @@ def test_a_stage_begins_with_its_interface_in_python(stage: int, name: str, lang
         assert found
         assert "lua" not in before.lower()
         assert document["excerpts"][0]["title"] not in before
+
+
+@pytest.mark.parametrize("name", ["submit", "assign", "start", "report"])
+def test_read_prints_a_whole_script(name: str) -> None:
+    assert CliRunner().invoke(root, ["read", name]).stdout == (ROOT / f"common/store/scripts/{name}.lua").read_text()
