@@ -40,7 +40,7 @@ GUARDS = (
         (
             "epoch: it grows after the clock went back",
             f"{STORE}/campaign.lua",
-            "math.max((tonumber(last[2]) or 0) + 1, micros)",
+            "math.max((tonumber(epoch) or 0) + 1, micros)",
             "micros",
         ),
     ),

@@ -1,29 +1,31 @@
 -- announce: a scheduler or task-manager stores its version and features, for a limited time.
--- KEYS    8 features:processes  9 features:used  10 leader:epoch
--- ARGV    3 for how many ms  4 what it announces, as JSON (see Features.announce)  5 '1' to watch the clock (optional)
--- Returns the features that are in use. With ARGV[5], two values come before them: the time (ms), and 1 if
+-- Returns the features that are in use. With `watches_clock`, two values come before them: the time (ms), and 1 if
 --         clock_chores has something to do, else 0
 local Clock = require 'lib.clock'
 local Leader = require 'lib.leader'
 local Time = require 'lib.time'
 
-local announced = redis.call('HGETALL', KEYS[8])
+-- `announcement` is JSON (see Features.announce). `watches_clock` is optional.
+local processes, used_features, newest_epoch = KEYS[8], KEYS[9], KEYS[10]
+local ttl_ms, announcement, watches_clock = ARGV[3], ARGV[4], ARGV[5]
+
+local announced = redis.call('HGETALL', processes)
 for i = 1, #announced, 2 do
   if (tonumber(decoded(announced[i + 1]).expires) or 0) <= Time.now then
-    redis.call('HDEL', KEYS[8], announced[i])
+    redis.call('HDEL', processes, announced[i])
   end
 end
-if ARGV[3] == '0' then
-  redis.call('HDEL', KEYS[8], by)
+if ttl_ms == '0' then
+  redis.call('HDEL', processes, by)
 else
-  redis.call('HSET', KEYS[8], by, string.format('{"expires":%d,', Time.now + ARGV[3]) .. string.sub(ARGV[4], 2))
+  redis.call('HSET', processes, by, string.format('{"expires":%d,', Time.now + ttl_ms) .. string.sub(announcement, 2))
 end
-local used = redis.call('SMEMBERS', KEYS[9])
+local used = redis.call('SMEMBERS', used_features)
 if #used > 0 then
   -- Again, in case an operator has deleted the epoch.
-  Leader.fence_silent_leaders(KEYS[10])
+  Leader.fence_silent_leaders(newest_epoch)
 end
-if ARGV[5] then
+if watches_clock then
   local waits, back = Clock.note_clock(true)
   return { Time.now_text, (back or not waits and Clock.due_deletions(1)[1]) and 1 or 0, unpack(used) }
 end

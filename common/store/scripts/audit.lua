@@ -1,17 +1,22 @@
 -- audit: adds entries to the audit log.
--- KEYS    8 audit  9 projects:all
--- ARGV    3 '1' if the projects of the entries were looked up, or ''. Then for each entry: its projects, separated by
---         spaces; how many arguments its fields and values are; and those
 -- Returns 1; 0: nothing was added, because the store has projects (stage 5), and they were not looked up
-local ProjectLists = require 'stage5.project_lists'
+local Hooks = require 'hooks'
 
-if ARGV[3] == '' and redis.call('EXISTS', KEYS[9]) == 1 then
+-- The `projects` of an entry are separated by spaces, and `values` has its fields and values.
+local log, all_projects = KEYS[8], KEYS[9]
+local looked_up, first_entry, last_argument = ARGV[3] ~= '', 4, #ARGV
+local function request(at)
+  local projects, next_entry = ARGV[at], at + 2 + tonumber(ARGV[at + 1])
+  return projects, { unpack(ARGV, at + 2, next_entry - 1) }, next_entry
+end
+
+if not looked_up and redis.call('EXISTS', all_projects) == 1 then
   return 0
 end
-local at = 4
-while ARGV[at] do
-  local last = at + 1 + tonumber(ARGV[at + 1])
-  ProjectLists.index_audit_entry(KEYS[8], redis.call('XADD', KEYS[8], '*', unpack(ARGV, at + 2, last)), ARGV[at])
-  at = last + 1
+local at = first_entry
+while at <= last_argument do
+  local projects, values, next_entry = request(at)
+  Hooks.created.audit_entry(log, redis.call('XADD', log, '*', unpack(values)), projects)
+  at = next_entry
 end
 return 1

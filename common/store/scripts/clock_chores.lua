@@ -1,19 +1,21 @@
 -- clock_chores: resets timers after the clock went back, and deletes the keys of `delete_after` whose time is over.
--- KEYS    none of its own: it visits the keys of many features, so it builds them
--- ARGV    3 and 4 the times (ms) before and after a jump ahead that the caller has measured, or ''
 -- Returns 1 if there is more to do, else 0
 local Agents = require 'lib.agents'
 local Clock = require 'lib.clock'
+local Hooks = require 'hooks'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
-local Timers = require 'stage5.timers'
+
+-- The times (ms) before and after a jump ahead that the caller has measured, or ''. The script builds its many keys.
+local jump_from, jump_to = ARGV[3], ARGV[4]
 
 local BATCH, LOCK = 200, 15000
 local GROUPS = { 'live-agents', 'live-schedulers', 'live-managers', 'live-apis', 'dts/task-manager/providers',
   'failing-services', 'dts/metrics/providers' }
 local waits = Clock.note_clock()
-if ARGV[3] ~= '' and tonumber(ARGV[4]) <= Time.now then
-  redis.call('HSET', Clock.clock_key, 'jump', 'ahead', 'from', ARGV[3], 'to', ARGV[4], 'doubtUntil', ARGV[4] + Clock.SMALL_STEP)
+if jump_from ~= '' and tonumber(jump_to) <= Time.now then
+  redis.call('HSET', Clock.clock_key, 'jump', 'ahead', 'from', jump_from, 'to', jump_to,
+    'doubtUntil', jump_to + Clock.SMALL_STEP)
 end
 local back, from, reset_until = fields(Clock.clock_key, 'back', 'from', 'resetUntil')
 
@@ -33,7 +35,7 @@ end
 local function reset_lease(agent)
   local lease = space .. 'agent:' .. agent
   local left, renewed = redis.call('PTTL', lease), Time.instant(decoded(fields(space .. 'agents:seen', agent)).at or '')
-  if not Timers.reset_joined_lease(lease, agent) and renewed and renewed > Time.now and Time.now + left > renewed then
+  if not Hooks.changed.clock_for_lease(lease, agent) and renewed and renewed > Time.now and Time.now + left > renewed then
     Clock.shorten(lease, Time.now + left - renewed + 1000)
   end
 end
@@ -94,7 +96,7 @@ if not reset_until then
   end
   -- A check that comes too early only stores the right time again.
   Clock.make_due(space .. 'schedules:next', from - Clock.SMALL_STEP, 2 * Clock.SMALL_STEP)
-  Timers.reset_timers(tonumber(from), LOCK)
+  Hooks.changed.clock(tonumber(from), LOCK)
   return 1
 end
 -- Tasks only move to earlier times, so none is visited twice.

@@ -1,18 +1,24 @@
 -- dead_letter: moves taken messages to the dead-letter list, with the reason. Repeating it changes nothing.
--- KEYS    8 the consumer's taken messages  9 the dead-letter list
--- ARGV    3 how many dead letters to keep
---         then per message: id, and its reason and body as members of a JSON object
 -- Returns how many were moved
 local Time = require 'lib.time'
 
+-- `taken` has the consumer's messages. `members` are the reason and body of one, as members of a JSON object.
+local taken, dead_letters, most_kept = KEYS[8], KEYS[9], tonumber(ARGV[3])
+local count = (#ARGV - 3) / 2
+local function request(n)
+  local id, members = ARGV[2 + 2 * n], ARGV[3 + 2 * n]
+  return id, members
+end
+
 local buried = 0
-for at = 4, #ARGV, 2 do
-  if redis.call('HEXISTS', KEYS[8], ARGV[at]) == 1 then
+for n = 1, count do
+  local id, members = request(n)
+  if redis.call('HEXISTS', taken, id) == 1 then
     -- Write the letter first: if that fails, the message is still there. Scripts have no rollback.
-    redis.call('LPUSH', KEYS[9], '{"id":"' .. ARGV[at] .. '","at":"' .. Time.stamp .. '",' .. ARGV[at + 1] .. '}')
-    redis.call('HDEL', KEYS[8], ARGV[at])
+    redis.call('LPUSH', dead_letters, '{"id":"' .. id .. '","at":"' .. Time.stamp .. '",' .. members .. '}')
+    redis.call('HDEL', taken, id)
     buried = buried + 1
   end
 end
-redis.call('LTRIM', KEYS[9], 0, tonumber(ARGV[3]) - 1)
+redis.call('LTRIM', dead_letters, 0, most_kept - 1)
 return buried

@@ -10,14 +10,17 @@ local Ending = require 'lib.ending'
 local Ends = require 'stage5.ends'
 local Groups = require 'stage5.groups'
 local Items = require 'stage5.items'
+local Joined = require 'stage5.joined'
 local Lanes = require 'stage5.lanes'
 local Machines = require 'stage5.machines'
 local MaxLost = require 'stage5.max_lost'
 local ProjectIndexes = require 'stage5.project_indexes'
+local ProjectLists = require 'stage5.project_lists'
 local Quotas = require 'stage5.quotas'
 local Status = require 'lib.status'
 local Steps = require 'stage5.steps'
 local Time = require 'lib.time'
+local Timers = require 'stage5.timers'
 local Trust = require 'stage5.trust'
 local Turns = require 'stage5.turns'
 local Used = require 'stage5.used'
@@ -35,7 +38,17 @@ Hooks.fields.settle = { 'notify', 'notifies', 'approval', 'group', 'itemsMade', 
 
 ---- may_create: may this be stored?
 
+function Hooks.may_create.lease(reserved_names, details_at)
+  return not Joined.name_is_reserved(reserved_names, details_at)
+end
+
 ---- created: it has been stored
+
+function Hooks.created.audit_entry(log, id, projects)
+  if projects ~= '' then
+    ProjectLists.index_audit_entry(log, id, projects)
+  end
+end
 
 ---- may_queue: may a task that waits for nothing else join the queue?
 
@@ -164,6 +177,14 @@ function Hooks.moved.task(id, key, before, after)
   end
 end
 
+-- Returns the further indexes that can have this task, each mapped to the index of which it is a part; and their owner.
+function Hooks.moved.indexes(key)
+  if not Used.has_project_indexes() then
+    return {}
+  end
+  return ProjectLists.project_places(key), ProjectIndexes.indexed_under(key)
+end
+
 function Hooks.moved.from_agent(id)
   if Used.has_project_indexes() then
     Quotas.free_quota(id)
@@ -171,6 +192,16 @@ function Hooks.moved.from_agent(id)
 end
 
 ---- changed: something has changed, but not its status
+
+-- The clock went back from the time `from`. The owner of a lock has `lock_ms` to renew it.
+function Hooks.changed.clock(from, lock_ms)
+  Timers.reset_timers(from, lock_ms)
+end
+
+-- Returns whether a feature has corrected the end of this lease after the clock went back.
+function Hooks.changed.clock_for_lease(lease, agent_name)
+  return Timers.reset_joined_lease(lease, agent_name)
+end
 
 function Hooks.changed.ended_task(id, key)
   Archive.queue_for_archive(id, key)

@@ -1,7 +1,8 @@
 -- lock_reader: chooses one of several readers of a list, for a limited time.
--- KEYS    8 the current reader
--- ARGV    3 for how many ms; 0 releases it
 -- Returns 1; 0 if another reader has the list
 local Tools = require 'lib.tools'
 
-return Tools.set_lock(KEYS[8], by, ARGV[3]) and 1 or 0
+-- A `ttl_ms` of 0 releases the list.
+local reader, ttl_ms = KEYS[8], ARGV[3]
+
+return Tools.set_lock(reader, by, ttl_ms) and 1 or 0

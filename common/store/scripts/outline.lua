@@ -1,12 +1,14 @@
 -- outline: returns just enough about many tasks to count and sort them, as one text, which is much faster to read.
--- KEYS    8 what the keys of their hashes begin with
--- ARGV    3 their names, separated by blanks  4 the createdAt of their workflow, whose id a later one can have
 -- Returns per task "status,mark,start,end", separated by blanks (see TaskOutline); nil if one of them is not in Redis
+
+-- `names` are separated by blanks. The workflow's createdAt tells it from a later one with the same id.
+local task_prefix, names, workflow_created = KEYS[8], ARGV[3], ARGV[4]
+
 local found = {}
-for name in string.gmatch(ARGV[3], '%S+') do
-  local status, stub, cause, warnings, child, started, finished, created = fields(KEYS[8] .. name,
+for name in string.gmatch(names, '%S+') do
+  local status, stub, cause, warnings, child, started, finished, created = fields(task_prefix .. name,
     'status', 'stub', 'cause', 'warnings', 'child', 'startedAt', 'finishedAt', 'createdAt')
-  if not status or stub or created ~= ARGV[4] then
+  if not status or stub or created ~= workflow_created then
     return false
   end
   local mark = ''

@@ -1,15 +1,20 @@
 -- prune_agent_tasks: removes from an agent's list the ids of tasks that are not assigned to that agent.
--- KEYS    8 the agent's list of tasks
---         then per id: the task's hash
--- ARGV    3 agent, then the ids
 -- Returns how many were removed
+
+local held, agent = KEYS[8], ARGV[3]
+local count = #ARGV - 3
+local function request(n)
+  local key, id = KEYS[8 + n], ARGV[3 + n]
+  return key, id
+end
+
 local gone = 0
-for at = 4, #ARGV do
-  local found = { fields(KEYS[at + 5], 'status', 'agent') }
-  local status = found[1]
-  local with = status == 'SCHEDULED' or status == 'DISPATCHED' or status == 'RUNNING'
-  if not with or found[2] ~= ARGV[3] then
-    gone = gone + redis.call('ZREM', KEYS[8], ARGV[at])
+for n = 1, count do
+  local key, id = request(n)
+  local status, its_agent = fields(key, 'status', 'agent')
+  local assigned = status == 'SCHEDULED' or status == 'DISPATCHED' or status == 'RUNNING'
+  if not assigned or its_agent ~= agent then
+    gone = gone + redis.call('ZREM', held, id)
   end
 end
 return gone

@@ -1,32 +1,26 @@
 -- register: registers a member's boot in a group, for a limited time. Expired members are removed.
--- KEYS    8 the group's members  9 their info  10 the group's channel
--- ARGV    3 for how many ms  4 boot  5 info as JSON
---         6 'new': replaces any other boot, or 'again': leaves a later boot alone
 -- Returns OK; FENCED: a later boot is registered
 local Time = require 'lib.time'
 
-local until_, text = Time.now + tonumber(ARGV[3]), ARGV[5]
+-- `info` is JSON. `mode` is 'new': replaces any other boot, or 'again': leaves a later boot alone.
+local members, infos, channel = KEYS[8], KEYS[9], KEYS[10]
+local ttl_ms, boot, info, mode = tonumber(ARGV[3]), ARGV[4], ARGV[5], ARGV[6]
 
-local function boot_of(text)
-  local read, info = pcall(cjson.decode, text)
-  return read and type(info) == 'table' and info.boot
-end
-
-local there = redis.call('HGET', KEYS[9], by)
-local boot = there and boot_of(there)
-if ARGV[6] == 'again' and boot and boot ~= ARGV[4] then
+local stored = redis.call('HGET', infos, by)
+local its_boot = stored and decoded(stored).boot
+if mode == 'again' and its_boot and its_boot ~= boot then
   return 'FENCED'
 end
 
-local changed = there ~= text or not redis.call('ZSCORE', KEYS[8], by)
-for _, member in ipairs(redis.call('ZRANGEBYSCORE', KEYS[8], '-inf', Time.now, 'LIMIT', 0, 200)) do
-  redis.call('ZREM', KEYS[8], member)
-  redis.call('HDEL', KEYS[9], member)
+local changed = stored ~= info or not redis.call('ZSCORE', members, by)
+for _, member in ipairs(redis.call('ZRANGEBYSCORE', members, '-inf', Time.now, 'LIMIT', 0, 200)) do
+  redis.call('ZREM', members, member)
+  redis.call('HDEL', infos, member)
   changed = true
 end
-redis.call('ZADD', KEYS[8], until_, by)
-redis.call('HSET', KEYS[9], by, text)
+redis.call('ZADD', members, Time.now + ttl_ms, by)
+redis.call('HSET', infos, by, info)
 if changed then
-  redis.call('PUBLISH', KEYS[10], by)
+  redis.call('PUBLISH', channel, by)
 end
 return 'OK'

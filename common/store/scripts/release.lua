@@ -1,12 +1,13 @@
 -- release: releases an agent's lease, if this boot has it.
--- KEYS    8 the agent's lease  9, 10 as in `lease`; not used  11 agents:seen
--- ARGV    3 boot
 -- Returns OK; FENCED: this boot does not have it
 local Agents = require 'lib.agents'
 
-if redis.call('HGET', KEYS[8], 'boot') ~= ARGV[3] then
+-- It gets the same keys as lease.lua.
+local lease, last_seen, boot = KEYS[8], KEYS[11], ARGV[3]
+
+if redis.call('HGET', lease, 'boot') ~= boot then
   return 'FENCED'
 end
-redis.pcall('HSET', KEYS[11], by, Agents.seen_entry(KEYS[8], true))
-redis.call('DEL', KEYS[8])
+redis.pcall('HSET', last_seen, by, Agents.seen_entry(lease, true))
+redis.call('DEL', lease)
 return 'OK'

@@ -1,19 +1,25 @@
 -- release_limit: frees places under a limit that are held by tasks which no agent has. The next waiting tasks become
 -- ready.
--- KEYS  8 the limit, then per task: hash
--- ARGV  per task, from 3 on: id
 -- Returns how many places were taken back.
 local Limits = require 'lib.limits'
 local Status = require 'lib.status'
 
+local limit = KEYS[8]
+local count = #ARGV - 2
+local function request(n)
+  local key, id = KEYS[8 + n], ARGV[2 + n]
+  return key, id
+end
+
 local freed = 0
-for at = 3, #ARGV do
-  local status = fields(KEYS[at + 6], 'status')
+for n = 1, count do
+  local key, id = request(n)
+  local status = fields(key, 'status')
   if not status or Status.final[status] or status == 'PENDING' then
-    freed = freed + redis.call('SREM', KEYS[8], ARGV[at])
+    freed = freed + redis.call('SREM', limit, id)
   end
 end
 for _ = 1, freed do
-  Limits.next_in_limit(KEYS[8])
+  Limits.next_in_limit(limit)
 end
 return freed

@@ -1,18 +1,26 @@
 -- repair: repairs a task's indexes, queues and lists from its hash, which is the source of truth and is not changed.
 -- Repeating it changes nothing.
--- KEYS    8 tasks:all  9 queue:pending  10 queue:delayed  11 bell:pending  12 the prefix of agents' keys
---         13 tasks:cancelling  14 tasks:expiring  15 agents:known
---         then per task: hash, history, request (or the hash again)
---         The task's hash has its agent, so the script builds the key of the agent's list of tasks.
--- ARGV    per task, from 3 on: id, status and updatedAt as the caller saw them ('' if the task did not exist),
---         requestId or '', and the times of its creation and of its status (ms, or '' for now)
 -- Returns per task a list of the repairs, in words; empty if nothing was wrong, or if it has changed meanwhile or
 --         can't be read
 local Deadlines = require 'lib.deadlines'
-local ProjectLists = require 'stage5.project_lists'
+local Hooks = require 'hooks'
 local Queue = require 'lib.queue'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
+
+-- The task's hash has its agent, so the script builds the key of the agent's list of tasks.
+-- `seen` is what the caller has read. Its `status` is '' if the task did not exist, and its times in ms are '' for now.
+-- If its `request_id` is '', `request_key` is the hash again.
+local all, pending, delayed, bell = KEYS[8], KEYS[9], KEYS[10], KEYS[11]
+local agent_prefix, cancelling, expiring, known_agents = KEYS[12], KEYS[13], KEYS[14], KEYS[15]
+local count = (#ARGV - 2) / 6
+local function request(n)
+  local task, history, request_key = unpack(KEYS, 13 + 3 * n, 15 + 3 * n)
+  local id, status, updated, request_id, created_ms, status_ms = unpack(ARGV, 6 * n - 3, 6 * n + 2)
+  local seen = { status = status, updated = updated, request_id = request_id,
+    created_ms = created_ms, status_ms = status_ms }
+  return task, history, request_key, id, seen
+end
 
 local done
 
@@ -29,11 +37,11 @@ local function enters(place, id, ms)
 end
 
 local function stands_in_one_queue(task, id)
-  if not redis.call('ZSCORE', KEYS[9], id) and not redis.call('ZSCORE', KEYS[10], id) then
-    Queue.wait_in_turn(KEYS[10], KEYS[9], KEYS[11], id, Queue.turn(task))
-    done[#done + 1] = 'put into ' .. (redis.call('ZSCORE', KEYS[9], id) and KEYS[9] or KEYS[10])
-  elseif redis.call('ZSCORE', KEYS[9], id) then
-    leaves(KEYS[10], id)
+  if not redis.call('ZSCORE', pending, id) and not redis.call('ZSCORE', delayed, id) then
+    Queue.wait_in_turn(delayed, pending, bell, id, Queue.turn(task))
+    done[#done + 1] = 'put into ' .. (redis.call('ZSCORE', pending, id) and pending or delayed)
+  elseif redis.call('ZSCORE', pending, id) then
+    leaves(delayed, id)
   end
 end
 
@@ -43,17 +51,17 @@ local function stays(key)
   end
 end
 
-local function remembered(task, request, id, request_id)
-  local found = { fields(task, 'requestId', 'digest') }
-  if request_id ~= '' and found[1] == request_id and found[2]
-    and redis.call('SET', request, id .. ' ' .. found[2], 'NX') then
-    done[#done + 1] = 'written: ' .. request
+local function restore_request(task, request_key, id, request_id)
+  local its_request, digest = fields(task, 'requestId', 'digest')
+  if request_id ~= '' and its_request == request_id and digest
+    and redis.call('SET', request_key, id .. ' ' .. digest, 'NX') then
+    done[#done + 1] = 'written: ' .. request_key
   end
 end
 
--- Makes the indexes of projects agree with those of the server.
-local function follow_in_projects(task, id)
-  for place, whole in pairs(ProjectLists.project_places(task)) do
+-- Makes each further index agree with the index of which it is a part.
+local function mend_further_indexes(task, id)
+  for place, whole in pairs((Hooks.moved.indexes(task))) do
     local score = redis.call('ZSCORE', whole, id)
     if not score then
       leaves(place, id)
@@ -67,22 +75,23 @@ local function forget(id)
   for _, place in pairs(Status.index) do
     leaves(place, id)
   end
-  leaves(KEYS[8], id)
-  leaves(KEYS[9], id)
-  leaves(KEYS[10], id)
-  leaves(KEYS[13], id)
-  leaves(KEYS[14], id)
+  leaves(all, id)
+  leaves(pending, id)
+  leaves(delayed, id)
+  leaves(cancelling, id)
+  leaves(expiring, id)
 end
 
-local function mend(task, history, request, id, status, updated, request_id, made, reached)
-  local found = { fields(task, 'status', 'attempt', 'updatedAt', 'agent', 'cancelRequested', 'startedAt', 'expiresAt') }
-  if status == '' then
+local function mend(task, history, request_key, id, seen)
+  local status, attempt, updated, agent, cancelled, started, expires =
+    fields(task, 'status', 'attempt', 'updatedAt', 'agent', 'cancelRequested', 'startedAt', 'expiresAt')
+  if seen.status == '' then
     if redis.call('EXISTS', task) == 0 then
       forget(id)
-      follow_in_projects(task, id)
+      mend_further_indexes(task, id)
     end
     return
-  elseif found[1] ~= status or found[3] ~= updated or not Status.index[status] or not tonumber(found[2]) then
+  elseif status ~= seen.status or updated ~= seen.updated or not Status.index[status] or not tonumber(attempt) then
     return
   end
   for name, place in pairs(Status.index) do
@@ -90,43 +99,41 @@ local function mend(task, history, request, id, status, updated, request_id, mad
       leaves(place, id)
     end
   end
-  enters(Status.index[status], id, reached)
-  enters(KEYS[8], id, made)
-  follow_in_projects(task, id)
-  local held = KEYS[12] .. (found[4] or '') .. ':tasks'
+  enters(Status.index[status], id, seen.status_ms)
+  enters(all, id, seen.created_ms)
+  mend_further_indexes(task, id)
+  local held = agent_prefix .. (agent or '') .. ':tasks'
   if status == 'SCHEDULED' or status == 'DISPATCHED' or status == 'RUNNING' then
-    enters(held, id, reached)
-    redis.call('SADD', KEYS[15], found[4])
+    enters(held, id, seen.status_ms)
+    redis.call('SADD', known_agents, agent)
   else
     leaves(held, id)
   end
   if status == 'PENDING' then
     stands_in_one_queue(task, id)
   else
-    leaves(KEYS[9], id)
-    leaves(KEYS[10], id)
+    leaves(pending, id)
+    leaves(delayed, id)
   end
-  if status == 'RUNNING' and found[5] == '1' then
+  if status == 'RUNNING' and cancelled == '1' then
     -- The cancel request is a change too, and usually the last one.
-    enters(KEYS[13], id, reached)
+    enters(cancelling, id, seen.status_ms)
   else
-    leaves(KEYS[13], id)
+    leaves(cancelling, id)
   end
-  local at = (status == 'PENDING' or Status.begin[status]) and Deadlines.deadline(found[6], found[7])
+  local at = (status == 'PENDING' or Status.begin[status]) and Deadlines.deadline(started, expires)
   if at then
-    enters(KEYS[14], id, at)
+    enters(expiring, id, at)
   end
   stays(task)
   stays(history)
-  remembered(task, request, id, request_id)
+  restore_request(task, request_key, id, seen.request_id)
 end
 
 local answers = {}
-local k = 16
-for at = 3, #ARGV, 6 do
+for n = 1, count do
   done = {}
-  mend(KEYS[k], KEYS[k + 1], KEYS[k + 2], unpack(ARGV, at, at + 5))
-  answers[#answers + 1] = done
-  k = k + 3
+  mend(request(n))
+  answers[n] = done
 end
 return answers

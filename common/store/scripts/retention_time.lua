@@ -1,5 +1,4 @@
 -- retention_time: returns the time from which the age of data is counted before it is deleted.
--- KEYS    none of its own
 -- Returns the time in ms; '0' while deletion waits, so that nothing is old enough
 local Clock = require 'lib.clock'
 local Time = require 'lib.time'

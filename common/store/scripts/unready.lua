@@ -1,13 +1,16 @@
 -- unready: stores in an agent's lease why the agent can't start tasks. The leader gives it no tasks meanwhile.
--- KEYS    8 the agent's lease  9-11 as in `lease`; not used
--- ARGV    3 boot  4 the reason; '' if it can start tasks again  5 its id as JSON, or ''
 -- Returns OK; FENCED: this boot does not have the lease
-if redis.call('HGET', KEYS[8], 'boot') ~= ARGV[3] then
+
+-- It gets the same keys as lease.lua. `reason` is '' if the agent can start tasks again. `reason_id` is JSON, or ''.
+local lease = KEYS[8]
+local boot, reason, reason_id = ARGV[3], ARGV[4], ARGV[5]
+
+if redis.call('HGET', lease, 'boot') ~= boot then
   return 'FENCED'
 end
-if ARGV[4] == '' then
-  redis.call('HDEL', KEYS[8], 'unready', 'unreadyId')
+if reason == '' then
+  redis.call('HDEL', lease, 'unready', 'unreadyId')
 else
-  redis.call('HSET', KEYS[8], 'unready', ARGV[4], 'unreadyId', ARGV[5])
+  redis.call('HSET', lease, 'unready', reason, 'unreadyId', reason_id)
 end
 return 'OK'

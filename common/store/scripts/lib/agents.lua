@@ -3,9 +3,10 @@ local Time = require 'lib.time'
 
 -- Returns an agent's entry for agents:seen. It outlasts the lease, and shows which tasks wait for an agent that is away.
 local function seen_entry(lease, stopped)
-  local about = redis.call('HMGET', lease, 'host', 'labels', 'types', 'users', 'untrusted', 'joined')
-  return cjson.encode({ at = Time.stamp, host = about[1] or '', labels = about[2] or nil, types = about[3] or nil,
-    users = about[4] or nil, untrusted = about[5] or nil, joined = about[6] or nil, stopped = stopped })
+  local host, labels, types, users, untrusted, joined =
+    unpack(redis.call('HMGET', lease, 'host', 'labels', 'types', 'users', 'untrusted', 'joined'))
+  return cjson.encode({ at = Time.stamp, host = host or '', labels = labels or nil, types = types or nil,
+    users = users or nil, untrusted = untrusted or nil, joined = joined or nil, stopped = stopped })
 end
 
 -- Returns whether an agent is in quarantine, which means that it gets no new tasks for a while.

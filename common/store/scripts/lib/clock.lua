@@ -1,4 +1,4 @@
--- Included after the prelude. Notices when the clock of Redis jumps, and keeps data that a wrong clock would delete.
+-- Notices when the clock of Redis jumps, and keeps data that a wrong clock would delete.
 -- The hash `clock` has, in ms: `seen`, its last known time; `from` and `to` of the last `jump`; `keepUntil`; `doubtUntil`;
 -- and `back`, the length of a step back whose timers are not reset yet (clock_chores.lua).
 local Time = require 'lib.time'
@@ -8,22 +8,22 @@ local clock_key, DAY, SMALL_STEP = space .. 'clock', 86400000, 60000
 -- Compares the clock with its last known time. Returns whether deletion has to wait, and whether timers have to be reset.
 -- Without `first`, it does nothing in a store where no process watches the clock.
 local function note_clock(first)
-  local known = { fields(clock_key, 'seen', 'keepUntil', 'back', 'doubtUntil') }
-  local seen, keep_until, back = tonumber(known[1]), tonumber(known[2]) or 0, known[3]
+  local seen_text, keep_text, back, doubt_until = fields(clock_key, 'seen', 'keepUntil', 'back', 'doubtUntil')
+  local seen, keep_until = tonumber(seen_text), tonumber(keep_text) or 0
   local step = seen and Time.now - seen or 0
   if step > DAY or step < -SMALL_STEP then
     -- Delete first: a full Redis allows a deletion, and then refuses none of the script's further writes.
     redis.call('HDEL', clock_key, 'seen', 'back', 'resetUntil')
     keep_until, back = step > 0 and Time.now + DAY or math.max(0, keep_until + step), step < 0
-    redis.call('HSET', clock_key, 'seen', Time.now_text, 'jump', back and 'back' or 'gap', 'from', known[1], 'to', Time.now_text,
-      'keepUntil', keep_until, unpack(back and { 'back', -step } or {}))
+    redis.call('HSET', clock_key, 'seen', Time.now_text, 'jump', back and 'back' or 'gap', 'from', seen_text,
+      'to', Time.now_text, 'keepUntil', keep_until, unpack(back and { 'back', -step } or {}))
   elseif first and not seen or math.abs(step) >= 5000 then
     redis.pcall('HDEL', clock_key, 'seen')
     redis.pcall('HSET', clock_key, 'seen', Time.now_text)
   end
   if math.abs(step) > SMALL_STEP then
     -- The doubt lasts long enough for a process to measure whether this time has really passed.
-    redis.pcall('HSET', clock_key, 'doubtUntil', step > 0 and Time.now + 10000 or (tonumber(known[4]) or 0) + step)
+    redis.pcall('HSET', clock_key, 'doubtUntil', step > 0 and Time.now + 10000 or (tonumber(doubt_until) or 0) + step)
   end
   return keep_until > Time.now, back
 end

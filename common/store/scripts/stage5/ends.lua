@@ -22,8 +22,9 @@ local function workflow_end(workflow)
   for name in string.gmatch(Workflows.step_names(key), '%S+') do
     names[#names + 1] = name
   end
+  local _, micros = unpack(Time.clock)
   for i = 1, #names do
-    local name = names[(Time.clock[2] - i) % #names + 1]
+    local name = names[(micros - i) % #names + 1]
     local status, cause = fields(prefix .. name, 'status', 'cause')
     local how = status == 'CANCELLED' and string.match(cause or '', '^%l*')
     if status and not Status.final[status] then
@@ -42,14 +43,15 @@ end
 -- retried those (`askers`), and who wrote them (`authors`). These people can't approve the new runs.
 -- If the starter has retried the `step` of a child run, earlier retries don't count for that child run.
 local function lineage_after(run, step)
-  local found = { fields(run, 'lineage', 'job', 'scheduledBy', 'retriers', 'writtenBy', 'jobStartedBy') }
+  local lineage, job, scheduled_by, retried_by, written_by, started_by =
+    fields(run, 'lineage', 'job', 'scheduledBy', 'retriers', 'writtenBy', 'jobStartedBy')
   local retrier = step and People.identity(fields(step, 'retriedBy') or '')
-  local starter = step and fields(step, 'jobStartedBy') or found[6]
-  local retriers = retrier and retrier == People.identity(starter or '') and {} or decoded(found[4])
-  local before = decoded(found[1])
-  return cjson.encode({ jobs = People.union(before.jobs or {}, { found[2] or nil }),
-    askers = People.union(before.askers or {}, decoded(found[3]), retriers),
-    authors = People.union(before.authors or {}, decoded(found[5]), { People.author_of(run) }) })
+  local starter = step and fields(step, 'jobStartedBy') or started_by
+  local retriers = retrier and retrier == People.identity(starter or '') and {} or decoded(retried_by)
+  local before = decoded(lineage)
+  return cjson.encode({ jobs = People.union(before.jobs or {}, { job or nil }),
+    askers = People.union(before.askers or {}, decoded(scheduled_by), retriers),
+    authors = People.union(before.authors or {}, decoded(written_by), { People.author_of(run) }) })
 end
 
 -- Adds those who wrote or retried a child run to the run of its `step`, which passes them on at its own end.
@@ -92,30 +94,32 @@ end
 -- leaves the run's list at the first end that matches, so a retry can't start it again.
 local function on_run_end(name, status)
   local run, left = space .. name, {}
-  local found = { fields(run, 'parent', 'followers', 'job', 'jobParams', 'jobStartedBy', 'createdAt', 'jobNumber') }
-  if found[1] then
+  local parent, followers, job, params, started_by, created, number =
+    fields(run, 'parent', 'followers', 'job', 'jobParams', 'jobStartedBy', 'createdAt', 'jobNumber')
+  if parent then
+    local step = space .. 'task:' .. parent
     if status == 'SUCCESS' then
-      pass_warnings_up(run, space .. 'task:' .. found[1])
+      pass_warnings_up(run, step)
     elseif status == 'FAILED' then
-      Allowed.note_called_off(run, space .. 'task:' .. found[1])
+      Allowed.note_called_off(run, step)
     end
-    pass_people_up(run, space .. 'task:' .. found[1])
-    Beginnings.pass_beginning_up(run, space .. 'task:' .. found[1])
-    return Steps.wake_step(found[1])
+    pass_people_up(run, step)
+    Beginnings.pass_beginning_up(run, step)
+    return Steps.wake_step(parent)
   end
-  for follower in string.gmatch(found[2] or '', '%S+') do
+  for follower in string.gmatch(followers or '', '%S+') do
     local after = decoded(fields(space .. 'job:' .. follower, 'summary')).after or {}
-    if after.job == found[3] and ({ success = 'SUCCESS', failure = 'FAILED', always = status })[after.when] == status then
-      local cause = follower .. ' ' .. name .. ' ' .. found[6]
+    if after.job == job and ({ success = 'SUCCESS', failure = 'FAILED', always = status })[after.when] == status then
+      local cause = follower .. ' ' .. name .. ' ' .. created
       redis.call('HSET', space .. 'after:ends', cause,
-        cjson.encode({ job = found[3], params = found[4], startedBy = found[5], at = Time.stamp, lineage = lineage_after(run),
-          untrusted = untrusted_params(run), name = found[7] and found[3] .. '#' .. found[7] or nil }))
+        cjson.encode({ job = job, params = params, startedBy = started_by, at = Time.stamp, lineage = lineage_after(run),
+          untrusted = untrusted_params(run), name = number and job .. '#' .. number or nil }))
       redis.call('ZADD', space .. 'after:due', Time.now_text, cause)
     else
       left[#left + 1] = follower
     end
   end
-  if found[2] then
+  if followers then
     redis.call('HSET', run, 'followers', table.concat(left, ' '))
   end
 end
@@ -145,11 +149,15 @@ local function note_retry(task, workflow)
   local retriers, parent = fields(run, 'retriers', 'parent')
   redis.call('HSET', run, 'retriers', cjson.encode(People.union(decoded(retriers), { by })))
   redis.call('HSET', task, 'retriedBy', by)
-  local child, round, outer = unpack(parent and { fields(space .. 'task:' .. parent, 'child', 'stepRound', 'workflow') } or {}, 1, 3)
-  if child and child == workflow and Steps.step_is(space .. 'task:' .. parent, 'open', round or 0) then
-    redis.call('HSET', space .. 'task:' .. parent, 'childRound', round or 0)
+  if not parent then
+    return
+  end
+  local parent_key = space .. 'task:' .. parent
+  local child, round, outer = fields(parent_key, 'child', 'stepRound', 'workflow')
+  if child and child == workflow and Steps.step_is(parent_key, 'open', round or 0) then
+    redis.call('HSET', parent_key, 'childRound', round or 0)
     Steps.wake_step(parent)
-    redis.call('HSET', run, 'lineage', lineage_after(space .. 'workflow:' .. outer, space .. 'task:' .. parent))
+    redis.call('HSET', run, 'lineage', lineage_after(space .. 'workflow:' .. outer, parent_key))
   end
 end
 
@@ -175,7 +183,7 @@ local function on_end(task, id, after, notify, notifies, approval, followed)
   end
   local names = { 'name', 'workflow', 'attempt', 'agent', 'reason', 'exitCode', 'error', 'notify', 'notifies',
     'notifiesSuccess', 'warnings', 'job', 'project' }
-  local values = { fields(task, unpack(names)) }
+  local values = redis.pcall('HMGET', task, unpack(names))
   local note = { taskId = id, status = after, workflowStatus = workflow_status }
   for i, name in ipairs(names) do
     note[name] = values[i] or nil

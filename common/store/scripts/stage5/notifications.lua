@@ -2,8 +2,9 @@
 local Clock = require 'lib.clock'
 local Time = require 'lib.time'
 
--- Leave a note from which notifications may follow; who is notified, and of what, is decided later.
 local NOTES_KEPT = 100000
+
+-- Leaves a note from which notifications may follow; who is notified, and of what, is decided later.
 local function notable(note)
   note.at = Time.stamp
   redis.call('RPUSH', space .. 'notifications:ended', cjson.encode(note))

@@ -21,15 +21,17 @@ end
 -- Returns the project in whose indexes the task or workflow with this key belongs, or nil for `default`.
 local project_since = {}
 local function indexed_under(hash)
-  local found = Used.has_project_indexes() and { fields(hash, 'project', 'createdAt') }
-  local project = found and found[1]
+  if not Used.has_project_indexes() then
+    return nil
+  end
+  local project, created = fields(hash, 'project', 'createdAt')
   if not project then
     return nil
   elseif project_since[project] == nil then
     local stored = redis.call('HGET', space .. 'projects:all', project)
     project_since[project] = stored and (string.match(stored, '"since": ?"([^"]*)"') or '')
   end
-  return project_since[project] and (found[2] or '') > project_since[project] and project or '-'
+  return project_since[project] and (created or '') > project_since[project] and project or '-'
 end
 
 -- Called after a task or workflow was added to the index `key` with this score, and removed from `left`, if given.

@@ -4,6 +4,9 @@ local ProjectIndexes = require 'stage5.project_indexes'
 local Status = require 'lib.status'
 local Used = require 'stage5.used'
 
+-- The indexes of tasks of which each project has its part.
+local task_indexes = { space .. 'tasks:all', unpack(KEYS, 1, 7) }
+
 -- Returns the first `size` members of an index between two scores that belong to a project.
 -- For `default` it halves the range again and again, and skips the parts in which the other projects have all members.
 local function project_range(project, key, lowest, highest, size, rising)
@@ -30,9 +33,9 @@ local function project_range(project, key, lowest, highest, size, rising)
       local middle = redis.call('ZSCORE', key, redis.call('ZRANGE', key, rank, rank)[1])
       local parts = { { low, '(' .. middle }, { middle, middle }, { '(' .. middle, high } }
       for i = 1, 3 do
-        local part = parts[rising and i or 4 - i]
+        local from, to = unpack(parts[rising and i or 4 - i])
         if #found < size then
-          visit(part[1], part[2], others)
+          visit(from, to, others)
         end
       end
     end
@@ -45,7 +48,7 @@ end
 local function project_places(task)
   local places, gone = {}, Used.has_project_indexes() and redis.call('EXISTS', task) == 0
   for _, project in ipairs(gone and ProjectIndexes.indexed_projects() or { ProjectIndexes.indexed_under(task) }) do
-    for _, key in ipairs({ space .. 'tasks:all', unpack(KEYS, 1, 7) }) do
+    for _, key in ipairs(task_indexes) do
       places[ProjectIndexes.project_index(project, key)] = key
     end
   end
@@ -81,14 +84,15 @@ end
 
 -- Called in the script that removes a project.
 local function drop_project_indexes(project)
-  for _, key in ipairs({ space .. 'tasks:all', space .. 'workflows:all', unpack(KEYS, 1, 7) }) do
+  for _, key in ipairs({ space .. 'workflows:all', unpack(task_indexes) }) do
     local own, removed = ProjectIndexes.project_index(project, key), ProjectIndexes.project_index('-', key)
     if redis.call('EXISTS', own) == 1 then
       redis.call('ZUNIONSTORE', removed, 2, removed, own, 'AGGREGATE', 'MAX')
       redis.call('UNLINK', own)
     end
   end
-  redis.call('UNLINK', ProjectIndexes.project_index(project, space .. 'names'), ProjectIndexes.project_index(project, space .. 'figures'))
+  redis.call('UNLINK', ProjectIndexes.project_index(project, space .. 'names'),
+    ProjectIndexes.project_index(project, space .. 'figures'))
   for status in pairs(Status.final) do
     local archived = redis.call('HGET', space .. 'archive:projects', project .. ':' .. status)
     if archived then

@@ -39,7 +39,8 @@ local function with_withheld(task, error_text)
     return error_text
   end
   return (error_text ~= '' and error_text .. '; ' or '') .. 'it got no results of ' .. withheld
-    .. ', because its job is protected and ' .. (input == 'none' and 'no admin wrote this workflow' or 'they are not trusted')
+    .. ', because its job is protected and '
+    .. (input == 'none' and 'no admin wrote this workflow' or 'they are not trusted')
     .. '. An admin can store the ' .. (input == 'none' and 'workflow' or 'jobs of those steps')
     .. ', or give this job `anyInput: true`'
 end

@@ -1,13 +1,16 @@
 -- end_restore: marks a restore as complete. The hold stays.
--- KEYS    8 restore:hold  9 leader:epoch:current
--- ARGV    3 the id of this restore  4 '1' if a scheduler ever led in the system of the backup
 -- Returns OK; CONFLICT: another restore has taken over
-if redis.call('HGET', KEYS[8], 'restoring') ~= ARGV[3] then
+
+-- `had_leader` is true if a scheduler ever led in the system of the backup.
+local hold, current_epoch = KEYS[8], KEYS[9]
+local restore_id, had_leader = ARGV[3], ARGV[4] == '1'
+
+if redis.call('HGET', hold, 'restoring') ~= restore_id then
   return 'CONFLICT'
 end
-if ARGV[4] == '1' then
+if had_leader then
   -- A new ZooKeeper counts its epochs from the start.
-  redis.call('SET', KEYS[9], '0', 'NX')
+  redis.call('SET', current_epoch, '0', 'NX')
 end
-redis.call('HDEL', KEYS[8], 'restoring')
+redis.call('HDEL', hold, 'restoring')
 return 'OK'

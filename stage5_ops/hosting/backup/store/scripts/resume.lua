@@ -1,25 +1,27 @@
 -- resume: ends the hold of a restored system.
--- KEYS    8 restore:hold  9 restore:holds  10 leader:epoch  11 leader:epoch:current  12 features:used
 -- Returns OK; SAME: there is no hold; STALE_STATE: the restore has not finished
 local Agents = require 'lib.agents'
 local Leader = require 'lib.leader'
 local Queue = require 'lib.queue'
 local Time = require 'lib.time'
 
+local hold, past_holds, newest_epoch, current_epoch, used_features = KEYS[8], KEYS[9], KEYS[10], KEYS[11], KEYS[12]
+
 if not Agents.on_hold() then
   return 'SAME'
-elseif redis.call('HEXISTS', KEYS[8], 'restoring') == 1 then
+elseif redis.call('HEXISTS', hold, 'restoring') == 1 then
   return 'STALE_STATE'
 end
-local hold = { fields(KEYS[8], 'backupAt', 'since') }
-redis.call('RPUSH', KEYS[9], cjson.encode({ backupAt = hold[1] or Time.stamp, since = hold[2] or Time.stamp, resumedAt = Time.stamp }))
-redis.call('DEL', KEYS[8])
+local backup_at, since = fields(hold, 'backupAt', 'since')
+redis.call('RPUSH', past_holds,
+  cjson.encode({ backupAt = backup_at or Time.stamp, since = since or Time.stamp, resumedAt = Time.stamp }))
+redis.call('DEL', hold)
 -- Schedulers of 0.2.0 may lead again, unless a feature keeps them out.
-if redis.call('EXISTS', KEYS[12]) == 0 and redis.call('GET', KEYS[10]) == Leader.LAST_EPOCH then
-  if redis.call('EXISTS', KEYS[11]) == 1 then
-    redis.call('RENAME', KEYS[11], KEYS[10])
+if redis.call('EXISTS', used_features) == 0 and redis.call('GET', newest_epoch) == Leader.LAST_EPOCH then
+  if redis.call('EXISTS', current_epoch) == 1 then
+    redis.call('RENAME', current_epoch, newest_epoch)
   else
-    redis.call('DEL', KEYS[10])
+    redis.call('DEL', newest_epoch)
   end
 end
 Queue.ring('bell:pending')

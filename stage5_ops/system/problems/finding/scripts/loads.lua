@@ -1,11 +1,22 @@
 -- loads: reads how full agents are, and when they last started a task. It writes nothing.
--- KEYS    per agent, from 8 on: its lease, its list of tasks
 -- Returns per agent {the number of its tasks; its slots; the time of its last start (ms), or 0}
+
+-- `held` is an agent's list of tasks.
+local count = (#KEYS - 7) / 2
+local function request(n)
+  local lease, held = KEYS[6 + 2 * n], KEYS[7 + 2 * n]
+  return lease, held
+end
+
 local found = {}
-for k = 8, #KEYS, 2 do
-  local lease, held = { fields(KEYS[k], 'slots', 'lastStart') }, redis.call('ZCARD', KEYS[k + 1])
+for n = 1, count do
+  local lease, held = request(n)
+  local slots, last_start = fields(lease, 'slots', 'lastStart')
   -- A lease that was taken again has no `lastStart` yet, and task-managers before 0.9.0 don't write it.
-  local started = tonumber(lease[2]) or tonumber(redis.call('ZRANGE', KEYS[k + 1], -1, -1, 'WITHSCORES')[2])
-  found[#found + 1] = { held, tonumber(lease[1]) or 1, started or 0 }
+  if not tonumber(last_start) then
+    local _, last_assigned = unpack(redis.call('ZRANGE', held, -1, -1, 'WITHSCORES'))
+    last_start = last_assigned
+  end
+  found[n] = { redis.call('ZCARD', held), tonumber(slots) or 1, tonumber(last_start) or 0 }
 end
 return found

@@ -1,11 +1,14 @@
 -- one_run: checks whether tasks all belong to the same outermost run. It writes nothing.
--- ARGV    from 3 on: the ids of the tasks. The script builds their keys, and those of the runs around them.
 -- Returns 1 or 0
 local Nesting = require 'stage5.nesting'
 
-local first = Nesting.nesting_of(ARGV[3])
-for at = 3, #ARGV do
-  local nesting = Nesting.nesting_of(ARGV[at])
+-- The script builds the keys of the tasks, and those of the runs around them.
+local count = #ARGV - 2
+local function task_id(n) return ARGV[2 + n] end
+
+local first = Nesting.nesting_of(task_id(1))
+for n = 1, count do
+  local nesting = Nesting.nesting_of(task_id(n))
   if not nesting or nesting.run ~= first.run then
     return 0
   end

@@ -1,13 +1,15 @@
 -- schedules: lists the schedules that can't fire, or that skip times or replace runs that don't end. It writes nothing.
--- KEYS    8 the prefix of schedules  9 the prefix of tasks' hashes  10 the prefix of workflows
--- ARGV    3 after how many ms a time without an outcome is overdue  then the ids of the schedules to check
 -- Returns per such schedule the fields of a Suspect (store.py)
 local Groups = require 'stage5.groups'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
 local Workflows = require 'lib.workflows'
 
-local found = {}
+-- A time without an outcome is overdue after `overdue_ms`.
+local schedule_prefix, task_prefix, workflow_prefix = KEYS[8], KEYS[9], KEYS[10]
+local overdue_ms = tonumber(ARGV[3])
+local count = #ARGV - 3
+local function schedule_id(n) return ARGV[3 + n] end
 
 -- Returns whether the newest time of a schedule got no run. Changes and runs by hand are no times.
 local function skips(history)
@@ -41,17 +43,18 @@ end
 -- It stops at the first task that an agent has, or after MOST_OPEN tasks that have not ended.
 local MOST_OPEN = 50
 local function inspect(id, state)
-  local task = { fields(KEYS[9] .. id, 'status', 'limits', 'limitedBy', 'unapproved', 'waitsFor', 'itemsMade', 'child') }
+  local status, limits, limited_by, unapproved, waits_for, items_made, child =
+    fields(task_prefix .. id, 'status', 'limits', 'limitedBy', 'unapproved', 'waitsFor', 'itemsMade', 'child')
   local inner = {}
-  if not task[1] then
-    for name in string.gmatch(Workflows.step_names(KEYS[10] .. id), '%S+') do
+  if not status then
+    for name in string.gmatch(Workflows.step_names(workflow_prefix .. id), '%S+') do
       inner[#inner + 1] = id .. '.' .. name
     end
-  elseif not Status.final[task[1]] then
-    state.open, state.running = state.open + 1, task[1] ~= 'PENDING'
-    state.approval = state.approval or task[4] and not task[5]
-    state.limit = state.limit or full_limit(id, task[2], task[3])
-    inner = task[6] and redis.call('SRANDMEMBER', select(2, Groups.group_keys(id)), MOST_OPEN) or { task[7] or nil }
+  elseif not Status.final[status] then
+    state.open, state.running = state.open + 1, status ~= 'PENDING'
+    state.approval = state.approval or unapproved and not waits_for
+    state.limit = state.limit or full_limit(id, limits, limited_by)
+    inner = items_made and redis.call('SRANDMEMBER', select(2, Groups.group_keys(id)), MOST_OPEN) or { child or nil }
   end
   for _, other in ipairs(inner) do
     if state.running or state.open >= MOST_OPEN then
@@ -59,16 +62,16 @@ local function inspect(id, state)
     end
     inspect(other, state)
   end
-  return task[1] and 'task' or 'workflow'
+  return status and 'task' or 'workflow'
 end
 
 -- If a run has not ended, returns its kind, when it was created, its job, and what it waits for (see Suspect).
 local function open_run(run)
   local state = { open = 0 }
   local kind = inspect(run, state)
-  local about = { fields(KEYS[kind == 'task' and 9 or 10] .. run, 'createdAt', 'job') }
+  local created, job = fields((kind == 'task' and task_prefix or workflow_prefix) .. run, 'createdAt', 'job')
   local waits_for = not state.running and (state.limit and 'limit:' .. state.limit or state.approval and 'approval')
-  return state.open > 0 and kind, about[1], about[2], waits_for
+  return state.open > 0 and kind, created, job, waits_for
 end
 
 -- Returns 'now' if a schedule has skipped its newest time because of its limit, and 'lately' for one of those before.
@@ -79,31 +82,33 @@ local function skips_at_limit(history)
 end
 
 local function overdue(since)
-  return Time.now - (tonumber(since) or Time.now) > tonumber(ARGV[3])
+  return Time.now - (tonumber(since) or Time.now) > overdue_ms
 end
 
-for at = 4, #ARGV do
-  local id = ARGV[at]
-  local schedule = { fields(KEYS[8] .. id, 'trouble', 'troubleId', 'paused', 'runs', 'overlap', 'looksAt', 'waiting',
-    'waitsSince', 'skipped', 'replaced') }
-  local replaced = schedule[5] == 'replace' and schedule[10]
-  local run = string.match(schedule[4] or '', '%S+')
-  if (schedule[1] or '') ~= '' then
-    found[#found + 1] = { id, schedule[3] or '', schedule[1], schedule[2] or '' }
-  elseif overdue(schedule[6]) or not run and (schedule[7] or '') ~= '' and overdue(schedule[8]) then
-    found[#found + 1] = { id, schedule[3] or '', '', '' }
-  elseif run and schedule[5] ~= 'allow' and (replaced or skips(KEYS[8] .. id .. ':history')) then
+local found = {}
+for n = 1, count do
+  local id = schedule_id(n)
+  local trouble, trouble_id, paused, runs, overlap, looks_at, waiting, waits_since, skipped, replaced =
+    fields(schedule_prefix .. id, 'trouble', 'troubleId', 'paused', 'runs', 'overlap', 'looksAt', 'waiting',
+      'waitsSince', 'skipped', 'replaced')
+  replaced = overlap == 'replace' and replaced
+  local run = string.match(runs or '', '%S+')
+  if (trouble or '') ~= '' then
+    found[#found + 1] = { id, paused or '', trouble, trouble_id or '' }
+  elseif overdue(looks_at) or not run and (waiting or '') ~= '' and overdue(waits_since) then
+    found[#found + 1] = { id, paused or '', '', '' }
+  elseif run and overlap ~= 'allow' and (replaced or skips(schedule_prefix .. id .. ':history')) then
     local kind, created, job, waits_for = open_run(run)
     if kind then
-      found[#found + 1] = { id, schedule[3] or '', '', '', kind .. ':' .. run, created or '', job or '',
+      found[#found + 1] = { id, paused or '', '', '', kind .. ':' .. run, created or '', job or '',
         waits_for or '', '', replaced or '' }
     end
-  elseif run and schedule[5] == 'allow' and schedule[9] then
-    local at_limit = skips_at_limit(KEYS[8] .. id .. ':history')
-    for oldest in string.gmatch(at_limit and schedule[4] or '', '%S+') do
+  elseif run and overlap == 'allow' and skipped then
+    local at_limit = skips_at_limit(schedule_prefix .. id .. ':history')
+    for oldest in string.gmatch(at_limit and runs or '', '%S+') do
       local kind, created = open_run(oldest)
       if kind then
-        found[#found + 1] = { id, schedule[3] or '', '', '', kind .. ':' .. oldest, created or '', '', '',
+        found[#found + 1] = { id, paused or '', '', '', kind .. ':' .. oldest, created or '', '', '',
           oldest == run and at_limit or 'lately' }
         break
       end

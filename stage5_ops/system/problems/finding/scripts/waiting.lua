@@ -1,6 +1,4 @@
 -- waiting: lists the tasks that wait for an agent. It writes nothing.
--- KEYS    8 queue:pending  9 queue:delayed  10 tasks:unplaceable  11 tasks:unreachable  12 the prefix of task hashes
--- ARGV    3 the most tasks to read of each list  4 for how many ms the leader sets a task aside at most
 -- Returns a JSON object: id -> a text that changes with the task
 local Cancels = require 'stage5.cancels'
 local ProjectIndexes = require 'stage5.project_indexes'
@@ -10,8 +8,12 @@ local Time = require 'lib.time'
 local Turns = require 'stage5.turns'
 local Used = require 'stage5.used'
 
-local found, cancels, most = {}, {}, tonumber(ARGV[3])
-if redis.call('EXISTS', Status.index.PENDING, KEYS[11]) == 0 then
+-- It reads at most `most` tasks of each list. The leader sets a task aside for at most `aside_ms`.
+local pending, delayed, unplaceable, unreachable, task_prefix = KEYS[8], KEYS[9], KEYS[10], KEYS[11], KEYS[12]
+local most, aside_ms = tonumber(ARGV[3]), ARGV[4]
+
+local found, cancels = {}, {}
+if redis.call('EXISTS', Status.index.PENDING, unreachable) == 0 then
   return '{}'
 end
 
@@ -20,29 +22,31 @@ end
 local function add(ids, status, field)
   for _, id in ipairs(ids) do
     if not found[id] then
-      local task = { fields(KEYS[12] .. id, 'status', 'updatedAt', field, 'unresolved') }
-      local waits = task[1] == status and not task[4] and (task[3] or '') ~= ''
-      if waits and not (status == 'PENDING' and Cancels.cancel_comes(id, cancels)) or task[1] and not Status.index[task[1]] then
-        found[id] = task[1] .. (task[2] or '')
+      local its_status, updated, value, unresolved = fields(task_prefix .. id, 'status', 'updatedAt', field, 'unresolved')
+      local waits = its_status == status and not unresolved and (value or '') ~= ''
+      local damaged = its_status and not Status.index[its_status]
+      if waits and not (status == 'PENDING' and Cancels.cancel_comes(id, cancels)) or damaged then
+        found[id] = its_status .. (updated or '')
       end
     end
   end
 end
 
-add(redis.call('ZRANGE', KEYS[11], 0, most - 1), 'RUNNING', 'unreachableSince')
-add(redis.call('ZRANGE', KEYS[10], -most, -1), 'PENDING', 'waiting')
+add(redis.call('ZRANGE', unreachable, 0, most - 1), 'RUNNING', 'unreachableSince')
+add(redis.call('ZRANGE', unplaceable, -most, -1), 'PENDING', 'waiting')
 -- tasks:unplaceable expires while no scheduler leads.
-add(redis.call('ZRANGEBYSCORE', KEYS[9], '-inf', Time.now + ARGV[4], 'LIMIT', 0, most), 'PENDING', 'waiting')
-add(redis.call('ZRANGE', KEYS[8], 0, most - 1), 'PENDING', 'status')
+add(redis.call('ZRANGEBYSCORE', delayed, '-inf', Time.now + aside_ms, 'LIMIT', 0, most), 'PENDING', 'waiting')
+add(redis.call('ZRANGE', pending, 0, most - 1), 'PENDING', 'status')
 if Used.has_project_indexes() then
-  add(Turns.ready_by_lanes(KEYS[8], most), 'PENDING', 'status')
+  add(Turns.ready_by_lanes(pending, most), 'PENDING', 'status')
   -- The many tasks of one project that fit no agent must not hide those of another.
-  for _, project in ipairs(redis.call('ZCARD', KEYS[10]) > most and { 'default', unpack(ProjectIndexes.indexed_projects(), 2) } or {}) do
-    for _, id in ipairs(ProjectLists.project_range(project, Status.index.PENDING, '-inf', '+inf', math.ceil(most / 20), true)) do
-      add({ redis.call('ZSCORE', KEYS[10], id) and id or nil }, 'PENDING', 'waiting')
+  local crowded, share = redis.call('ZCARD', unplaceable) > most, math.ceil(most / 20)
+  for _, project in ipairs(crowded and { 'default', unpack(ProjectIndexes.indexed_projects(), 2) } or {}) do
+    for _, id in ipairs(ProjectLists.project_range(project, Status.index.PENDING, '-inf', '+inf', share, true)) do
+      add({ redis.call('ZSCORE', unplaceable, id) and id or nil }, 'PENDING', 'waiting')
     end
   end
 end
 -- Tasks for other agents may wait behind a long backlog.
-add(redis.call('ZRANGE', KEYS[8], -math.ceil(most / 10), -1), 'PENDING', 'status')
+add(redis.call('ZRANGE', pending, -math.ceil(most / 10), -1), 'PENDING', 'status')
 return cjson.encode(found)
