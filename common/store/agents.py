@@ -65,7 +65,7 @@ class AgentReader:
             pipe.get(self.keys.epoch)
             pipe.get(self.keys.current_epoch)
             stored, moved = pipe.execute()
-        # See `fenced` in prelude.lua.
+        # See `fenced` in scripts/lib/leader.lua.
         key, newest = (self.keys.current_epoch, moved) if stored == "9" * 19 else (self.keys.epoch, stored)
         if not str(newest).isdecimal() or int(str(newest)) <= epoch:
             return None

@@ -12,7 +12,7 @@ from common.domain.query import Query
 from common.domain.task import Task
 from common.store.codec import StoredRun
 from common.store.keys import Keys
-from common.store.scripts import Scripts
+from common.store.scripts import STAGE5_SCRIPTS, Scripts
 
 REMOVED = "-"
 """The runs of removed projects are indexed and counted under this name."""
@@ -54,7 +54,7 @@ class ProjectIndexes:
     """Takes the keys of the server's indexes, and scores as ZCOUNT does. Thread-safe; raises Unavailable."""
 
     def __init__(self, redis: Redis, keys: Keys) -> None:
-        self._scripts = Scripts(redis, keys)
+        self._scripts = Scripts(redis, keys, STAGE5_SCRIPTS)
 
     def counts(
         self, projects: Collection[str], indexes: Sequence[str], low: str = "-inf", high: str = "+inf"

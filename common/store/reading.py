@@ -26,7 +26,7 @@ from common.store.keys import Keys
 from common.store.project_indexes import ProjectIndexes, Projects, RunScope, with_scope
 from common.store.projects import read_projects
 from common.store.reasons import decode_entry
-from common.store.scripts import Scripts
+from common.store.scripts import STAGE5_SCRIPTS, Scripts
 from common.store.search import TaskFinder, matches_query
 from common.store.shared_values import FOR_READERS, add_shared
 from common.transports.redis.client import redis_errors
@@ -58,6 +58,7 @@ class TaskReader(AgentReader):
     def __init__(self, redis: Redis, keys: Keys | None = None) -> None:
         super().__init__(redis, keys)
         self._scripts = Scripts(redis, self.keys)
+        self._stage5_scripts = Scripts(redis, self.keys, STAGE5_SCRIPTS)
         self._finder = TaskFinder(redis, self.keys)
         self._by_project = ProjectIndexes(redis, self.keys)
         self._log_reader = LogReader(redis, self.keys)
@@ -305,7 +306,7 @@ class TaskReader(AgentReader):
 
     def running_quota(self, project: str) -> str:
         """Return why the ready tasks of a project wait, if it has reached its quota maxRunning; else ''. Internal."""
-        most = self._scripts.call("at_quota", "", [], [project])
+        most = self._stage5_scripts.call("at_quota", "", [], [project])
         english = "the project {} is at its quota (maxRunning: {}); an admin of the server can raise it"
         return phrase("quota.running", english, project, most) if most else ""
 

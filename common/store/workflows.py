@@ -280,7 +280,7 @@ class WorkflowOperations(TaskWriter):
         """Return the outlines of these tasks of a workflow; None if one of them is not in Redis. Internal."""
         found, prefix = [], self.keys.task(task_id_of(stored.workflow_id, ""))
         for batch in batches(names, OUTLINES_AT_ONCE):
-            text = self._scripts.call("outline", "", [prefix], [" ".join(batch), stored.created_at])
+            text = self._stage5_scripts.call("outline", "", [prefix], [" ".join(batch), stored.created_at])
             if not text:
                 return None
             found += [TaskOutline(name, *row.split(",")) for name, row in zip(batch, text.split(), strict=True)]

@@ -286,8 +286,8 @@ GUARDS = (
         (
             "backup: a replaced restore can't finish",
             "stage5_ops/hosting/backup/store/scripts/end_restore.lua",
-            "redis.call('HGET', KEYS[8], 'restoring') ~= ARGV[3]",
-            "not redis.call('HGET', KEYS[8], 'restoring')",
+            "redis.call('HGET', hold, 'restoring') ~= restore_id",
+            "not redis.call('HGET', hold, 'restoring')",
         ),
     ),
     *tested_by(

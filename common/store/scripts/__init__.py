@@ -15,6 +15,8 @@ from common.store.scripts.linker import Line, link
 from common.transports.redis.client import redis_errors
 from common.transports.redis.replication import ReplicatedClient, run_script
 
+STAGE5_SCRIPTS = f"{__name__}.stage5.scripts"
+"""The package of the scripts that `common` calls only for stage 5. Internal."""
 READING = frozenset(
     {"leader", "summaries", "outline", "inspect", "in_projects", "members", "watch", "at_quota", "audit"}
 )
@@ -41,7 +43,7 @@ class Scripts:
     def __init__(self, redis: Redis, keys: Keys, folder: str = __name__) -> None:
         """`folder` is the package that has the scripts. Those of a plug-in can also require modules of the core."""
         self._redis, self._folder = redis, folder
-        self._reading = READING if folder == __name__ else frozenset()
+        self._reading = READING if folder in (__name__, STAGE5_SCRIPTS) else frozenset()
         self._direct = redis if isinstance(redis, ReplicatedClient) else None
         self._indexes = keys.indexes
         self._registered: dict[str, Any] = {}

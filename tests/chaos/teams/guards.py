@@ -63,7 +63,7 @@ GUARDS = (
             "(task.id)",
         ),
         ("approval: the start gate refuses it", f"{STORE}/hooks.lua", "return not task.unapproved", "return true"),
-        ("approval: the end uses it up", f"{STAGE_5}/tasks.lua", "if approval then", "if false then"),
+        ("approval: the end uses it up", f"{STAGE_5}/ends.lua", "if approval then", "if false then"),
         ("approval: a retry needs a new one", f"{STORE}/retry.lua", "found[10], found[11],", "found[10], false,"),
         ("approval: not by who asked for the run", DECIDE, "has_caller(requesters(member))", "false"),
         ("approval: not without a token", DECIDE, "elseif not caller then", "elseif false then"),

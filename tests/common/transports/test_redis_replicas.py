@@ -149,6 +149,15 @@ def test_a_repeat_on_a_new_connection_waits_for_the_replica(
         change(client)
 
 
+def test_a_script_of_stage_5_that_only_reads_waits_for_no_replica(pair: Replicated) -> None:
+    pair.replica.freeze()
+    try:
+        with pair.client() as client:
+            assert TaskStore(client, KEYS).running_quota("shop") == ""
+    finally:
+        pair.replica.thaw()
+
+
 def test_a_read_that_confirms_a_change_waits_for_the_replica(pair: Replicated) -> None:
     pair.replica.freeze()
     try:
