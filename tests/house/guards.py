@@ -277,7 +277,7 @@ GUARDS = (
         (
             "bundle: one that was just renewed stays",
             "stage5_ops/history/bundles/scripts/discard.lua",
-            " and tonumber(used) <= tonumber(ARGV[4])",
+            " and tonumber(last_use) <= unused_since_ms",
             "",
         ),
     ),

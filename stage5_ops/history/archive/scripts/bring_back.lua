@@ -1,9 +1,5 @@
 -- bring_back: copies archived tasks and workflows into Redis again, ended as they were. Their logs stay in the archive.
 -- Of a task that is still in Redis it adds only the `result`. All of them then stay for another retention.
--- ARGV    4 ids of stubs that the archive no longer has, separated by blanks
---         then per task or workflow: its key without the namespace, created (ms), ended (ms), revision, who needs it,
---         how many fields and values, how many entries of its history, field, value, ..., entry, ...
---         A workflow comes before its tasks.
 -- Returns OK; STALE_STATE: the archive has a newer revision by now; CONFLICT: a newer task or workflow has one of the
 --         ids. With these two, nothing was changed.
 local ProjectIndexes = require 'stage5.project_indexes'
@@ -11,15 +7,41 @@ local Shared = require 'shared'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
 
-if not Shared.bound() then
+local state, stubs = space .. 'archive:state', space .. 'archive:stubs'
+local kept, output = space .. 'archive:kept', space .. 'archive:output'
+-- `deleted` has the ids of stubs that the archive no longer has, separated by blanks.
+local archive_id, deleted = unpack(ARGV, 3, 4)
+local first_request = 5
+-- Returns a task or workflow. A workflow comes before its tasks.
+local function request(at)
+  -- `name` is its key without the namespace, the times are in ms, and `needed` lists the tasks that need it.
+  local name, created, ended, revision, needed, hash_length, history_length = unpack(ARGV, at, at + 6)
+  -- Field, value, ... of its hash follow, and then the entries of its history.
+  local history_at = at + 7 + hash_length
+  return { name = name, key = space .. name, created = created, ended = ended, revision = revision, needed = needed,
+    hash_at = at + 7, history_at = history_at, last = history_at + history_length - 1 }
+end
+local function add_missing_fields(key, item, only)
+  for at = item.hash_at, item.history_at - 1, 2 do
+    local field = ARGV[at]
+    if not only or field == only then
+      redis.call('HSETNX', key, field, ARGV[at + 1])
+    end
+  end
+end
+local function add_history(key, item)
+  for at = item.history_at, item.last do
+    redis.call('RPUSH', key, ARGV[at])
+  end
+end
+
+if not Shared.bound(archive_id) then
   return
 end
-local items, at = {}, 5
+local items, at = {}, first_request
 while at <= #ARGV do
-  local item = { name = ARGV[at], key = space .. ARGV[at], created = ARGV[at + 1], ended = ARGV[at + 2],
-    revision = ARGV[at + 3], needed = ARGV[at + 4], first = at + 7, history = at + 7 + ARGV[at + 5] }
-  at = item.history + ARGV[at + 6]
-  item.last = at - 1
+  local item = request(at)
+  at = item.last + 1
   local created, archived, stub, result_left = fields(item.key, 'createdAt', 'archived', 'stub', 'resultLeft')
   local exists = redis.call('EXISTS', item.key) == 1
   if exists and Time.instant(created or '') ~= tonumber(item.created) then
@@ -33,16 +55,14 @@ end
 
 -- A stub's own fields are newer than the archive's, and so is a revision that waits in the queue.
 local function write_hash(item)
-  for i = item.first, item.history - 1, 2 do
-    redis.call('HSETNX', item.key, ARGV[i], ARGV[i + 1])
-  end
+  add_missing_fields(item.key, item)
   redis.call('HDEL', item.key, 'stub', 'deleted')
-  redis.call('ZREM', Shared.archive .. 'stubs', item.name)
+  redis.call('ZREM', stubs, item.name)
 end
 
 local function restore_run(job, item)
-  local moved = decoded(fields(space .. 'job:' .. job, 'movedRuns'))[item.name] or {}
-  redis.call('ZADD', space .. 'job:' .. job .. ':runs', moved[2] == tonumber(item.created) and moved[1] or item.created,
+  local place, created = unpack(decoded(fields(space .. 'job:' .. job, 'movedRuns'))[item.name] or {})
+  redis.call('ZADD', space .. 'job:' .. job .. ':runs', created == tonumber(item.created) and place or item.created,
     item.name)
   local number = tonumber(fields(item.key, 'jobNumber') or '')
   if number then
@@ -63,14 +83,12 @@ end
 local function restore_task(item, id)
   local task = item.key
   write_hash(item)
-  local status, attempt, job, workflow, request, digest =
+  local status, attempt, job, workflow, request_id, digest =
     fields(task, 'status', 'attempt', 'job', 'workflow', 'requestId', 'digest')
   redis.call('HSETNX', task, 'revision', item.revision)
   redis.call('HSETNX', task, 'archived', item.revision)
   redis.call('HSET', task, 'outputLeft', attempt)
-  for i = item.history, item.last do
-    redis.call('RPUSH', task .. ':history', ARGV[i])
-  end
+  add_history(task .. ':history', item)
   for other in string.gmatch(item.needed, '%S+') do
     redis.call('SADD', task .. ':needed', other)
   end
@@ -82,23 +100,14 @@ local function restore_task(item, id)
     and not (workflow and fields(space .. 'workflow:' .. workflow, 'job') == job) then
     restore_run(job, item)
   end
-  if (request or '') ~= '' and not redis.call('SET', space .. 'request:' .. request, id .. ' ' .. (digest or ''), 'NX')
-    and string.match(redis.call('GET', space .. 'request:' .. request), '^%S+') ~= id then
+  if (request_id or '') ~= '' and not redis.call('SET', space .. 'request:' .. request_id, id .. ' ' .. (digest or ''), 'NX')
+    and string.match(redis.call('GET', space .. 'request:' .. request_id), '^%S+') ~= id then
     -- A newer task has it.
     redis.call('HSET', task, 'requestId', '')
   end
   Shared.count_left(task, status, -1)
   -- A count that is under way has to begin again.
-  redis.call('HDEL', Shared.archive .. 'state', 'counting')
-end
-
-local function restore_result(item)
-  for i = item.first, item.history - 1, 2 do
-    if ARGV[i] == 'result' then
-      redis.call('HSETNX', item.key, 'result', ARGV[i + 1])
-    end
-  end
-  redis.call('HDEL', item.key, 'resultLeft')
+  redis.call('HDEL', state, 'counting')
 end
 
 for _, item in ipairs(items) do
@@ -106,14 +115,15 @@ for _, item in ipairs(items) do
   if not item.whole then
     (kind == 'task' and restore_task or restore_workflow)(item, id)
   elseif item.result_left then
-    restore_result(item)
+    add_missing_fields(item.key, item, 'result')
+    redis.call('HDEL', item.key, 'resultLeft')
   end
   if kind == 'task' then
-    redis.call('ZADD', Shared.archive .. 'kept', 'GT', Time.now_text, id)
-    redis.call('ZADD', Shared.archive .. 'output', Time.now_text, id)
+    redis.call('ZADD', kept, 'GT', Time.now_text, id)
+    redis.call('ZADD', output, Time.now_text, id)
   end
 end
-for id in string.gmatch(ARGV[4], '%S+') do
+for id in string.gmatch(deleted, '%S+') do
   local task = space .. 'task:' .. id
   if fields(task, 'stub') then
     redis.call('HSET', task, 'deleted', 1)

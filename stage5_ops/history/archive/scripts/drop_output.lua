@@ -1,7 +1,5 @@
 -- drop_output: deletes the logs and the long `result` of archived tasks. They stay while a task that needs them has not
 -- ended, so that it can start without the archive.
--- ARGV    4 for how many ms they stay after they were archived  5 the most tasks
---         then per task that the caller has looked up in the database: id, its revision there or 0
 -- Returns {how many tasks it is done with, {{id, created} to look up first}, {}}
 local Agents = require 'lib.agents'
 local Retention = require 'lib.retention'
@@ -9,13 +7,18 @@ local Shared = require 'shared'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
 
-if not Shared.bound() or Agents.on_hold() then
+local output = space .. 'archive:output'
+-- `keep_ms` counts from the time when a task was archived.
+local archive_id, keep_ms, most = unpack(ARGV, 3, 5)
+local in_database = Shared.parse_revisions(6)
+
+if not Shared.bound(archive_id) or Agents.on_hold() then
   return
 end
 local SHORT_RESULT = 200
-local before, done = Time.now - ARGV[4], 0
-local ids = Shared.due_in('output', before, ARGV[5])
-local full = #ids == tonumber(ARGV[5])
+local before, done = Time.now - keep_ms, 0
+local ids = Shared.due_in(output, before, most)
+local full = #ids == tonumber(most)
 
 -- Returns the ids that the workflow's unended tasks need, as a set.
 local needed_in = {}
@@ -53,18 +56,18 @@ local function drop(id, task)
   local workflow, linked, stub, result = fields(task, 'workflow', 'linked', 'stub', 'result')
   if not revision or stub then
     -- `mark` adds it again.
-    return redis.call('ZREM', Shared.archive .. 'output', id)
+    return redis.call('ZREM', output, id)
   elseif linked and Retention.awaited(task) or workflow and needed_by_workflow(workflow)[id] then
-    redis.call('ZADD', Shared.archive .. 'output', Shared.postponed(before, full), id)
+    redis.call('ZADD', output, Shared.postponed(before, full), id)
     return full
-  elseif Shared.confirmed(id, task, revision, created) then
+  elseif Shared.confirmed(in_database, id, task, revision, created) then
     Shared.drop_logs(task)
     if #(result or '') > SHORT_RESULT then
       redis.call('HDEL', task, 'result')
       redis.call('HSET', task, 'resultLeft', 1)
       compact(task)
     end
-    return redis.call('ZREM', Shared.archive .. 'output', id)
+    return redis.call('ZREM', output, id)
   end
 end
 

@@ -1,8 +1,6 @@
 -- evict: replaces archived tasks by stubs after their retention, and counts them. It keeps tasks that others wait for,
 -- whose descendants have not ended, or whose files are being uploaded.
 -- A workflow leaves with all its steps at once; the items of `forEach` follow.
--- ARGV    4 the retention in ms  5 about how many tasks
---         then per task that the caller has looked up in the database: id, its revision there or 0
 -- Returns {how many tasks it is done with, {{id, created} to look up first}, {{id, hash} of workflows to store first}}
 local Agents = require 'lib.agents'
 local Descendants = require 'stage5.descendants'
@@ -13,13 +11,19 @@ local Shared = require 'shared'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
 
-if not Shared.bound() or Agents.on_hold() then
+local state, queue = space .. 'archive:state', space .. 'archive:queue'
+local kept, output, stubs = space .. 'archive:kept', space .. 'archive:output', space .. 'archive:stubs'
+-- The steps of a workflow can exceed `most` tasks.
+local archive_id, retention_ms, most = unpack(ARGV, 3, 5)
+local in_database = Shared.parse_revisions(6)
+
+if not Shared.bound(archive_id) or Agents.on_hold() then
   return
 end
 local UPLOAD_WITHIN = 3600000
-local before, done, workflows = Time.now - ARGV[4], 0, {}
-local due = Shared.due_in('kept', before, ARGV[5])
-local full = #due == tonumber(ARGV[5])
+local before, done, workflows = Time.now - retention_ms, 0, {}
+local due = Shared.due_in(kept, before, most)
+local full = #due == tonumber(most)
 
 -- What repeated requests, `needs`, retries and late output look at.
 local IN_STUB = {}
@@ -39,12 +43,11 @@ local function cut_to_stub(name)
   end
   redis.call('UNLINK', space .. name)
   redis.call('HSET', space .. name, unpack(stub))
-  redis.call('ZADD', Shared.archive .. 'stubs', Time.now_text, name)
+  redis.call('ZADD', stubs, Time.now_text, name)
 end
 
 local left_until = 0
-local function remove(id, created, workflow)
-  local task = space .. 'task:' .. id
+local function remove(id, task, created, workflow)
   local status, job = fields(task, 'status', 'job')
   left_until = math.max(left_until, created, tonumber(redis.call('ZSCORE', Status.index[status], id) or 0))
   Retention.leave_schedule(task, id, workflow)
@@ -53,14 +56,13 @@ local function remove(id, created, workflow)
   Shared.drop_logs(task)
   cut_to_stub('task:' .. id)
   redis.call('UNLINK', task .. ':history')
-  for _, key in ipairs({ Status.index[status], space .. 'tasks:all', space .. 'tasks:expiring', Shared.archive .. 'kept',
-    Shared.archive .. 'output' }) do
+  for _, key in ipairs({ Status.index[status], space .. 'tasks:all', space .. 'tasks:expiring', kept, output }) do
     redis.call('ZREM', key, id)
   end
   Shared.count_left(task, status, 1)
 end
 
--- Returns {id, revision, created} of those of the tasks that are in Redis, or nothing if one of them has to stay.
+-- Returns {id, key, revision, created} of those of the tasks that are in Redis, or nothing if one of them has to stay.
 local function leaving(ids)
   local found = {}
   for _, id in ipairs(ids) do
@@ -68,12 +70,12 @@ local function leaving(ids)
     local stub, linked, uploading, path = fields(task, 'stub', 'linked', 'artifactsAt', 'ancestry')
     if not stub and redis.call('EXISTS', task) == 1 then
       local revision, created = Shared.archived_revision(id, task)
-      if not revision or tonumber(redis.call('ZSCORE', Shared.archive .. 'kept', id) or Time.now + 1) > before
+      if not revision or tonumber(redis.call('ZSCORE', kept, id) or Time.now + 1) > before
         or linked and Retention.awaited(task) or Time.now - (tonumber(uploading or 0) or 0) < UPLOAD_WITHIN
         or path and Descendants.has_open_descendants(path) then
         return
       end
-      found[#found + 1] = { id, revision, created }
+      found[#found + 1] = { id = id, key = task, revision = revision, created = created }
     end
   end
   return found
@@ -84,22 +86,25 @@ local function evict(ids, workflow, is_item)
   local tasks, sure = leaving(ids), true
   if not tasks then
     for _, id in ipairs(ids) do
-      redis.call('ZADD', Shared.archive .. 'kept', 'XX', 'GT', Shared.postponed(before, full), id)
+      redis.call('ZADD', kept, 'XX', 'GT', Shared.postponed(before, full), id)
     end
     return full
   end
-  for _, one in ipairs(tasks) do
-    sure = Shared.confirmed(one[1], space .. 'task:' .. one[1], one[2], one[3]) and sure
+  for _, task in ipairs(tasks) do
+    sure = Shared.confirmed(in_database, task.id, task.key, task.revision, task.created) and sure
   end
   local name = workflow and not is_item and 'workflow:' .. workflow
-  local job, created = unpack(name and { fields(space .. name, 'job', 'createdAt') } or {}, 1, 2)
+  local job, created
+  if name then
+    job, created = fields(space .. name, 'job', 'createdAt')
+  end
   if not sure then
     -- Its hash can change after its last task has ended.
     workflows[#workflows + 1] = created and { workflow, redis.call('HGETALL', space .. name) } or nil
     return false
   end
-  for _, one in ipairs(tasks) do
-    remove(one[1], one[3], workflow)
+  for _, task in ipairs(tasks) do
+    remove(task.id, task.key, task.created, workflow)
   end
   if created then
     cut_to_stub(name)
@@ -124,16 +129,16 @@ for _, id in ipairs(due) do
   end
   if stub or not Status.final[status] then
     -- If it runs again, `mark` adds it again. If somebody has spoilt or deleted it, `read_queue` deals with that.
-    done = done + redis.call('ZREM', Shared.archive .. 'kept', id)
+    done = done + redis.call('ZREM', kept, id)
     if not Status.index[status] then
-      redis.call('ZADD', Shared.archive .. 'queue', 'NX', Time.now_text, id)
+      redis.call('ZADD', queue, 'NX', Time.now_text, id)
     end
   elseif step and not after_step then
     done = done + (evict({ id }, workflow, true) and 1 or 0)
   elseif step and not leaves[workflow] then
-    redis.call('ZADD', Shared.archive .. 'kept', Shared.postponed(before, full), id)
+    redis.call('ZADD', kept, Shared.postponed(before, full), id)
     done = done + (full and 1 or 0)
-  elseif not seen[step or id] and looked < tonumber(ARGV[5]) then
+  elseif not seen[step or id] and looked < tonumber(most) then
     local first = step or id
     local ids = workflow and Shared.members_of(workflow) or {}
     for _, member in ipairs(ids) do
@@ -144,7 +149,7 @@ for _, id in ipairs(due) do
     done = done + (evict(ids, seen[first] and workflow) and #ids or 0)
   end
 end
-if left_until > (tonumber(redis.call('HGET', Shared.archive .. 'state', 'leftUntil') or math.huge) or 0) then
-  redis.call('HSET', Shared.archive .. 'state', 'leftUntil', string.format('%d', left_until))
+if left_until > (tonumber(redis.call('HGET', state, 'leftUntil') or math.huge) or 0) then
+  redis.call('HSET', state, 'leftUntil', string.format('%d', left_until))
 end
 return { done, Shared.unchecked, workflows }

@@ -1,5 +1,4 @@
 -- lock: makes the caller the task-manager that archives, for a time. Two at once would be safe, but do all work twice.
--- ARGV    4 for how many ms; 0 gives the lock back
 -- Returns {'OK', 1 if archive:counts can be trusted, 1 if the system is on hold, 1 if a large run is being cancelled};
 --         {'CONFLICT'}: another one has it
 local Agents = require 'lib.agents'
@@ -7,11 +6,15 @@ local Shared = require 'shared'
 local Tools = require 'lib.tools'
 local Turns = require 'stage5.turns'
 
-if not Shared.bound() then
+local lock, state = space .. 'archive:lock', space .. 'archive:state'
+-- A time of 0 gives the lock back.
+local archive_id, lock_ms = unpack(ARGV, 3, 4)
+
+if not Shared.bound(archive_id) then
   return
 end
-if not Tools.set_lock(Shared.archive .. 'lock', by, ARGV[4]) then
+if not Tools.set_lock(lock, by, lock_ms) then
   return { 'CONFLICT' }
 end
-local counted, deleting = fields(Shared.archive .. 'state', 'counted', 'deleting')
+local counted, deleting = fields(state, 'counted', 'deleting')
 return { 'OK', counted and not deleting and 1 or 0, Agents.on_hold() and 1 or 0, Turns.large_cancel_goes_on() and 1 or 0 }

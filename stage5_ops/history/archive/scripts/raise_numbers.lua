@@ -1,12 +1,19 @@
 -- raise_numbers: lets jobs count on after their archived runs. A restored store can be older than its archive.
--- ARGV    from 4 on: a job's id, its highest number in the archive, ...
 local Shared = require 'shared'
 
-if not Shared.bound() then
+local numbers = space .. 'jobs:numbers'
+local archive_id, count = ARGV[3], (#ARGV - 3) / 2
+local function request(n)
+  -- A job's id, and its highest number in the archive.
+  return ARGV[2 + 2 * n], ARGV[3 + 2 * n]
+end
+
+if not Shared.bound(archive_id) then
   return
 end
-for at = 4, #ARGV, 2 do
-  if (tonumber(fields(space .. 'jobs:numbers', ARGV[at]) or 0) or 0) < tonumber(ARGV[at + 1]) then
-    redis.call('HSET', space .. 'jobs:numbers', ARGV[at], ARGV[at + 1])
+for n = 1, count do
+  local job, highest = request(n)
+  if (tonumber(fields(numbers, job) or 0) or 0) < tonumber(highest) then
+    redis.call('HSET', numbers, job, highest)
   end
 end

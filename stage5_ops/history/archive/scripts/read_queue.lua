@@ -1,7 +1,5 @@
 -- read_queue: returns tasks that wait to be archived, each as it is at one moment. They stay in the queue.
 -- It removes those from the queue that run again, and ids without a task from the indexes.
--- ARGV    4 how many of the oldest to skip  5 the most tasks  6 stop after so many bytes
---         7 the longest log to return; of longer ones only the length
 -- Returns {now, 1 if more tasks follow, tasks, {{id, hash} of their workflows}}
 --         a task is {id, revision, what is wrong with it} or
 --         {id, revision, '', created (ms), ended (ms), hash, history, who needs it, late output, {{attempt, length, log}}}
@@ -10,14 +8,19 @@ local Shared = require 'shared'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
 
-if not Shared.bound() then
+local queue, failed = space .. 'archive:queue', space .. 'archive:failed'
+-- It skips the `skip` oldest tasks, and stops after `most` tasks or `room` bytes.
+local archive_id, skip, most = ARGV[3], ARGV[4], tonumber(ARGV[5])
+-- Of a log with more than `longest` bytes, it returns only the length.
+local room, longest = tonumber(ARGV[6]), tonumber(ARGV[7])
+
+if not Shared.bound(archive_id) then
   return
 end
-for _, id in ipairs(Shared.due_in('failed', Time.now_text, ARGV[5])) do
-  redis.call('ZREM', Shared.archive .. 'failed', id)
-  redis.call('ZADD', Shared.archive .. 'queue', 'NX', Time.now_text, id)
+for _, id in ipairs(Shared.due_in(failed, Time.now_text, most)) do
+  redis.call('ZREM', failed, id)
+  redis.call('ZADD', queue, 'NX', Time.now_text, id)
 end
-local room, longest = tonumber(ARGV[6]), tonumber(ARGV[7])
 local workflows, seen = {}, {}
 
 local function counted(texts)
@@ -87,16 +90,16 @@ local function read(id, task)
 end
 
 local tasks = {}
-local ids = redis.call('ZRANGE', Shared.archive .. 'queue', ARGV[4], ARGV[4] + ARGV[5])
+local ids = redis.call('ZRANGE', queue, skip, skip + most)
 for i, id in ipairs(ids) do
-  if room <= 0 or i > tonumber(ARGV[5]) then
+  if room <= 0 or i > most then
     return { Time.now, 1, tasks, workflows }
   end
   local task = read(id, space .. 'task:' .. id)
   if task then
     tasks[#tasks + 1] = task
   else
-    redis.call('ZREM', Shared.archive .. 'queue', id)
+    redis.call('ZREM', queue, id)
   end
 end
 return { Time.now, 0, tasks, workflows }

@@ -1,5 +1,4 @@
--- Included after the prelude in the archive's scripts. They find their tasks in the store, so they build all keys.
--- ARGV    3 the id of the caller's archive
+-- What the archive's scripts share. They find their tasks in the store, so they build all keys.
 local Archive = require 'stage5.archive'
 local ProjectIndexes = require 'stage5.project_indexes'
 local Status = require 'lib.status'
@@ -9,13 +8,13 @@ local Workflows = require 'lib.workflows'
 local archive = space .. 'archive:'
 
 -- Returns whether the caller's archive is the store's. If not, a script returns nil and changes nothing.
-local function bound()
-  return redis.call('GET', archive .. 'id') == ARGV[3]
+local function bound(archive_id)
+  return redis.call('GET', archive .. 'id') == archive_id
 end
 
--- Returns the ids in one of the archive's sorted sets whose score is at most `before`.
-local function due_in(name, before, limit)
-  return redis.call('ZRANGE', archive .. name, '-inf', before, 'BYSCORE', 'LIMIT', 0, limit)
+-- Returns the ids in a sorted set whose score is at most `before`.
+local function due_in(key, before, limit)
+  return redis.call('ZRANGE', key, '-inf', before, 'BYSCORE', 'LIMIT', 0, limit)
 end
 
 -- Returns the first and last attempt whose log can be in Redis. Returns nothing if the task's number is invalid.
@@ -38,14 +37,13 @@ local function drop_logs(task)
 end
 
 -- Returns whether an ended task has changed without a new revision. Older programs do that with their own scripts.
-local function changed_unnoticed(task)
-  local revision, updated = fields(task, 'revision', 'updatedAt')
+local function changed_unnoticed(revision, updated)
   return (Time.instant(updated or '') or 0) > (tonumber(revision or 0) or 0)
 end
 
 -- Queues a task again, or for the first time.
 local function queue_again(id, task)
-  if changed_unnoticed(task) then
+  if changed_unnoticed(fields(task, 'revision', 'updatedAt')) then
     -- Its time can be in the future, if the clock was set back.
     redis.call('HSET', task, 'revision', string.format('%d', Time.instant(redis.call('HGET', task, 'updatedAt'))))
   end
@@ -58,27 +56,32 @@ end
 
 -- Returns the archived revision and the creation time (ms) of a task that has ended and not changed since it was archived.
 local function archived_revision(id, task)
-  local status, revision, archived, created = fields(task, 'status', 'revision', 'archived', 'createdAt')
+  local status, revision, archived, created, updated =
+    fields(task, 'status', 'revision', 'archived', 'createdAt', 'updatedAt')
   if not (Status.final[status] and revision and revision == archived) then
     return
   end
   created = Time.instant(created or '')
-  if created and attempts_in_redis(task) and not changed_unnoticed(task) then
+  if created and attempts_in_redis(task) and not changed_unnoticed(revision, updated) then
     return tonumber(revision), created
   end
   queue_again(id, task)
 end
 
--- Returns whether the caller has just seen this revision of a task in the database: ARGV[6] on are id, revision, ...
--- A task that the caller has not looked up is added to `unchecked`. One that the database lacks is queued again.
-local unchecked, in_database = {}, nil
-local function confirmed(id, task, revision, created)
-  if not in_database then
-    in_database = {}
-    for at = 6, #ARGV, 2 do
-      in_database[ARGV[at]] = tonumber(ARGV[at + 1])
-    end
+-- Returns id -> revision of the tasks that the caller has looked up in the database; 0 if a task is not there.
+-- The arguments from `first` on are id, revision, ...
+local function parse_revisions(first)
+  local in_database = {}
+  for at = first, #ARGV, 2 do
+    in_database[ARGV[at]] = tonumber(ARGV[at + 1])
   end
+  return in_database
+end
+
+-- Returns whether the caller has just seen this revision of a task in the database.
+-- A task that the caller has not looked up is added to `unchecked`. One that the database lacks is queued again.
+local unchecked = {}
+local function confirmed(in_database, id, task, revision, created)
   if not in_database[id] then
     unchecked[#unchecked + 1] = { id, created }
   elseif in_database[id] < revision then
@@ -112,7 +115,8 @@ local function count_left(task, status, change)
 end
 
 return {
-  archive = archive, bound = bound, due_in = due_in, attempts_in_redis = attempts_in_redis, drop_logs = drop_logs,
+  bound = bound, due_in = due_in, attempts_in_redis = attempts_in_redis, drop_logs = drop_logs,
   changed_unnoticed = changed_unnoticed, queue_again = queue_again, archived_revision = archived_revision,
-  unchecked = unchecked, confirmed = confirmed, members_of = members_of, postponed = postponed, count_left = count_left,
+  parse_revisions = parse_revisions, unchecked = unchecked, confirmed = confirmed, members_of = members_of,
+  postponed = postponed, count_left = count_left,
 }

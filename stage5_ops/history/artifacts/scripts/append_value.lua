@@ -1,17 +1,19 @@
 -- append_value: appends a piece to a large value that an agent uploads. `report` moves the value to its task.
--- KEYS    8 value:<taskId>:<attempt>
--- ARGV    3 the SHA-256 of the whole value  4 the offset of the piece  5 the piece  6 how many ms to keep the upload
 -- Returns how many bytes are stored. A piece that does not follow them is ignored.
 local Clock = require 'lib.clock'
 
-local digest, data = fields(KEYS[8], 'sha256', 'data')
-if digest ~= ARGV[3] then
-  redis.call('DEL', KEYS[8])
+-- `upload` is value:<taskId>:<attempt>, and `sha256` is that of the whole value.
+local upload = KEYS[8]
+local sha256, offset, piece, keep_ms = unpack(ARGV, 3, 6)
+
+local digest, data = fields(upload, 'sha256', 'data')
+if digest ~= sha256 then
+  redis.call('DEL', upload)
   data = ''
 end
-if #data == tonumber(ARGV[4]) then
-  data = data .. ARGV[5]
-  redis.call('HSET', KEYS[8], 'sha256', ARGV[3], 'data', data)
-  Clock.delete_after(KEYS[8], tonumber(ARGV[6]))
+if #data == tonumber(offset) then
+  data = data .. piece
+  redis.call('HSET', upload, 'sha256', sha256, 'data', data)
+  Clock.delete_after(upload, tonumber(keep_ms))
 end
 return #data

@@ -1,13 +1,15 @@
 -- disown: takes a bundle from each owner that includes a project.
--- KEYS    8 stored  9 used  10 trash  11 lost  12 owners
--- ARGV    3 the bundle's id  4 the project
 -- Returns nothing
-local owners, kept = redis.call('HGET', KEYS[12], ARGV[3]), {}
-if owners then
-  for owner in string.gmatch(owners, '%S+') do
-    if not string.find('+' .. owner .. '+', '+' .. ARGV[4] .. '+', 1, true) then
+
+local owners = KEYS[12]
+local bundle, project = unpack(ARGV, 3, 4)
+
+local its_owners, kept = redis.call('HGET', owners, bundle), {}
+if its_owners then
+  for owner in string.gmatch(its_owners, '%S+') do
+    if not string.find('+' .. owner .. '+', '+' .. project .. '+', 1, true) then
       kept[#kept + 1] = owner
     end
   end
-  redis.call('HSET', KEYS[12], ARGV[3], table.concat(kept, ' '))
+  redis.call('HSET', owners, bundle, table.concat(kept, ' '))
 end

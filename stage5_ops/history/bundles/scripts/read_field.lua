@@ -1,9 +1,13 @@
 -- read_field: reads one field of many hashes.
--- KEYS    8... the hashes
--- ARGV    3 the field
 -- Returns the values; '' where the field is missing, or the key is not a hash
+
+local field, count = ARGV[3], #KEYS - 7
+local function hash(n)
+  return KEYS[7 + n]
+end
+
 local values = {}
-for at = 8, #KEYS do
-  values[at - 7] = fields(KEYS[at], ARGV[3]) or ''
+for n = 1, count do
+  values[n] = fields(hash(n), field) or ''
 end
 return values

@@ -1,29 +1,35 @@
 -- renew: begins the grace time of bundles again, and can give them another owner (see ownership.py).
--- KEYS    8 stored  9 used  10 trash  11 lost  12 owners
--- ARGV    3 the new owner, or ''  4 owners, of which each bundle must have one; '' for any  5... ids of bundles
--- Returns the ids of those that are not stored, or have none of these owners
+-- Returns the ids of those that are not stored, or have none of the required owners
 local Time = require 'lib.time'
 
-local function has_any(owners, wanted)
+local stored, used, owners = KEYS[8], KEYS[9], KEYS[12]
+-- `new_owner` may be ''. Each bundle must have one of the owners in `only_of`, unless that is ''.
+local new_owner, only_of = unpack(ARGV, 3, 4)
+local bundles = {}
+for at = 5, #ARGV do
+  bundles[at - 4] = ARGV[at]
+end
+
+local function has_any(its_owners, wanted)
   for owner in string.gmatch(wanted, '%S+') do
-    if string.find(' ' .. owners .. ' ', ' ' .. owner .. ' ', 1, true) then
+    if string.find(' ' .. its_owners .. ' ', ' ' .. owner .. ' ', 1, true) then
       return true
     end
   end
   return wanted == ''
 end
 
-local new = ARGV[3] == '*' and redis.call('EXISTS', space .. 'projects:all') == 0 and 'default' or ARGV[3]
+local new = new_owner == '*' and redis.call('EXISTS', space .. 'projects:all') == 0 and 'default' or new_owner
 local unknown = {}
-for at = 5, #ARGV do
-  local owners = redis.call('HGET', KEYS[12], ARGV[at]) or 'default'
-  if redis.call('HEXISTS', KEYS[8], ARGV[at]) == 1 and has_any(owners, ARGV[4]) then
-    redis.call('ZADD', KEYS[9], Time.now_text, ARGV[at])
-    if not has_any(owners, new) then
-      redis.call('HSET', KEYS[12], ARGV[at], owners .. ' ' .. new)
+for _, bundle in ipairs(bundles) do
+  local its_owners = redis.call('HGET', owners, bundle) or 'default'
+  if redis.call('HEXISTS', stored, bundle) == 1 and has_any(its_owners, only_of) then
+    redis.call('ZADD', used, Time.now_text, bundle)
+    if not has_any(its_owners, new) then
+      redis.call('HSET', owners, bundle, its_owners .. ' ' .. new)
     end
   else
-    unknown[#unknown + 1] = ARGV[at]
+    unknown[#unknown + 1] = bundle
   end
 end
 return unknown

@@ -1,20 +1,23 @@
 -- replace: gives tasks another bundle for their next attempts. It changes no status.
 -- A running attempt may still download its bundle, so its task stays as it is.
--- ARGV    3 the bundle  4 the tasks' createdAt  5 '1' if the caller is an admin
---         then per task: id
 -- Returns per task OK; SAME: it has that bundle; STALE_STATE: it runs; TERMINAL: it succeeded, and no retry repeats it;
 --         FENCED: only an admin may change it; NOT_FOUND: also if it is in the archive, or its id has a new task
 local Archive = require 'stage5.archive'
 local History = require 'lib.history'
 local Status = require 'lib.status'
 
-local bundle, admin, answers = ARGV[3], ARGV[5] == '1', {}
+-- `created_at` is that of all the tasks, and `admin` is whether the caller is an admin.
+local bundle, created_at, admin = ARGV[3], ARGV[4], ARGV[5] == '1'
+local ids = {}
+for at = 6, #ARGV do
+  ids[at - 5] = ARGV[at]
+end
 
 local function replace(id)
   local task = space .. 'task:' .. id
   local status, attempt, created, old, when, trusted, workflow, linked =
     fields(task, 'status', 'attempt', 'createdAt', 'files', 'when', 'trusted', 'workflow', 'linked')
-  if created ~= ARGV[4] or not old then
+  if created ~= created_at or not old then
     return 'NOT_FOUND'
   elseif old == bundle then
     return 'SAME'
@@ -33,14 +36,16 @@ local function replace(id)
     redis.call('HSET', task, 'trustedAttempts', tonumber(attempt) - (assigned and 1 or 0))
   end
   redis.call('HSET', task, 'files', bundle)
-  redis.call('RPUSH', task .. ':history', History.entry('files', status, status, attempt, ',"oldFiles":' .. cjson.encode(old)))
+  redis.call('RPUSH', task .. ':history',
+    History.entry('files', status, status, attempt, ',"oldFiles":' .. cjson.encode(old)))
   if Status.final[status] then
     Archive.queue_for_archive(id, task)
   end
   return 'OK'
 end
 
-for at = 6, #ARGV do
-  answers[#answers + 1] = replace(ARGV[at])
+local answers = {}
+for n, id in ipairs(ids) do
+  answers[n] = replace(id)
 end
 return answers

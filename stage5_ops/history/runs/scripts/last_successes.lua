@@ -1,14 +1,17 @@
 -- last_successes: sorts out the jobs that are plainly well, so that few have to be read in full. Writes nothing.
--- ARGV    3 the ids of the jobs, separated by spaces
 -- Returns JSON, per job: the place (ms) of its newest run, which succeeded; 0: Redis has no run; false: it may be failing
 local Shared = require 'shared'
+
+-- The ids are separated by spaces.
+local job_ids = ARGV[3]
 
 local function succeeded(name)
   if string.sub(name, 1, 5) == 'task:' then
     return fields(space .. name, 'status') == 'SUCCESS'
   end
   local run = Shared.read_run(name, 'ended')
-  return run and #run.tasks == 1 and run.tasks[1][1] == 'SUCCESS'
+  local status = run and #run.tasks == 1 and unpack(run.tasks[1])
+  return status == 'SUCCESS'
 end
 
 local function last_success(id)
@@ -26,7 +29,7 @@ local function last_success(id)
 end
 
 local found = {}
-for id in string.gmatch(ARGV[3], '%S+') do
+for id in string.gmatch(job_ids, '%S+') do
   found[#found + 1] = last_success(id)
 end
 return cjson.encode(found)

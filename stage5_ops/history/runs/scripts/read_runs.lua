@@ -1,9 +1,5 @@
 -- read_runs: returns the newest runs of jobs. Writes nothing.
 -- The indexes name the runs, so the script builds their keys, and those of the jobs and their schedules.
--- ARGV    3 how many runs of each job  4 and 5 the time (ms) and name of the run after which to begin, or ''
---         6 what to return: 'ended': only the newest run that has ended; 'brief'; 'whole': also their parameters
---         7 the projects, as for `among`: a job's list ends before its newest run that belongs to another
---         then the ids of the jobs
 -- Returns JSON, per job: {runs, more: `<time>:<name>` of the last run if older ones follow, trouble: why its own
 --         schedule can't start runs, missed: its last time if that was missed, moved: the job's field `movedRuns`}
 --         A run has `run` (its name in the index), fields like those of its hash, and `tasks`: the different
@@ -12,7 +8,15 @@
 local Shared = require 'shared'
 local Status = require 'lib.status'
 
-local count, after_time, after, detail = tonumber(ARGV[3]), ARGV[4], ARGV[5], ARGV[6]
+-- It returns `count` runs of each job, and begins after the run with this time (ms) and name, unless they are ''.
+local count, after_time, after = tonumber(ARGV[3]), ARGV[4], ARGV[5]
+-- `detail` is 'ended': only the newest run that has ended; 'brief'; or 'whole': also their parameters.
+-- `projects` is as for `among`. A job's list ends before its newest run that belongs to another project.
+local detail, projects = ARGV[6], ARGV[7]
+local job_ids = {}
+for at = 8, #ARGV do
+  job_ids[at - 7] = ARGV[at]
+end
 
 local function first_rank(runs)
   if after == '' then
@@ -27,7 +31,7 @@ local function of_job(id)
   local first = first_rank(job .. ':runs')
   local names = redis.call('ZREVRANGE', job .. ':runs', first, first + count)
   for i, name in ipairs(names) do
-    if not Shared.is_visible(ARGV[7], name) and redis.call('EXISTS', space .. name) == 1 then
+    if not Shared.is_visible(projects, name) and redis.call('EXISTS', space .. name) == 1 then
       names = { unpack(names, 1, i - 1) }
       break
     end
@@ -48,7 +52,7 @@ local function of_job(id)
   if not ended and after == '' and #names < count then
     local name, status, finished = fields(job, 'purgedRun', 'purgedStatus', 'purgedFinishedAt')
     -- A retry can have brought that run back from the archive.
-    if name and Status.index[status] and not listed[name] and Shared.among(ARGV[7], fields(job, 'purgedProject')) then
+    if name and Status.index[status] and not listed[name] and Shared.among(projects, fields(job, 'purgedProject')) then
       found[#found + 1] = { run = name, deleted = true, finishedAt = finished, tasks = { { status, '', true } },
         warnings = fields(job, 'purgedWarnings') or nil }
     end
@@ -59,7 +63,7 @@ local function of_job(id)
 end
 
 local answers = {}
-for i = 8, #ARGV do
-  answers[#answers + 1] = of_job(ARGV[i])
+for n, id in ipairs(job_ids) do
+  answers[n] = of_job(id)
 end
 return cjson.encode(answers)

@@ -1,8 +1,11 @@
 -- separate_schedules: returns the schedules that are not part of a job. Writes nothing.
--- ARGV    3 optional: the ids to choose from, as JSON
 -- Returns JSON: their ids
+
+-- Optional: the ids to choose from.
+local schedules = ARGV[3] and cjson.decode(ARGV[3])
+
 local found = {}
-for _, id in ipairs(ARGV[3] and cjson.decode(ARGV[3]) or redis.call('ZRANGE', space .. 'schedules:next', 0, -1)) do
+for _, id in ipairs(schedules or redis.call('ZRANGE', space .. 'schedules:next', 0, -1)) do
   if not fields(space .. 'schedule:' .. id, 'ownedByJob') then
     found[#found + 1] = id
   end

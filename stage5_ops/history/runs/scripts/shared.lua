@@ -1,5 +1,4 @@
--- Included in the scripts of this folder.
--- Defines read_run, schedule_state, among, is_visible
+-- Reads a run, the state of a job's schedule, and whether the caller may see a run.
 local ProjectIndexes = require 'stage5.project_indexes'
 local Status = require 'lib.status'
 local Workflows = require 'lib.workflows'
@@ -61,8 +60,7 @@ local function read_run(name, detail)
   end
   run.createdAt, run.late, run.warnings, run.jobNumber = created or nil, late or nil, warnings or nil, number or nil
   if detail == 'whole' then
-    run.jobRevision, run.jobParams, run.jobStartedBy =
-      fields(key, 'jobRevision', 'jobParams', 'jobStartedBy')
+    run.jobRevision, run.jobParams, run.jobStartedBy = fields(key, 'jobRevision', 'jobParams', 'jobStartedBy')
   end
   return run.tasks[1] and run
 end

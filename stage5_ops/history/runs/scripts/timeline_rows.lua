@@ -1,11 +1,14 @@
 -- timeline_rows: returns the jobs and schedules that ran since one time or run before another. Writes nothing.
--- ARGV    3 and 4 these times (ms)  5 and 6 optional: the schedules and the jobs to choose from, as JSON
 -- Returns JSON: a list of {job or '', schedule or ''}. A job can occur several times.
 local Time = require 'lib.time'
 
-local since, before, found = Time.iso(tonumber(ARGV[3])), Time.iso(tonumber(ARGV[4])), {}
+local since_ms, before_ms = unpack(ARGV, 3, 4)
+-- Optional: the ids to choose from.
+local schedules, jobs = ARGV[5] and cjson.decode(ARGV[5]), ARGV[6] and cjson.decode(ARGV[6])
+
+local since, before, found = Time.iso(tonumber(since_ms)), Time.iso(tonumber(before_ms)), {}
 local planned = {}
-for _, id in ipairs(ARGV[5] and cjson.decode(ARGV[5]) or redis.call('ZRANGE', space .. 'schedules:next', 0, -1)) do
+for _, id in ipairs(schedules or redis.call('ZRANGE', space .. 'schedules:next', 0, -1)) do
   local key = space .. 'schedule:' .. id
   local following, owned = fields(key, 'next', 'ownedByJob')
   local active = (following or '') ~= '' and following < before
@@ -20,8 +23,8 @@ for _, id in ipairs(ARGV[5] and cjson.decode(ARGV[5]) or redis.call('ZRANGE', sp
     found[#found + 1] = { type(spec) == 'table' and type(spec.job) == 'string' and spec.job or '', id }
   end
 end
-for _, id in ipairs(ARGV[6] and cjson.decode(ARGV[6]) or redis.call('SMEMBERS', space .. 'jobs:all')) do
-  if not planned[id] and redis.call('ZCOUNT', space .. 'job:' .. id .. ':runs', ARGV[3], '+inf') > 0 then
+for _, id in ipairs(jobs or redis.call('SMEMBERS', space .. 'jobs:all')) do
+  if not planned[id] and redis.call('ZCOUNT', space .. 'job:' .. id .. ':runs', since_ms, '+inf') > 0 then
     found[#found + 1] = { id, '' }
   end
 end

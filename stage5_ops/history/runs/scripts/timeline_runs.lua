@@ -1,14 +1,18 @@
 -- timeline_runs: returns the newest run in each period of a job or a schedule. Writes nothing.
--- ARGV    3 'job' or 'schedule'  4 its id  5 since when (ms)  6 the length of a period (ms)
---         7 the projects, as for `among`
---         then more runs to return, like `task:<id>`
 -- Returns JSON: the runs as in read_runs.lua, each with its `agents`
 local Shared = require 'shared'
 local Time = require 'lib.time'
 
-local key, since, period = space .. ARGV[3] .. ':' .. ARGV[4], tonumber(ARGV[5]), tonumber(ARGV[6])
+-- `owner_kind` is 'job' or 'schedule'. Times are in ms, `projects` is as for `among`, and runs are like `task:<id>`.
+local owner_kind, owner_id, since, period, projects = ARGV[3], ARGV[4], tonumber(ARGV[5]), tonumber(ARGV[6]), ARGV[7]
+local more_runs = {}
+for at = 8, #ARGV do
+  more_runs[at - 7] = ARGV[at]
+end
+
+local key = space .. owner_kind .. ':' .. owner_id
 local newest, wanted, found = {}, {}, {}
-if ARGV[3] == 'job' then
+if owner_kind == 'job' then
   for from = since, tonumber(Time.now), period do
     local last, first = string.format('(%.0f', from + period), string.format('%.0f', from)
     newest[from] = redis.call('ZREVRANGEBYSCORE', key .. ':runs', last, first, 'LIMIT', 0, 1)[1]
@@ -27,10 +31,10 @@ end
 for _, name in pairs(newest) do
   wanted[name] = true
 end
-for i = 8, #ARGV do
-  wanted[ARGV[i]] = true
+for _, name in ipairs(more_runs) do
+  wanted[name] = true
 end
 for name in pairs(wanted) do
-  found[#found + 1] = Shared.is_visible(ARGV[7], name) and Shared.read_run(name, 'agents') or nil
+  found[#found + 1] = Shared.is_visible(projects, name) and Shared.read_run(name, 'agents') or nil
 end
 return cjson.encode(found)
