@@ -115,7 +115,7 @@ GUARDS = (
     Guard(
         "a claim needs the lease",
         "common/store/scripts/claim.lua",
-        (("if redis.call('HGET', KEYS[9], 'boot') ~= boot then", "if false then"),),
+        (("if redis.call('HGET', lease, 'boot') ~= boot then", "if false then"),),
         ("tests/common/store/test_leases.py", "tests/common/store/test_verbs.py", "tests/common/store/test_model.py"),
     ),
     Guard(

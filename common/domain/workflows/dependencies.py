@@ -1,6 +1,6 @@
 """What follows when tasks end that others need: the rule, and the status of a whole workflow.
 
-common/store/scripts/resolve_dependencies.lua applies the same rule in the store; a test compares them.
+common/store/scripts/lib/judging.lua applies the same rule in the store; a test compares them.
 """
 
 from collections.abc import Collection, Sequence

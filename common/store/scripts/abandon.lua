@@ -1,6 +1,4 @@
 -- abandon: fails waiting tasks that only a lost agent could run. PENDING -> FAILED.
--- KEYS  8 leader:epoch  9 queue:pending  10 queue:delayed, then per task: hash, history
--- ARGV  3 epoch, then per task: id, agent
 -- Returns per task: OK; STALE_STATE: it does not wait any more; FENCED: old term; NOT_FOUND.
 local Ending = require 'lib.ending'
 local History = require 'lib.history'
@@ -9,9 +7,16 @@ local Status = require 'lib.status'
 local Time = require 'lib.time'
 local Watches = require 'lib.watches'
 
-local stale_term = Leader.fenced(KEYS[8], ARGV[3])
-local answers = {}
-local k = 11
+local newest_epoch, pending, delayed = unpack(KEYS, 8, 10)
+local epoch = ARGV[3]
+local count = (#ARGV - 3) / 2
+local function request(n)
+  local task, history = unpack(KEYS, 9 + 2 * n, 10 + 2 * n)
+  local id, agent = unpack(ARGV, 2 + 2 * n, 3 + 2 * n)
+  return task, history, id, agent
+end
+
+local stale_term = Leader.fenced(newest_epoch, epoch)
 
 local function abandon(task, history, id, agent)
   if stale_term then
@@ -21,8 +26,8 @@ local function abandon(task, history, id, agent)
   if status ~= 'PENDING' then
     return status and 'STALE_STATE' or 'NOT_FOUND'
   end
-  redis.call('ZREM', KEYS[9], id)
-  redis.call('ZREM', KEYS[10], id)
+  redis.call('ZREM', pending, id)
+  redis.call('ZREM', delayed, id)
   Status.move(id, task, status, 'FAILED', 'reason', 'AGENT_LOST', 'finishedAt', Time.stamp, 'error',
     'only ' .. agent .. ' could run it, and that is gone')
   redis.call('RPUSH', history, History.entry('expire', status, 'FAILED', attempt, ',"reason":"AGENT_LOST"'))
@@ -35,8 +40,8 @@ local function abandon(task, history, id, agent)
   return 'OK'
 end
 
-for at = 4, #ARGV, 2 do
-  answers[#answers + 1] = abandon(KEYS[k], KEYS[k + 1], ARGV[at], ARGV[at + 1])
-  k = k + 2
+local answers = {}
+for n = 1, count do
+  answers[n] = abandon(request(n))
 end
 return answers

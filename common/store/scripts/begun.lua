@@ -1,7 +1,5 @@
 -- begun: stores the starts of attempts, for agents that don't use the start gate. SCHEDULED, DISPATCHED -> RUNNING.
 -- The lease does not matter, because the attempt has started already.
--- KEYS    per task, from 8 on: hash, history
--- ARGV    per task, from 3 on: id, attempt, agent, boot, how many ms ago it started
 -- Returns per task OK; SAME: stored before; FENCED: the task is assigned to another boot; STALE_ATTEMPT; STALE_STATE;
 --         TERMINAL; NOT_FOUND
 local Attempts = require 'lib.attempts'
@@ -11,39 +9,42 @@ local Status = require 'lib.status'
 local Time = require 'lib.time'
 local Watches = require 'lib.watches'
 
-local answers = {}
-local k = 8
+local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'watches', unpack(Hooks.fields.start) }
+local count = (#ARGV - 2) / 5
+local function request(n)
+  local key, history = unpack(KEYS, 6 + 2 * n, 7 + 2 * n)
+  local id, attempt, agent, boot, ms_ago = unpack(ARGV, 5 * n - 2, 5 * n + 2)
+  return Status.read(id, key, history, FIELDS), attempt, agent, boot, ms_ago
+end
 
-local function note(task, history, id, attempt, agent, boot, ago)
-  local found = { fields(task, 'status', 'attempt', 'agent', 'boot', 'onAgentLost', 'watches') }
-  local status = found[1]
-  if not status then
+local function note(task, attempt, agent, boot, ms_ago)
+  if not task.status then
     return 'NOT_FOUND'
-  elseif Status.final[status] then
+  elseif Status.final[task.status] then
     return 'TERMINAL'
-  elseif found[2] ~= attempt then
+  elseif task.attempt ~= attempt then
     return 'STALE_ATTEMPT'
-  elseif found[3] ~= agent or found[4] ~= boot then
+  elseif task.agent ~= agent or task.boot ~= boot then
     return 'FENCED'
-  elseif status == 'RUNNING' then
+  elseif task.status == 'RUNNING' then
     return 'SAME'
-  elseif not Status.begin[status] then
+  elseif not Status.begin[task.status] then
     return 'STALE_STATE'
   end
   if tonumber(attempt) > 1 then
-    Attempts.forget_result(task)
+    Attempts.forget_result(task.key)
   end
-  Status.move(id, task, status, 'RUNNING', 'startedAt', Time.began(ago))
-  History.record_start(history, status, attempt, agent, boot)
-  if found[6] then
-    Watches.wake(id, task, found[6])
+  Status.move(task.id, task.key, task.status, 'RUNNING', 'startedAt', Time.began(ms_ago))
+  History.record_start(task.history, task.status, attempt, agent, boot)
+  if task.watches then
+    Watches.wake(task.id, task.key, task.watches)
   end
-  Hooks.started.task({ key = task, onAgentLost = found[5] }, agent)
+  Hooks.started.task(task, agent)
   return 'OK'
 end
 
-for at = 3, #ARGV, 5 do
-  answers[#answers + 1] = note(KEYS[k], KEYS[k + 1], unpack(ARGV, at, at + 4))
-  k = k + 2
+local answers = {}
+for n = 1, count do
+  answers[n] = note(request(n))
 end
 return answers

@@ -4,18 +4,25 @@
 -- Each field costs time to read, so some hooks first look for the dot that the id of each step has.
 local Allowed = require 'stage5.allowed'
 local ApprovalRules = require 'stage5.approval_rules'
+local Approvals = require 'stage5.approvals'
 local Archive = require 'stage5.archive'
+local Archived = require 'stage5.archived'
+local Beginnings = require 'stage5.beginnings'
 local Cancels = require 'stage5.cancels'
+local Descendants = require 'stage5.descendants'
 local Ending = require 'lib.ending'
 local Ends = require 'stage5.ends'
+local GroupPlaces = require 'stage5.group_places'
 local Groups = require 'stage5.groups'
 local Items = require 'stage5.items'
 local Joined = require 'stage5.joined'
 local Lanes = require 'stage5.lanes'
 local Machines = require 'stage5.machines'
 local MaxLost = require 'stage5.max_lost'
+local OldRuns = require 'stage5.old_runs'
 local ProjectIndexes = require 'stage5.project_indexes'
 local ProjectLists = require 'stage5.project_lists'
+local Queue = require 'lib.queue'
 local Quotas = require 'stage5.quotas'
 local Status = require 'lib.status'
 local Steps = require 'stage5.steps'
@@ -33,8 +40,23 @@ local Warnings = require 'stage5.warnings'
 Hooks.fields.assign = { 'unapproved', 'job', 'unresolved', 'group', 'project', 'ancestry' }
 Hooks.fields.start = { 'unapproved', 'job', 'project', 'onAgentLost' }
 Hooks.fields.settle = { 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed', 'ancestry' }
+Hooks.fields.claim = { 'stage5', 'project' }
+Hooks.fields.promote = { 'unapproved', 'unresolved', 'ancestry' }
+Hooks.fields.judge = { 'unapproved', 'group', 'unresolved', 'itemOf', 'parked', 'reached' }
+Hooks.fields.need = { 'stub', 'outputLeft', 'deleted' }
+Hooks.fields.log = { 'outputLeft' }
+Hooks.fields.purge = { 'job', 'ancestry' }
+Hooks.fields.waiting = { 'unapproved', 'unresolved' } -- A task with one of them stays among the delayed tasks.
+Hooks.fields.pauses_deadline = 'unapproved' -- `startWithin` does not count while a task has it.
 
 ---- may_see: does something that exists count for new work?
+
+function Hooks.may_see.judged_need(need)
+  if not need.deleted and Used.has_archive() then
+    Archived.note_need(need)
+  end
+  return not need.deleted
+end
 
 ---- may_create: may this be stored?
 
@@ -52,6 +74,58 @@ end
 
 ---- may_queue: may a task that waits for nothing else join the queue?
 
+-- A delayed task is due. A feature that says no, here or below, lets the task wait elsewhere.
+function Hooks.may_queue.due(task)
+  Used.family_paths[task.id] = task.ancestry
+  if task.status == 'PENDING' and task.waitsFor then
+    return true -- Its needs come first.
+  elseif task.status == 'PENDING' and task.unresolved then
+    Steps.go_on(task.id, task.key)
+    return false
+  elseif task.unapproved then
+    Approvals.await_approval(task.id, task.key)
+    return false
+  end
+  return true
+end
+
+function Hooks.may_queue.before_judging(task)
+  if task.parked then
+    Queue.check_later(task.id, 12 * Queue.LOOK_AGAIN)
+  elseif task.itemOf then
+    task.needs, task.when = '[]', 'success' -- Its step has judged them.
+  end
+  return not task.parked
+end
+
+-- All needed tasks have ended. Returns one whose result an agent could not read yet.
+function Hooks.may_queue.missing_need(task, needs)
+  return Used.has_archive() and Archived.fetch_needs(task.id, needs, task.workflow)
+end
+
+-- To skip the task, returns false and the causes.
+function Hooks.may_queue.needs_met(task)
+  if task.itemOf and fields(space .. 'task:' .. task.itemOf, 'cancelRequested') then
+    return false, { cancel = task.itemOf }
+  elseif task.workflow and task.reached and not Beginnings.ever_began(space .. 'task:' .. task.reached) then
+    return false, { ok = task.reached, why = '%s never began' }
+  elseif task.group then
+    return GroupPlaces.take_group_place(task.key, task.id, task.group)
+  end
+  return true
+end
+
+function Hooks.may_queue.after_judging(task)
+  if task.unresolved then
+    Steps.wait_for_server(task.id)
+    return false
+  elseif task.unapproved then -- An approval is requested only when the needs are met.
+    Approvals.await_approval(task.id, task.key)
+    return false
+  end
+  return true
+end
+
 ---- turn: in which order do things come?
 
 -- Returns the score in the queue of a task whose turn is `at`.
@@ -64,6 +138,12 @@ end
 function Hooks.turn.ready_tasks(pending, limit)
   local has_lanes = Used.has_project_indexes() or redis.call('ZCOUNT', pending, Used.FIRST_LANE, '+inf') > 0
   return has_lanes and Turns.ready_by_lanes(pending, limit)
+end
+
+-- Returns after how many ms to check a waiting task again.
+function Hooks.turn.check(id, usual)
+  local may_have_lane = string.find(id, '.', 1, true) or Used.has_project_indexes() or Used.family_paths[id]
+  return may_have_lane and Lanes.repair_after(id, usual) or usual
 end
 
 ---- may_assign: may a ready task go to an agent?
@@ -95,6 +175,15 @@ function Hooks.may_assign.task(task)
     return false
   end
   return true
+end
+
+-- An agent of stage 1 has taken the task from the queue. After a no, the task is delayed.
+function Hooks.may_assign.by_claim(task)
+  if task.stage5 or task.project then
+    Joined.leave_to_its_agents(task.key)
+    return false
+  end
+  return not (Used.has_project_indexes() and Quotas.at_max_running('default'))
 end
 
 ---- may_start: may an assigned attempt start?
@@ -164,6 +253,11 @@ function Hooks.reported.failure(task, result, after)
   return after
 end
 
+-- If the log of the attempt has left Redis, returns the function that appends to it.
+function Hooks.reported.output(task, attempt)
+  return task.outputLeft and Archived.log_has_moved(attempt, task.outputLeft) and Archived.append_later
+end
+
 ---- may_requeue: may an attempt be taken back from its agent?
 
 ---- moved: something has another status or place
@@ -188,6 +282,12 @@ end
 function Hooks.moved.from_agent(id)
   if Used.has_project_indexes() then
     Quotas.free_quota(id)
+  end
+end
+
+function Hooks.moved.within_index(task, index, score)
+  if Used.has_project_indexes() then
+    ProjectIndexes.index_by_project(task.key, task.id, index, score)
   end
 end
 
@@ -239,9 +339,39 @@ end
 
 ---- may_remove: may this be deleted?
 
+-- With an archive, only the archiver removes tasks.
+function Hooks.may_remove.by_purge()
+  return not Used.has_archive()
+end
+
+function Hooks.may_remove.task(task)
+  return not (task.ancestry and Descendants.has_open_descendants(task.ancestry))
+end
+
 ---- removed: it is being deleted
 
 -- The id has left the PENDING index, because there is no such task.
 function Hooks.removed.id(id)
   ProjectIndexes.unindex_by_project(space .. 'task:' .. id, id, Status.index.PENDING)
+end
+
+-- The further arguments are the indexes that it leaves.
+function Hooks.removed.task(task, ...)
+  if task.job or task.workflow then
+    OldRuns.on_remove(task.key, task.id, task.workflow, task.job)
+  end
+  if Used.has_project_indexes() then
+    ProjectIndexes.unindex_by_project(task.key, task.id, ...)
+  end
+end
+
+function Hooks.removed.workflow(id, key)
+  OldRuns.on_remove_workflow(id)
+  ProjectIndexes.unindex_by_project(key, id, space .. 'workflows:all')
+end
+
+-- The hash `owner` has noted a task of its newest deleted run. `is_first`: it has noted no other task of that run.
+function Hooks.removed.last_run(owner, key, is_first)
+  Warnings.remember_warnings(owner, key, is_first)
+  ProjectLists.remember_project(owner, key)
 end

@@ -1,45 +1,47 @@
 -- log: appends output of attempts. Repeated or overlapping parts are written once. Output can arrive after the end of
 -- its attempt. Output of the latest attempt is always stored. Output of an earlier attempt is stored only if no output
 -- before it is missing.
--- KEYS    per task, from 8 on: hash, log of the attempt
--- ARGV    per task, from 3 on: attempt, agent, boot, byte offset, text
 -- Returns per task OK; STALE_ATTEMPT; FENCED: another boot runs this attempt; NOT_FOUND
-local Archive = require 'stage5.archive'
-local Archived = require 'stage5.archived'
 local Attempts = require 'lib.attempts'
+local Hooks = require 'hooks'
 local Status = require 'lib.status'
 local Watches = require 'lib.watches'
 
-local answers = {}
-local k = 8
+local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'watches', unpack(Hooks.fields.log) }
+local count = (#ARGV - 2) / 5
+local function request(n)
+  local key, log = unpack(KEYS, 6 + 2 * n, 7 + 2 * n)
+  local attempt, agent, boot, byte_offset, text = unpack(ARGV, 5 * n - 2, 5 * n + 2)
+  return Status.read(string.sub(key, #space + #'task:' + 1), key, nil, FIELDS), log, attempt, agent, boot, byte_offset, text
+end
 
 local function write(task, log, attempt, agent, boot, offset, text)
-  local found = { fields(task, 'status', 'attempt', 'agent', 'boot', 'outputLeft', 'watches') }
-  local moved = Archived.log_has_moved(attempt, found[5])
-  if not found[1] then
+  local append_elsewhere = Hooks.reported.output(task, attempt)
+  if not task.status then
     return 'NOT_FOUND'
-  elseif found[2] ~= attempt then
-    if not moved and redis.call('STRLEN', log) < tonumber(offset) or tonumber(attempt) > (tonumber(found[2]) or 0) then
+  elseif task.attempt ~= attempt then
+    local leaves_gap = not append_elsewhere and redis.call('STRLEN', log) < tonumber(offset)
+    if leaves_gap or tonumber(attempt) > (tonumber(task.attempt) or 0) then
       return 'STALE_ATTEMPT'
     end
-  elseif found[3] ~= agent or found[4] ~= boot then
+  elseif task.agent ~= agent or task.boot ~= boot then
     return 'FENCED'
   end
-  if moved then
-    Archived.append_later(task, attempt, offset, text)
+  if append_elsewhere then
+    append_elsewhere(task.key, attempt, offset, text)
   else
     Attempts.append(log, tonumber(offset), text)
   end
-  if Status.final[found[1]] then
-    Archive.queue_for_archive(string.sub(task, #space + 6), task)
-  elseif found[6] then
-    Watches.wake(string.sub(task, #space + 6), task, found[6])
+  if Status.final[task.status] then
+    Hooks.changed.ended_task(task.id, task.key)
+  elseif task.watches then
+    Watches.wake(task.id, task.key, task.watches)
   end
   return 'OK'
 end
 
-for at = 3, #ARGV, 5 do
-  answers[#answers + 1] = write(KEYS[k], KEYS[k + 1], unpack(ARGV, at, at + 4))
-  k = k + 2
+local answers = {}
+for n = 1, count do
+  answers[n] = write(request(n))
 end
 return answers

@@ -74,7 +74,7 @@ GUARDS = (
         "stage5/automation/approvals/test_workflows.py",
         ("approval: only with the role", DECIDE, "and rule.role ~= 'operator'", "and false"),
         ("approval: not by the schedule's author", f"{STAGE_5}/runs.lua", "    note_people(task)\n", ""),
-        ("approval: also after its needs", f"{STORE}/resolve_dependencies.lua", "if found[9] then", "if false then"),
+        ("approval: also after its needs", f"{STORE}/hooks.lua", "task.unapproved then -- An", "false then -- An"),
     ),
     *tested_by(
         "stage5/automation/approvals/test_child_runs.py",

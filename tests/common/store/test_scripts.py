@@ -60,6 +60,14 @@ def test_every_script_links_and_every_offer_is_used() -> None:
     assert offered - used == {("lib.former_prelude", "run")}
 
 
+def test_no_module_changes_a_value_that_it_offers() -> None:
+    """The others would keep their copy of the first value."""
+    for file in FILES:
+        body, _, offers = code(file).rpartition("\nreturn {")
+        assigned = re.findall(r"^ +((?:[\w.\[\]]+, )*[\w.\[\]]+) = .*[^,}\n]$", body, re.MULTILINE)
+        assert not set(re.findall(r"\b(\w+) = \1\b", offers)).intersection(", ".join(assigned).split(", ")), file
+
+
 def test_no_linked_script_has_a_hundred_local_variables(redis: Redis) -> None:
     """Lua refuses more than 200 at once, so each function that holds a script or module must have room for 101 more."""
     more = f"local {', '.join(['_'] * 101)}\n"

@@ -1,14 +1,14 @@
 -- The time by which a task must have started.
+local Hooks = require 'hooks'
 local Time = require 'lib.time'
 
 -- Stores the start deadline of a task, if its request has one: `startBy` is a time, `startWithin` counts seconds from
--- when the task is due and approved. With `again`, for a retried task, a `startBy` in the past no longer applies.
+-- when the task is due. With `again`, for a retried task, a `startBy` in the past no longer applies.
 local function set_deadline(expiring, task, id, again)
-  local asked = { fields(task, 'startBy', 'startWithin', 'dueAt', 'unapproved') }
-  local at = asked[1] and Time.instant(asked[1])
-  local within = tonumber(asked[2])
-  if within and not asked[4] then
-    at = math.max(Time.now, asked[3] and Time.instant(asked[3]) or 0) + math.floor(within * 1000)
+  local start_by, within, due, is_paused = fields(task, 'startBy', 'startWithin', 'dueAt', Hooks.fields.pauses_deadline)
+  local at = start_by and Time.instant(start_by)
+  if tonumber(within) and not is_paused then
+    at = math.max(Time.now, due and Time.instant(due) or 0) + math.floor(within * 1000)
   end
   if at and not (again and at <= Time.now) then
     redis.call('HSET', task, 'expiresAt', Time.iso(at))

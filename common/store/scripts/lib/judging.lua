@@ -1,54 +1,46 @@
--- Included after the prelude in promote. Judges tasks that wait for other tasks, which means that they become ready or
--- are skipped. It reads from the store how the needed tasks ended, so lost or repeated hints do no harm.
--- KEYS    8 queue:delayed  9 queue:pending  10 bell:pending  11 the prefix of tasks' hashes  12 tasks:expiring
---         13 tasks:ended
--- Defines judge, follow_hints
-local Approvals = require 'stage5.approvals'
-local Archived = require 'stage5.archived'
-local Beginnings = require 'stage5.beginnings'
+-- Judges tasks that wait for other tasks, which means that they become ready or are skipped. It reads from the store how
+-- the needed tasks ended, so lost or repeated hints do no harm.
 local Deadlines = require 'lib.deadlines'
 local Ending = require 'lib.ending'
-local GroupPlaces = require 'stage5.group_places'
 local History = require 'lib.history'
-local Lanes = require 'stage5.lanes'
+local Hooks = require 'hooks'
 local Needs = require 'lib.needs'
 local Queue = require 'lib.queue'
 local Status = require 'lib.status'
-local Steps = require 'stage5.steps'
 local Time = require 'lib.time'
 local Watches = require 'lib.watches'
 
+local delayed, task_prefix = space .. 'queue:delayed', space .. 'task:'
+local FIELDS = { 'status', 'waitsFor', 'needs', 'when', 'attempt', 'linked', 'workflow', 'watches',
+  unpack(Hooks.fields.judge) }
+local NEED_FIELDS = { 'status', 'reason', 'cause', 'logBytes', 'attempt', 'updatedAt', unpack(Hooks.fields.need) }
 local OUTPUT_WITHIN, OUTPUT_AGAIN = 2000, 100
 
 -- Returns whether the last output of an ended task is still on its way. The tasks that need it will read that output.
-local function output_comes(id, bytes, attempt, reported)
-  if not bytes or Time.now - (Time.instant(reported or '') or 0) >= OUTPUT_WITHIN then
+local function output_comes(need)
+  if not need.logBytes or Time.now - (Time.instant(need.updatedAt or '') or 0) >= OUTPUT_WITHIN then
     return false
   end
-  local have = redis.pcall('STRLEN', KEYS[11] .. id .. ':log:' .. attempt)
-  return type(have) == 'number' and have < tonumber(bytes)
+  local have = redis.pcall('STRLEN', need.key .. ':log:' .. need.attempt)
+  return type(have) == 'number' and have < tonumber(need.logBytes)
 end
 
 -- Returns how a needed task ended ('ok', 'failure', 'cancel' or 'gone'), and the id of the task that is the cause. If
 -- it has not ended, returns nil and the number of ms after which to check again.
 local function ended_as(id)
-  local found = { fields(KEYS[11] .. id, 'status', 'reason', 'cause', 'logBytes', 'attempt', 'updatedAt', 'stub',
-    'outputLeft', 'deleted') }
-  local status = found[1]
-  if not status or found[9] then
+  local need = Status.read(id, task_prefix .. id, nil, NEED_FIELDS)
+  if not (need.status and Hooks.may_see.judged_need(need)) then
     return 'gone', id
-  elseif not Status.final[status] then
+  elseif not Status.final[need.status] then
     return nil, Queue.LOOK_AGAIN
-  elseif output_comes(id, found[4], found[5], found[6]) then
+  elseif output_comes(need) then
     return nil, OUTPUT_AGAIN
-  end
-  Archived.note_need(id, found[5], found[7], found[8])
-  if status == 'SUCCESS' or found[3] == 'ok' then
+  elseif need.status == 'SUCCESS' or need.cause == 'ok' then
     return 'ok', id
-  elseif status == 'FAILED' then
+  elseif need.status == 'FAILED' then
     return 'failure', id
   end
-  local how, cause = string.match(found[2] == 'SKIPPED' and found[3] or '', '^(%l+) (%S+)$')
+  local how, cause = string.match(need.reason == 'SKIPPED' and need.cause or '', '^(%l+) (%S+)$')
   return how or 'cancel', cause or id
 end
 
@@ -60,19 +52,19 @@ local RUNS = {
 local WHY = { failure = '%s failed', cancel = '%s was cancelled', gone = '%s does not exist any more',
   ok = 'no task that it needs failed' }
 
-local function skip(id, task, attempt, causes, linked, watches)
+local function skip(task, causes)
   local how = causes.failure and 'failure' or causes.cancel and 'cancel' or causes.gone and 'gone' or 'ok'
-  local cause = causes[how] or id
+  local cause = causes[how] or task.id
   local why = string.format(causes.why or WHY[how], cause)
-  Status.move(id, task, 'PENDING', 'CANCELLED', 'reason', 'SKIPPED', 'error', 'skipped: ' .. why, 'cause',
+  Status.move(task.id, task.key, 'PENDING', 'CANCELLED', 'reason', 'SKIPPED', 'error', 'skipped: ' .. why, 'cause',
     how .. ' ' .. cause, 'finishedAt', Time.stamp)
-  redis.call('RPUSH', task .. ':history', History.entry('judge', 'PENDING', 'CANCELLED', attempt,
+  redis.call('RPUSH', task.history, History.entry('judge', 'PENDING', 'CANCELLED', task.attempt,
     ',"reason":"SKIPPED","because":' .. cjson.encode(why)))
-  if linked then
-    Ending.settle(task, id, 'CANCELLED')
+  if task.linked then
+    Ending.settle(task.key, task.id, 'CANCELLED')
   end
-  if watches then
-    Watches.wake(id, task, watches, true)
+  if task.watches then
+    Watches.wake(task.id, task.key, task.watches, true)
   end
 end
 
@@ -86,8 +78,9 @@ local function one_of_many(needs)
       others[#others + 1] = need
     end
   end
+  local _, random = unpack(Time.clock)
   for i = 1, #others do
-    local need = others[(Time.clock[2] + i) % #others + 1]
+    local need = others[(random + i) % #others + 1]
     local how, again = ended_as(need)
     if not how then
       return need, again
@@ -116,15 +109,18 @@ local function all_ended(needs)
   return causes
 end
 
+-- One call of a script reads only so many needed tasks, because Redis serves nobody meanwhile.
+local MOST_NEEDS, needs_read = 2000, 0
+local function has_read_enough()
+  return needs_read >= MOST_NEEDS
+end
+
 -- Returns the `needs` in a field of that name, with the answers of `all_ended` about them. Shards have the same field, so
--- they share one verdict. Returns nothing once this call has read MOST_NEEDS tasks, because Redis serves nobody meanwhile.
-local MOST_NEEDS = 2000
-local verdicts, needs_read = {}, 0
+-- they share one verdict.
+local verdicts = {}
 local function verdict_on(text)
   local verdict = verdicts[text]
-  if needs_read >= MOST_NEEDS then
-    return
-  elseif not verdict or verdict.goes_on and ended_as(verdict.goes_on) then
+  if not verdict or verdict.goes_on and ended_as(verdict.goes_on) then
     verdict = { needs = decoded(text) }
     verdict.causes, verdict.goes_on, verdict.again = all_ended(verdict.needs)
     verdicts[text], needs_read = verdict, needs_read + #verdict.needs
@@ -136,103 +132,70 @@ end
 local function leave_needs(id, verdict)
   local sets = {}
   for _, need in ipairs(verdict.with_sets or verdict.needs) do
-    local set = KEYS[11] .. need .. ':needed'
+    local set = task_prefix .. need .. ':needed'
     redis.call('SREM', set, id)
     sets[#sets + 1] = (#verdict.needs <= MANY or redis.call('EXISTS', set) == 1) and need or nil
   end
   verdict.with_sets, needs_read = sets, needs_read + #sets
 end
 
+-- Returns true if a task runs; false and the causes if it is skipped; false alone if it has to wait longer.
+local function decide(task, verdict)
+  local goes_on, again = verdict.goes_on, verdict.again
+  if not goes_on then
+    if not RUNS[task.when or 'success'](verdict.causes) then
+      return false, verdict.causes
+    end
+    goes_on, again = Hooks.may_queue.missing_need(task, verdict.needs), Queue.LOOK_AGAIN
+    needs_read = needs_read + ((goes_on or not task.workflow) and #verdict.needs or 0)
+  end
+  if not goes_on then
+    return Hooks.may_queue.needs_met(task)
+  elseif goes_on ~= task.waitsFor then
+    Needs.join(task.id, goes_on)
+    redis.call('HSET', task.key, 'waitsFor', goes_on)
+  end
+  redis.call('ZADD', delayed, Time.now + again, task.id)
+  return false
+end
+
 -- Makes a task ready, or skips it, if all its needed tasks have ended. `hint` is the task whose end led to this call. A
 -- task waits for one needed task at a time, so hints about other tasks are ignored.
-local repaired_groups = {}
 local function judge(id, hint)
-  local task = KEYS[11] .. id
-  local found = { fields(task, 'status', 'waitsFor', 'needs', 'when', 'attempt', 'linked', 'workflow', 'watches',
-    'unapproved', 'group', 'unresolved', 'itemOf', 'parked') }
-  if found[1] ~= 'PENDING' or not found[2] or hint and found[2] ~= hint then
+  local task = Status.read(id, task_prefix .. id, task_prefix .. id .. ':history', FIELDS)
+  local waits = task.status == 'PENDING' and task.waitsFor
+  if not waits or hint and hint ~= task.waitsFor or not Hooks.may_queue.before_judging(task) then
     return
-  elseif found[13] then
-    redis.call('ZADD', KEYS[8], Time.now + Lanes.repair_after(id, 12 * Queue.LOOK_AGAIN), id)
-    return
-  elseif found[12] then
-    -- The step of an item has judged `needs` and `when` (stage5/items.lua).
-    found[3], found[4] = '[]', 'success'
-  end
-  if not hint then
+  elseif not hint then
     -- Most checks without a hint come too early, so first check only the task that this task waits for.
-    local how, again = ended_as(found[2])
+    local how, again = ended_as(task.waitsFor)
     if not how then
-      redis.call('ZADD', KEYS[8], Time.now + Lanes.repair_after(id, again), id)
-      return
+      return Queue.check_later(id, again)
     end
   end
-  local verdict = verdict_on(found[3] or '[]')
-  if not verdict then
-    redis.call('ZADD', KEYS[8], Time.now, id)
+  if has_read_enough() then
+    redis.call('ZADD', delayed, Time.now, id)
     return
   end
-  local causes, goes_on, again = verdict.causes, verdict.goes_on, verdict.again
-  if found[12] and fields(KEYS[11] .. found[12], 'cancelRequested') then
-    causes = { cancel = found[12] }
-  end
-  local runs = causes and RUNS[found[4] or 'success'](causes)
-  if runs then
-    goes_on, again = Archived.fetch_needs(id, verdict.needs, found[7]), Queue.LOOK_AGAIN
-    needs_read = needs_read + ((goes_on or not found[7]) and #verdict.needs or 0)
-  end
-  if goes_on then
-    if goes_on ~= found[2] then
-      Needs.join(id, goes_on)
-      redis.call('HSET', task, 'waitsFor', goes_on)
-    end
-    redis.call('ZADD', KEYS[8], Time.now + again, id)
+  local verdict = verdict_on(task.needs or '[]')
+  local runs, causes = decide(task, verdict)
+  if not (runs or causes) then
     return
-  end
-  local reached = runs and found[7] and fields(task, 'reached')
-  if reached and not Beginnings.ever_began(KEYS[11] .. reached) then
-    runs, causes = false, { ok = reached, why = '%s never began' }
-  elseif runs and found[10] then
-    runs, causes = GroupPlaces.take_group_place(task, id, found[10], repaired_groups)
-    if not (runs or causes) then
-      return
-    end
   end
   -- A task outside of a workflow stays in these sets, because a retry has no other way to find it.
-  if found[7] then
+  if task.workflow then
     leave_needs(id, verdict)
   end
-  redis.call('HDEL', task, 'waitsFor')
-  redis.call('ZREM', KEYS[8], id)
-  if runs then
-    redis.call('RPUSH', task .. ':history', History.entry('judge', 'PENDING', 'PENDING', found[5], ''))
-    if found[11] then
-      return Steps.wait_for_server(id)
-    end
-    if found[9] then
-      return Approvals.await_approval(id, task)
-    end
-    Deadlines.restart_deadline(KEYS[12], task, id)
-    Queue.wait_in_turn(KEYS[8], KEYS[9], KEYS[10], id, Queue.turn(task))
-  else
-    skip(id, task, found[5], causes, found[6], found[8])
+  redis.call('HDEL', task.key, 'waitsFor')
+  redis.call('ZREM', delayed, id)
+  if not runs then
+    return skip(task, causes)
+  end
+  redis.call('RPUSH', task.history, History.entry('judge', 'PENDING', 'PENDING', task.attempt, ''))
+  if Hooks.may_queue.after_judging(task) then
+    Deadlines.restart_deadline(space .. 'tasks:expiring', task.key, id)
+    Queue.wait_in_turn(delayed, space .. 'queue:pending', space .. 'bell:pending', id, Queue.turn(task.key))
   end
 end
 
--- Judges the tasks that wait for the tasks in tasks:ended. A task that is skipped here leaves a hint of its own.
-local function follow_hints(limit)
-  local looks = 0
-  while looks < limit and needs_read < MOST_NEEDS do
-    local ended = redis.call('LPOP', KEYS[13])
-    if not ended then
-      return
-    end
-    for _, id in ipairs(redis.pcall('SMEMBERS', KEYS[11] .. ended .. ':needed')) do
-      judge(id, ended)
-      looks = looks + 1
-    end
-    looks = looks + 1
-  end
-end
-
-return { MOST_NEEDS = MOST_NEEDS, needs_read = needs_read, judge = judge, follow_hints = follow_hints }
+return { has_read_enough = has_read_enough, judge = judge }

@@ -1,4 +1,5 @@
 -- Limits by key. A task takes its places when it goes to an agent, and frees them when it leaves.
+local Hooks = require 'hooks'
 local Queue = require 'lib.queue'
 local Time = require 'lib.time'
 
@@ -21,22 +22,37 @@ local function take_places(task, id, limits, its_turn)
   return true
 end
 
+local function stop_waiting(task, id, its_turn)
+  redis.call('HDEL', task, 'limitedBy')
+  redis.call('ZREM', space .. 'queue:delayed', id)
+  Queue.ready_at(space .. 'queue:pending', space .. 'bell:pending', id, its_turn)
+end
+
 -- Makes the task ready that has waited longest for a place under this limit.
 local function next_in_limit(limit)
   while true do
-    local first = redis.call('ZPOPMIN', limit .. ':waiting')
-    if #first == 0 then
+    local id, its_turn = unpack(redis.call('ZPOPMIN', limit .. ':waiting'))
+    if not id then
       return
     end
-    local task = space .. 'task:' .. first[1]
-    local found = { fields(task, 'status', 'limitedBy') }
-    if found[1] == 'PENDING' and found[2] and limit == space .. 'limit:' .. found[2] then
-      redis.call('HDEL', task, 'limitedBy')
-      redis.call('ZREM', space .. 'queue:delayed', first[1])
-      Queue.ready_at(space .. 'queue:pending', space .. 'bell:pending', first[1], first[2])
-      return
+    local task = space .. 'task:' .. id
+    local status, key = fields(task, 'status', 'limitedBy')
+    if status == 'PENDING' and key and limit == space .. 'limit:' .. key then
+      return stop_waiting(task, id, its_turn)
     end
   end
 end
 
-return { take_places = take_places, next_in_limit = next_in_limit }
+-- Checks a task that waits for a place under a limit. Normally the task before it wakes it. But that task may not have
+-- found an agent, so this task becomes ready if there is a free place.
+local function look_for_place(task, id, key)
+  local limit, most = space .. 'limit:' .. key, tonumber(decoded(fields(task, 'limits'))[key]) or 1
+  if redis.call('SCARD', limit) >= most then
+    return Queue.check_later(id, Queue.LOOK_AGAIN)
+  end
+  local its_turn = redis.call('ZSCORE', limit .. ':waiting', id)
+  redis.call('ZREM', limit .. ':waiting', id)
+  stop_waiting(task, id, its_turn or Hooks.turn.task(id, Time.now))
+end
+
+return { take_places = take_places, next_in_limit = next_in_limit, look_for_place = look_for_place }

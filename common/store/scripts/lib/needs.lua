@@ -1,6 +1,5 @@
 -- Tasks that wait for the end of other tasks.
 local Hooks = require 'hooks'
-local Lanes = require 'stage5.lanes'
 local Queue = require 'lib.queue'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
@@ -29,7 +28,7 @@ local function wait_for_needs(delayed, task, id, needs, workflow)
   end
   redis.call('HSET', task, 'waitsFor', needs[#needs] or '')
   if status and not Status.final[status] then
-    redis.call('ZADD', delayed, Time.now + Lanes.repair_after(id, Queue.LOOK_AGAIN), id)
+    Queue.check_later(id, Queue.LOOK_AGAIN)
   else
     -- The needed task has ended or is gone, so no hint may come any more. Check this task at once.
     redis.call('ZADD', delayed, Time.now, id)

@@ -42,23 +42,38 @@ local function wait_in_turn(delayed, pending, bell, id, due, priority)
   if at and at > Time.now then
     redis.call('ZADD', delayed, at, id)
     -- Wake the leader for the first delayed task, because a leader without tasks rarely looks for delayed ones.
-    if redis.call('ZCARD', delayed) == 1 and redis.call('LLEN', space .. 'bell:needs') == 0 then
-      redis.call('LPUSH', space .. 'bell:needs', '1')
+    if redis.call('ZCARD', delayed) == 1 then
+      ring('bell:needs')
     end
   else
     ready(pending, bell, id, priority)
   end
 end
 
--- Returns when a task is due, and its priority, as arguments for `wait_in_turn`. A task that waits for others, for a
--- place under a limit or for stage 5, is checked again after LOOK_AGAIN ms.
+-- A task that waits for other tasks, a place under a limit or a feature is checked again after this many ms.
 local LOOK_AGAIN = 5000
+
+-- Has `promote` check a waiting task after `ms` or later, in case the hint that should wake it is lost.
+local function check_later(id, ms)
+  redis.call('ZADD', space .. 'queue:delayed', Time.now + Hooks.turn.check(id, ms), id)
+end
+
+-- Postpones `due` if one of the further values is set.
+local function unless_waiting(due, priority, ...)
+  for n = 1, select('#', ...) do
+    if select(n, ...) then
+      return Time.iso(Time.now + LOOK_AGAIN), priority
+    end
+  end
+  return due, priority
+end
+
+-- Returns when a task is due, and its priority, as arguments for `wait_in_turn`.
 local function turn(task)
-  local found = { fields(task, 'dueAt', 'priority', 'waitsFor', 'limitedBy', 'unapproved', 'unresolved') }
-  return (found[3] or found[4] or found[5] or found[6]) and Time.iso(Time.now + LOOK_AGAIN) or found[1], found[2]
+  return unless_waiting(fields(task, 'dueAt', 'priority', 'waitsFor', 'limitedBy', unpack(Hooks.fields.waiting)))
 end
 
 return {
   ring = ring, forget_id = forget_id, ready_at = ready_at, ready = ready, wait_in_turn = wait_in_turn,
-  LOOK_AGAIN = LOOK_AGAIN, turn = turn,
+  LOOK_AGAIN = LOOK_AGAIN, check_later = check_later, turn = turn,
 }

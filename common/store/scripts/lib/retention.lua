@@ -1,8 +1,6 @@
--- Included after the prelude in scripts that remove ended tasks: purge, and those of plug-ins.
--- Defines awaited, remember, leave_schedule
-local ProjectLists = require 'stage5.project_lists'
+-- What keeps an ended task from being deleted, and what its schedule remembers of it.
+local Hooks = require 'hooks'
 local Status = require 'lib.status'
-local Warnings = require 'stage5.warnings'
 
 -- Returns whether a task that needs this one has not ended.
 local function awaited(task)
@@ -16,8 +14,8 @@ end
 
 -- Notes the status of the newest deleted run in its owner's hash, so that a monthly schedule keeps its last result.
 local function remember(owner, run, task)
-  local kept = { fields(owner, 'revision', 'purgedRun', 'purgedStatus', 'purgedFinishedAt') }
-  if not kept[1] then
+  local exists, kept_run, kept_status, kept_end = fields(owner, 'revision', 'purgedRun', 'purgedStatus', 'purgedFinishedAt')
+  if not exists then
     return
   end
   local status, finished, cause = fields(task, 'status', 'finishedAt', 'cause')
@@ -26,16 +24,15 @@ local function remember(owner, run, task)
   elseif string.match(cause or '', '^ok') and not (status == 'FAILED' and task == space .. run) then
     status = 'SUCCESS' -- It was skipped because nothing had failed, or its workflow has allowed it to fail.
   end
-  if kept[2] == run then
+  if kept_run == run then
     -- Another task of the same workflow: the worst status and the latest end count.
-    status = (kept[3] == 'FAILED' or status == 'SUCCESS') and kept[3] or status
-    finished = kept[4] > finished and kept[4] or finished
-  elseif kept[2] and kept[4] > finished then
+    status = (kept_status == 'FAILED' or status == 'SUCCESS') and kept_status or status
+    finished = kept_end > finished and kept_end or finished
+  elseif kept_run and kept_end > finished then
     return
   end
   redis.call('HSET', owner, 'purgedRun', run, 'purgedStatus', status, 'purgedFinishedAt', finished)
-  Warnings.remember_warnings(owner, task, kept[2] ~= run)
-  ProjectLists.remember_project(owner, task)
+  Hooks.removed.last_run(owner, task, kept_run ~= run)
 end
 
 -- Updates the schedule of a task that is about to be deleted.

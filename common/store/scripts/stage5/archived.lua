@@ -18,17 +18,17 @@ local function is_archived(id)
   return stub or result_left and Used.has_archive()
 end
 
--- Notes whether the result or last output of an ended task is only in the archive.
+-- Notes whether the result or last output of a needed task is only in the archive.
 local archived_needs = {}
-local function note_need(id, attempt, stub, output_left)
-  archived_needs[id] = stub or output_left == attempt and attempt ~= '0'
+local function note_need(need)
+  archived_needs[need.id] = need.stub or (need.outputLeft or false) == need.attempt and need.attempt ~= '0'
 end
 
 -- Agents read what a task needs from Redis, so it can't start while some of that is only in the archive. Asks the
 -- task-managers to bring those back (archive/reading/needs.py), and returns one of them.
 local function fetch_needs(id, needs, workflow)
   local missing
-  for _, need in ipairs(Used.has_archive() and needs or {}) do
+  for _, need in ipairs(needs) do
     if archived_needs[need] then
       redis.call('HSETNX', space .. 'archive:wanted', need, '')
       missing = need

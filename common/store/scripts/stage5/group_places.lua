@@ -1,10 +1,8 @@
 -- Gives, repairs and reopens the places of a group (groups.lua).
 local Ending = require 'lib.ending'
 local Groups = require 'stage5.groups'
-local Lanes = require 'stage5.lanes'
 local Queue = require 'lib.queue'
 local Status = require 'lib.status'
-local Time = require 'lib.time'
 
 -- Frees the places of members that were deleted, or ended by the script of an older release. Of the held
 -- members it checks those up to the rank `free`; -1 is for all.
@@ -22,7 +20,8 @@ end
 
 -- Called by `judge` with a member whose needs are met. Returns true if it has a place now; false and the causes if it is
 -- to be skipped; false if it waits. `repaired` has the groups that this call of the script has repaired.
-local function take_group_place(task, id, group, repaired)
+local repaired = {}
+local function take_group_place(task, id, group)
   local held, placed = Groups.group_keys(group)
   local at_once, despite_stop, waves = fields(task, 'atOnce', 'despiteStop', 'waves')
   local cause = not despite_stop and Groups.stopped_by(group)
@@ -41,7 +40,7 @@ local function take_group_place(task, id, group, repaired)
   end
   redis.call('HSET', task, 'waitsFor', '')
   -- An end wakes it. These looks are only for repairs, and there may be 10,000 members.
-  redis.call('ZADD', space .. 'queue:delayed', Time.now + Lanes.repair_after(id, 12 * Queue.LOOK_AGAIN), id)
+  Queue.check_later(id, 12 * Queue.LOOK_AGAIN)
   if not repaired[group] then
     repaired[group] = true
     repair_group(group, free)
@@ -54,11 +53,11 @@ local function members_with(group, field, value)
   local ids, number = {}, 0
   while true do
     local id = group .. '.' .. number
-    local found = { fields(space .. 'task:' .. id, 'status', field) }
-    if not found[1] then
+    local status, its_value = fields(space .. 'task:' .. id, 'status', field)
+    if not status then
       return ids
     end
-    ids[#ids + 1], number = found[2] == value and id or nil, number + 1
+    ids[#ids + 1], number = its_value == value and id or nil, number + 1
   end
 end
 

@@ -132,7 +132,8 @@ local function withdraw_member(id, cause, on_ended)
   Attempts.forget_result(task)
   Status.move(id, task, status, 'CANCELLED', 'reason', 'SKIPPED', 'error', 'skipped: ' .. cause .. ' failed',
     'cause', 'failure ' .. cause, 'finishedAt', Time.stamp)
-  redis.call('RPUSH', task .. ':history', History.entry(Status.begin[status] and 'cancel' or 'judge', status, 'CANCELLED', attempt,
+  local verb = Status.begin[status] and 'cancel' or 'judge'
+  redis.call('RPUSH', task .. ':history', History.entry(verb, status, 'CANCELLED', attempt,
     ',"reason":"SKIPPED","because":' .. cjson.encode(cause .. ' failed')))
   on_ended(task, id, 'CANCELLED')
   if watches then
@@ -147,7 +148,7 @@ local function count_failure(group, id, stop_after)
     and redis.call('HSETNX', workflow, stopped, id) == 1
 end
 
--- Called when a member leaves its agent, or ends. `on_ended` is `settle`, which is defined after this function.
+-- Called when a member leaves its agent, or ends. `on_ended` is called for each member that a stop skips.
 local function leave_group(task, id, after, group, on_ended)
   local held, placed = group_keys(group)
   if not Status.final[after] then

@@ -1,12 +1,9 @@
 -- Keeps joined agents and the agents of earlier stages apart.
-local Queue = require 'lib.queue'
-local Time = require 'lib.time'
 
--- Takes a ready task out of the queue for a while, because the agent of stage 1 would ignore its fields of stage 5.
-local function leave_to_its_agents(task, id)
+-- Notes why a ready task waits: the agent of stage 1 would ignore its fields of stage 5.
+local function leave_to_its_agents(task)
   redis.call('HSET', task, 'waiting', '{"because":"it has fields of stage 5, and waits for an agent of that stage"}')
   redis.call('HDEL', task, 'waitingIds')
-  redis.call('ZADD', space .. 'queue:delayed', Time.now + Queue.LOOK_AGAIN, id)
 end
 
 -- Returns whether two tables have the same labels.
@@ -21,14 +18,18 @@ local function same_labels(first, second)
   return true
 end
 
--- Returns whether the caller has the name of a joined agent, but the fields of its lease from ARGV[from] on have no
--- `joined`. `key` is agents:joined, or nil.
-local function name_is_reserved(key, from)
-  local reserved = key and redis.call('HEXISTS', key, by) == 1
+-- Returns whether the fields of a lease, which are the arguments from number `from` on, include `joined`.
+local function parse_is_joined(from)
   for at = from, #ARGV, 2 do
-    reserved = reserved and ARGV[at] ~= 'joined'
+    if ARGV[at] == 'joined' then
+      return true
+    end
   end
-  return reserved
+end
+
+-- Returns whether the caller has the name of a joined agent, but has not joined. `key` is agents:joined, or nil.
+local function name_is_reserved(key, from)
+  return key and redis.call('HEXISTS', key, by) == 1 and not parse_is_joined(from)
 end
 
 return { leave_to_its_agents = leave_to_its_agents, same_labels = same_labels, name_is_reserved = name_is_reserved }

@@ -10,12 +10,18 @@ local Used = require 'stage5.used'
 -- Two large runs may share a lane. All other tasks are in lane 0.
 local LARGE, LANE, LANES = 100, tonumber(Used.FIRST_LANE), 887
 
--- Returns the number of a task's lane. Stage 1 has no lanes, so a run gets one only with a sign of stage 5: steps have
--- added tasks to it, it has a job, or the store has an archive.
+-- Stage 1 has no lanes, so a run gets one only with a sign of stage 5: steps have added tasks to it, it has a job, or the
+-- store has an archive.
+local function gets_lane(nesting)
+  local has_grown, shares_values, job = fields(nesting.counter, 'taskCount', 'sharesValues', 'job')
+  return shares_values or (has_grown or job or Used.has_archive()) and Nesting.task_count(nesting) > LARGE
+end
+
+-- Returns the number of a task's lane.
 local function lane_of(id)
-  local nesting = Nesting.nesting_of(id) or Used.family_paths[id] and { counter = Nesting.family_key(Used.family_paths[id]), steps = 1 }
-  local size = nesting and not nesting.lane and { fields(nesting.counter, 'taskCount', 'sharesValues', 'job') }
-  if size and (size[2] or (size[1] or size[3] or Used.has_archive()) and Nesting.task_count(nesting) > LARGE) then
+  local path = Used.family_paths[id]
+  local nesting = Nesting.nesting_of(id) or path and { counter = Nesting.family_key(path), steps = 1 }
+  if nesting and not nesting.lane and gets_lane(nesting) then
     local head = string.match(nesting.counter, ':(.*)', #space + 1)
     nesting.lane = 0
     for at = 1, #head do

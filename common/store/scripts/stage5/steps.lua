@@ -30,7 +30,8 @@ local function turn_of_step(id)
   if own then
     return own + 2
   end
-  local turn, project = (redis.call('ZRANGE', due, 0, 0, 'WITHSCORES')[2] or Time.now) + 1, Quotas.project_of_task(id)
+  local _, first_turn = unpack(redis.call('ZRANGE', due, 0, 0, 'WITHSCORES'))
+  local turn, project = (first_turn or Time.now) + 1, Quotas.project_of_task(id)
   if project then
     local before, at = string.match(fields(space .. 'steps:turns', project) or '', '^(%S+) (%d+%.%d+)$')
     if before and tonumber(redis.call('ZSCORE', due, before) or -1) == tonumber(at) then
@@ -80,8 +81,8 @@ end
 
 -- Returns whether a step is in this phase, and was not retried since the caller read its `stepRound`.
 local function step_is(task, phase, round)
-  local found = { fields(task, 'status', 'waitsFor', 'unresolved', 'stepRound') }
-  return found[1] == 'PENDING' and not found[2] and found[3] == phase and tonumber(found[4] or 0) == tonumber(round)
+  local status, waits, its_phase, its_round = fields(task, 'status', 'waitsFor', 'unresolved', 'stepRound')
+  return status == 'PENDING' and not waits and its_phase == phase and tonumber(its_round or 0) == tonumber(round)
 end
 
 -- Ends an unresolved PENDING task. `reason` and `error_text` may be ''; more fields and values may follow.

@@ -1,4 +1,4 @@
--- Projects and outermost runs (budget.lua) take turns, so that a large one slows only itself.
+-- Projects and outermost runs (nesting.lua) take turns, so that a large one slows only itself.
 local Borders = require 'stage5.borders'
 local Lanes = require 'stage5.lanes'
 local Quotas = require 'stage5.quotas'
@@ -31,9 +31,9 @@ end
 
 -- Returns a list of lanes for each project that has ready tasks. A lane has its first ids and scores in `found`.
 local function read_lanes(pending, limit)
-  local projects, from, last = {}, '-inf', nil
+  local projects, from, to, last = {}, '-inf', '(' .. (Lanes.LANES + 1) * Lanes.LANE, nil
   while true do
-    local first = redis.call('ZRANGEBYSCORE', pending, from, '(' .. (Lanes.LANES + 1) * Lanes.LANE, 'WITHSCORES', 'LIMIT', 0, 1)[2]
+    local _, first = unpack(redis.call('ZRANGEBYSCORE', pending, from, to, 'WITHSCORES', 'LIMIT', 0, 1))
     if not first then
       return projects
     end
@@ -66,7 +66,8 @@ end
 -- Returns the next ready tasks, one of each project in turn. Projects at their maxRunning
 -- are left out. The first project and the first lane are random, because often only one slot is free.
 local function ready_by_lanes(pending, limit)
-  local projects, lines, ids, random = read_lanes(pending, limit), {}, {}, tonumber(Time.clock[2])
+  local _, micros = unpack(Time.clock)
+  local projects, lines, ids, random = read_lanes(pending, limit), {}, {}, tonumber(micros)
   for _, lanes in ipairs(projects) do
     if not Quotas.at_max_running(lanes[1].found[1] and Quotas.project_of_task(lanes[1].found[1])) then
       lines[#lines + 1] = merge_lanes(lanes, limit, math.floor(random / #projects))

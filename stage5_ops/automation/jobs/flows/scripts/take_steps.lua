@@ -1,9 +1,7 @@
 -- take_steps: takes steps that a task-manager has to look at, and opens the server steps that may start. It also
 -- passes cancels on to items and child runs.
 -- If the caller dies, `promote` brings them back after LOOK_AGAIN.
--- KEYS    8 steps:due  9 queue:delayed  10 steps:taken
---         The ids come from the store, so the script builds the keys of the tasks.
--- ARGV    3 the most steps to take  4 '1' to pass over the steps of large runs  5 as ARGV[3] of cancel.lua
+-- The ids come from the store, so the script builds the keys of the tasks.
 -- Returns {0 if there was nothing to do, the ids, 1 if a large run has had this turn while other work is active, else 0}
 local Agents = require 'lib.agents'
 local ApprovalRules = require 'stage5.approval_rules'
@@ -23,6 +21,18 @@ local Time = require 'lib.time'
 local Watches = require 'lib.watches'
 local Workflows = require 'lib.workflows'
 
+local due_steps, delayed, last_taken = unpack(KEYS, 8, 10)
+local limit, only_small = tonumber(ARGV[3]), ARGV[4] == '1' -- `only_small` passes over the steps of large runs.
+local function cancel_request(ids)
+  -- Returns the keys and arguments for cancel.lua, whose first argument is the last one of this script.
+  local keys = { unpack(KEYS, 1, 7) }
+  keys[8], keys[9], keys[10], keys[11] = space .. 'queue:pending', delayed, space .. 'agent:', space .. 'tasks:cancelling'
+  for at, id in ipairs(ids) do
+    keys[10 + 2 * at], keys[11 + 2 * at] = space .. 'task:' .. id, space .. 'task:' .. id .. ':history'
+  end
+  return keys, { ARGV[1], by, ARGV[5], unpack(ids) }
+end
+
 local stopped = Agents.on_hold()
 
 -- Opens a server step unless something keeps it waiting. These are the checks of `assign`. Returns whether it is open.
@@ -32,7 +42,7 @@ local function open_step(id, task)
   if ApprovalRules.keeps_waiting(id, unapproved, job) or Deadlines.too_late(nil, expires) then
     return false
   elseif (Time.instant(due or '') or Time.now) > Time.now then
-    redis.call('ZADD', KEYS[9], Time.instant(due), id)
+    redis.call('ZADD', delayed, Time.instant(due), id)
     return false
   end
   attempt = Attempts.next_attempt(attempt)
@@ -46,10 +56,9 @@ end
 
 -- Removes the next step from the queue, and returns it. Each run has a step near the front, because they take turns.
 local function next_step()
-  local only_small = ARGV[4] == '1'
-  for _, id in ipairs(redis.call('ZRANGE', KEYS[8], 0, only_small and 9 or 0)) do
+  for _, id in ipairs(redis.call('ZRANGE', due_steps, 0, only_small and 9 or 0)) do
     if not only_small or Lanes.lane_of(id) == 0 then
-      redis.call('ZREM', KEYS[8], id)
+      redis.call('ZREM', due_steps, id)
       return id
     end
   end
@@ -73,22 +82,19 @@ local work = 0
 
 -- Cancels tasks in the name of whoever has cancelled the step with this hash.
 local function cancel_for(step, ids)
-  local keys, own = { unpack(KEYS, 1, 7) }, History.author.json
-  keys[8], keys[9], keys[10], keys[11] = space .. 'queue:pending', KEYS[9], space .. 'agent:', space .. 'tasks:cancelling'
-  for at, id in ipairs(ids) do
-    keys[10 + 2 * at], keys[11 + 2 * at] = space .. 'task:' .. id, space .. 'task:' .. id .. ':history'
-  end
+  local own = History.author.json
   for _, text in ipairs(redis.call('LRANGE', step .. ':history', 0, -1)) do
     local event = decoded(text)
     History.author.json = event.verb == 'cancel' and cjson.encode(event.by) or History.author.json
   end
-  Cancel.run(keys, { ARGV[1], by, ARGV[5], unpack(ids) })
+  Cancel.run(cancel_request(ids))
   History.author.json = own
 end
 
 -- Returns which of a child run's tasks to cancel in this turn, and whether more are left. Those with an agent never wait.
 local function next_to_cancel(ids)
-  local waits, done = redis.call('ZMSCORE', Status.index.PENDING, unpack(ids)), redis.call('ZMSCORE', Status.index.CANCELLED, unpack(ids))
+  local waits = redis.call('ZMSCORE', Status.index.PENDING, unpack(ids))
+  local done = redis.call('ZMSCORE', Status.index.CANCELLED, unpack(ids))
   local chosen, size, more = {}, 0, false
   for at, id in ipairs(ids) do
     if waits[at] and size >= 2 * BATCH then
@@ -135,7 +141,7 @@ local function cancel_child(id, task)
     cancel_for(task, chosen)
   end
   redis.call('HSET', key, 'cancelled', 1)
-  redis.call('ZADD', KEYS[9], Time.now + OPEN_AGAIN, id)
+  redis.call('ZADD', delayed, Time.now + OPEN_AGAIN, id)
   if more then
     Steps.queue_step(id)
   end
@@ -149,12 +155,12 @@ while work < BATCH do
     break
   end
   large, work = large or Lanes.lane_of(id) > 0, work + 1
-  redis.call('SET', KEYS[10], Time.now_text, 'PX', 600000)
+  redis.call('SET', last_taken, Time.now_text, 'PX', 600000)
   local task = space .. 'task:' .. id
   local status, waits, phase, cancelled, plan =
     fields(task, 'status', 'waitsFor', 'unresolved', 'cancelRequested', 'step')
   if status == 'PENDING' and phase and not waits and (cancelled or not Cancels.leave_to_cancel(id)) then
-    redis.call('ZADD', KEYS[9], Time.now + Queue.LOOK_AGAIN, id)
+    redis.call('ZADD', delayed, Time.now + Queue.LOOK_AGAIN, id)
     if cancelled and Items.skip_waiting_items(id, 'CANCELLED', Ending.settle, BATCH) then
       Steps.queue_step(id)
       break
@@ -165,10 +171,10 @@ while work < BATCH do
     end
     if for_manager and (phase ~= 'ready' or open_step(id, task)) then
       taken[#taken + 1] = id
-      if #taken == tonumber(ARGV[3]) or string.find(plan or '', '^{"kind"') then
+      if #taken == limit or string.find(plan or '', '^{"kind"') then
         break
       end
     end
   end
 end
-return { work > 0 and 1 or redis.call('ZCARD', KEYS[8]), taken, large and others_are_active() and 1 or 0 }
+return { work > 0 and 1 or redis.call('ZCARD', due_steps), taken, large and others_are_active() and 1 or 0 }

@@ -49,9 +49,13 @@ GUARDS = (
         "return in_database[id]",
         SAFETY,
     ),
-    _guard("the purge deletes nothing", f"{STORE}/purge.lua", "stage5.has_archive()", "false", SAFETY),
-    _guard("late output queues its task", f"{STORE}/log.lua", "if final[found[1]] then", "if false then", SAFETY),
-    _guard("late output joins its archived log", f"{STORE}/log.lua", "if moved then", "if false then", SAFETY),
+    _guard("the purge deletes nothing", f"{STORE}/purge.lua", "not Hooks.may_remove.by_purge()", "false", SAFETY),
+    _guard(
+        "late output queues its task", f"{STORE}/log.lua", "if Status.final[task.status] then", "if false then", SAFETY
+    ),
+    _guard(
+        "late output joins its archived log", f"{STORE}/log.lua", "if append_elsewhere then", "if false then", SAFETY
+    ),
     _guard(
         "a stub with late output stays",
         f"{SCRIPTS}/drop_stubs.lua",
