@@ -79,7 +79,7 @@ GUARDS: Mapping[str, Guard] = {
     "status": Guard(
         stage=2,
         prevents="I7",
-        edits=[Edit(SCRIPTS, "elseif status ~= seen or found[3] ~= boot then", "elseif false then")],
+        edits=[Edit(SCRIPTS, "elseif status ~= seen.status or task.boot ~= seen.boot then", "elseif false then")],
         tasks=[TaskKind(1.5), TaskKind(0.1)],
         faults=[Fault(0.5, "slow", seconds=5.0)],
         slots=1,
@@ -132,7 +132,7 @@ GUARDS: Mapping[str, Guard] = {
     "wait": Guard(
         stage=5,
         prevents="overlap",
-        edits=[Edit(SCRIPTS, "status == 'RUNNING' and found[6])", "false)")],
+        edits=[Edit(SCRIPTS, "task.status == 'RUNNING' and task.onAgentLost == 'wait'", "false")],
         tasks=[WAITING],
         faults=[DISCONNECTED],
     ),

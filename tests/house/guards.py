@@ -31,7 +31,7 @@ GUARDS = (
         (
             "lease: no task is taken back after a jump of the clock",
             f"{STORE}/requeue.lua",
-            "and leases_in_doubt()",
+            "and Clock.leases_in_doubt()",
             "and false",
         ),
     ),

@@ -24,6 +24,9 @@ local ProjectIndexes = require 'stage5.project_indexes'
 local ProjectLists = require 'stage5.project_lists'
 local Queue = require 'lib.queue'
 local Quotas = require 'stage5.quotas'
+local RetryPlans = require 'stage5.retry_plans'
+local Rollbacks = require 'stage5.rollbacks'
+local Runs = require 'stage5.runs'
 local Status = require 'lib.status'
 local Steps = require 'stage5.steps'
 local Time = require 'lib.time'
@@ -38,6 +41,10 @@ local Warnings = require 'stage5.warnings'
 ---- fields: what a script reads for its hooks, along with its own fields of a task
 
 Hooks.fields.assign = { 'unapproved', 'job', 'unresolved', 'group', 'project', 'ancestry' }
+Hooks.fields.cancel = { 'unresolved', 'ancestry' }
+Hooks.fields.requeue = { 'maxLost' }
+Hooks.fields.retry = { 'approval', 'job', 'jobOrigin', 'followed', 'step', 'began', 'startedAt', 'late', 'submittedBy',
+  'group', 'itemOf' }
 Hooks.fields.start = { 'unapproved', 'job', 'project', 'onAgentLost' }
 Hooks.fields.settle = { 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed', 'ancestry' }
 Hooks.fields.claim = { 'stage5', 'project' }
@@ -124,6 +131,16 @@ function Hooks.may_queue.after_judging(task)
     return false
   end
   return true
+end
+
+-- A feature that says no lets it wait elsewhere.
+function Hooks.may_queue.retried_task(task)
+  if task.unresolved then
+    Steps.wait_for_server(task.id)
+  elseif task.unapproved then
+    Approvals.wait_for_approval(task.id, task.key)
+  end
+  return not (task.unresolved or task.unapproved)
 end
 
 ---- turn: in which order do things come?
@@ -260,6 +277,19 @@ end
 
 ---- may_requeue: may an attempt be taken back from its agent?
 
+-- Returns nothing if not. Otherwise a `detail` for the history, the task's own `most_lost`, and `advice` for its error.
+function Hooks.may_requeue.task(task, seen)
+  local release = { detail = '', advice = '' }
+  if task.status == 'RUNNING' and task.onAgentLost == 'wait' then
+    release.detail = Wait.release_of(task, seen.lease, seen.reason)
+  end
+  if task.status == 'RUNNING' and task.maxLost then
+    release.most_lost = MaxLost.max_lost(task.key)
+    release.advice = MaxLost.with_max_lost(task.key, '', (tonumber(task.lost) or 0) + 1)
+  end
+  return release.detail and release
+end
+
 ---- moved: something has another status or place
 
 function Hooks.moved.task(id, key, before, after)
@@ -277,6 +307,13 @@ function Hooks.moved.indexes(key)
     return {}
   end
   return ProjectLists.project_places(key), ProjectIndexes.indexed_under(key)
+end
+
+-- The task was taken back from its agent. `task` has the fields from before.
+function Hooks.moved.back_to_queue(task)
+  if task.status == 'RUNNING' then
+    Warnings.on_restart(task.key, task.agent)
+  end
 end
 
 function Hooks.moved.from_agent(id)
@@ -333,9 +370,122 @@ end
 
 ---- cancelled: somebody cancels a task
 
+-- The task has not ended. Returns the answer if a feature cancels it in its own way.
+function Hooks.cancelled.task(task, call)
+  if task.unresolved == 'open' and not task.cancelRequested then
+    Items.cancel_items(task.id, call)
+  end
+  return task.unresolved == 'open' and Steps.cancel_step(task.id, task.key)
+end
+
+-- The caller has named this task, and would get this answer. Returns the one that it gets.
+function Hooks.cancelled.named_task(task, answer, call)
+  if task.ancestry and Descendants.cancel_descendants(task.ancestry) then
+    call.family = task.ancestry
+    return answer == 'TERMINAL' and 'REQUESTED' or answer
+  end
+  return answer
+end
+
+-- A call without tasks cancels the next batch of descendants.
+function Hooks.cancelled.all(call)
+  if call.family or call.count == 0 then
+    Descendants.pass_cancels_on(call.cancel, call.family)
+  end
+end
+
 ---- may_retry: what else must run again, and may it?
 
+-- Returns these ids and those that can only run again with them, or nothing to refuse.
+function Hooks.may_retry.tasks(ids)
+  return Items.with_items_and_steps(ids)
+end
+
+-- Returns the ids of tasks that depend on this one, although they don't need it.
+function Hooks.may_retry.dependents(key)
+  local status, group, waves = fields(key, 'status', 'group', 'waves')
+  return group and (status == 'FAILED' or waves) and RetryPlans.skipped_members(group) or {}
+end
+
+-- The plan has reached a task with `when: failure`. May add followers.
+function Hooks.may_retry.clean_up(id, workflow, plan)
+  return Rollbacks.redo_undone(id, workflow, plan)
+end
+
+-- Completes the plan. Returns the answer if it is refused.
+function Hooks.may_retry.plan(plan, first, call)
+  if plan.afresh then
+    Rollbacks.drop_from_kept(plan)
+  end
+  Items.add_following_items(plan.followers, plan.afresh or {})
+  local refusal = RetryPlans.refusal(plan, first, call)
+  if call.round and not refusal then
+    RetryPlans.use_reserved_room(first, #plan.ids + #plan.followers)
+  end
+  return refusal
+end
+
+-- Returns how many more tasks a bulk retry must reserve room for with this one, or a false value.
+function Hooks.may_retry.count_inside(key, most)
+  return fields(key, 'child') and RetryPlans.count_in_child(key, most)
+end
+
+function Hooks.may_retry.in_bulk(id, count, reserved, workflow)
+  return not Used.has_project_indexes() or Quotas.retry_fits_quota(id, count, reserved, workflow)
+end
+
+-- Stores under which conditions the task runs again. Returns members for its history entry.
+function Hooks.may_retry.conditions(task, follows, call)
+  local note
+  if task.job or task.jobOrigin or task.followed or task.step then
+    task.unapproved, note = Approvals.on_retry(task.key, task.workflow, task.approval, task.job, call.vouched,
+      follows and not call.together, call.round)
+  end
+  return note or ''
+end
+
 ---- retried: a task is PENDING again
+
+-- `task` has the fields from before. Returns whether it waits like a task with needs, even if it has none.
+function Hooks.retried.task(task, call)
+  if task.workflow then
+    Beginnings.keep_beginning(task)
+  end
+  if task.workflow or task.late then
+    Runs.follow_late_run(task.id, task.workflow)
+  end
+  if task.submittedBy then
+    Descendants.open_descendant(task.id, task.submittedBy)
+  end
+  if task.itemOf then
+    Items.on_item_retry(task.key, task.itemOf)
+    task.needs = nil -- Its step waits for them.
+  end
+  if task.group then
+    RetryPlans.rejoin_group(task, call)
+  end
+  task.unresolved = task.workflow and Steps.resolve_again(task.key)
+  return task.group
+end
+
+-- `reopened` is the set of all tasks that the call has retried so far.
+function Hooks.retried.plan(plan, reopened)
+  for id in pairs(plan.afresh or {}) do
+    Rollbacks.start_afresh(space .. 'task:' .. id)
+  end
+  if plan.kept[1] then
+    Warnings.warn_of_stale_values(plan.kept, reopened)
+  end
+  if plan.followers[1] then
+    Rollbacks.check_plain_rollbacks(plan.followers)
+  end
+end
+
+function Hooks.retried.all(call)
+  for group, failed in pairs(call.groups or {}) do
+    GroupPlaces.resume_group(group, failed)
+  end
+end
 
 ---- may_remove: may this be deleted?
 

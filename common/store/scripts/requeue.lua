@@ -1,118 +1,126 @@
 -- requeue: takes a task back from an agent that was lost while running it, or that never started it.
--- KEYS    8 leader:epoch  9 queue:pending  10 bell:pending  11 tasks:dead  12 tasks:cancelling
---         then per task: hash, history, the agent's lease, the agent's list of tasks
--- ARGV    3 epoch, or '' if the agent itself calls  4 how many agents may be lost with one task
---         then per task: id, attempt, status as the caller saw it, boot, reason
---         ('AGENT_LOST': only if the boot's lease has ended; 'STUCK'; 'HANDED_BACK' and 'MOVED': there was no free
---         slot, so the task keeps its place in the queue)
---         The agent's next boot stores in its lease how the processes of this boot ended, if known: 'before', 'proof'.
+-- Reasons AGENT_LOST          only if the boot's lease has ended
+--         STUCK
+--         HANDED_BACK, MOVED  there was no free slot, so the task keeps its place in the queue
 -- Returns per task {answer, status}
---         OK; SAME: it waits again already; FENCED: the epoch is old; STALE_ATTEMPT; STALE_STATE: the status has
---         changed, the agent still has its lease, or the attempt may still run (stage 5); TERMINAL; NOT_FOUND
+--         OK
+--         SAME           it waits again already
+--         FENCED         the epoch is old
+--         STALE_ATTEMPT  the task has another attempt by now
+--         STALE_STATE    the status has changed, the agent still has its lease, or the attempt may still run
+--         TERMINAL, NOT_FOUND
 local Attempts = require 'lib.attempts'
 local Clock = require 'lib.clock'
 local Ending = require 'lib.ending'
 local History = require 'lib.history'
+local Hooks = require 'hooks'
 local Leader = require 'lib.leader'
-local MaxLost = require 'stage5.max_lost'
 local Queue = require 'lib.queue'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
-local Wait = require 'stage5.wait'
-local Warnings = require 'stage5.warnings'
 local Watches = require 'lib.watches'
 
-local stale_term = ARGV[3] ~= '' and Leader.fenced(KEYS[8], ARGV[3])
-local answers = {}
-local k = 13
+local epoch_key, pending, bell, dead, cancelling = unpack(KEYS, 8, 12)
+-- The epoch is '' if the agent itself calls. `most_lost` is how many agents may be lost with one task.
+local epoch, most_lost = ARGV[3], tonumber(ARGV[4])
+local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'cancelRequested', 'lost', 'onAgentLost', 'linked', 'watches',
+  unpack(Hooks.fields.requeue) }
+local count = (#ARGV - 4) / 5
+local function request(n)
+  -- Returns the task, and its attempt as the caller has seen it. `held` is the agent's list of tasks.
+  local key, history, lease, held = unpack(KEYS, 9 + 4 * n, 12 + 4 * n)
+  local id, attempt, status, boot, reason = unpack(ARGV, 5 * n, 5 * n + 4)
+  return Status.read(id, key, history, FIELDS),
+    { lease = lease, held = held, attempt = attempt, status = status, boot = boot, reason = reason }
+end
 
-local function outcome(task, found, status, reason)
-  local lost = tonumber(found[5]) or 0
-  local own_limit = status == 'RUNNING' and MaxLost.max_lost(task)
-  local charged = own_limit or reason == 'AGENT_LOST' and status == 'RUNNING'
-  if charged then
-    lost = lost + 1
+local stale_term = epoch ~= '' and Leader.fenced(epoch_key, epoch)
+
+-- Returns whether the boot of a task is lost, and how its processes ended, if the agent's next boot has stored that.
+local function is_lost(task, lease)
+  local boot, boot_before, proof = unpack(redis.call('HMGET', lease, 'boot', 'before', 'proof'))
+  if boot == task.boot or task.status == 'RUNNING' and boot_before ~= task.boot and Clock.leases_in_doubt() then
+    return false
   end
-  if found[4] == '1' then
+  return true, boot_before == task.boot and proof
+end
+
+-- Returns the next status, and the new number of lost attempts.
+local function outcome(task, reason, own_limit)
+  local charged = own_limit or reason == 'AGENT_LOST' and task.status == 'RUNNING'
+  local lost = (tonumber(task.lost) or 0) + (charged and 1 or 0)
+  if task.cancelRequested == '1' then
     return 'CANCELLED', lost
-  elseif charged and (found[6] == 'fail' or lost >= (own_limit or tonumber(ARGV[4]))) then
+  elseif charged and (task.onAgentLost == 'fail' or lost >= (own_limit or most_lost)) then
     return 'FAILED', lost
   end
   return 'PENDING', lost
 end
 
 -- Returns the time (ms) since which a task has been ready, or nothing if an agent has started it before.
-local function ready_since(task)
-  local made, due, started = fields(task, 'createdAt', 'dueAt', 'startedAt')
+local function ready_since(key)
+  local made, due, started = fields(key, 'createdAt', 'dueAt', 'startedAt')
   if (started or '') == '' then
     return math.max(made and Time.instant(made) or 0, due and Time.instant(due) or 0)
   end
 end
 
-local function requeue(task, history, lease, held, id, attempt, seen, boot, reason)
+local function requeue(task, seen)
+  local id, key, status, reason = task.id, task.key, task.status, seen.reason
   if stale_term then
     return { 'FENCED', '' }
-  end
-  local found = { fields(task, 'status', 'attempt', 'boot', 'cancelRequested', 'lost', 'onAgentLost', 'agent', 'linked',
-    'watches') }
-  local status = found[1]
-  if not status then
+  elseif not status then
     return { 'NOT_FOUND', '' }
   elseif Status.final[status] then
     return { 'TERMINAL', status }
-  elseif found[2] ~= attempt then
+  elseif task.attempt ~= seen.attempt then
     return { 'STALE_ATTEMPT', status }
   elseif status == 'PENDING' then
     return { 'SAME', status }
-  elseif status ~= seen or found[3] ~= boot then
+  elseif status ~= seen.status or task.boot ~= seen.boot then
     return { 'STALE_STATE', status }
   end
-  local leased = reason == 'AGENT_LOST' and redis.call('HMGET', lease, 'boot', 'before', 'proof') or {}
-  if leased[1] == boot then
+  local is_confirmed, proof = true, nil
+  if reason == 'AGENT_LOST' then
+    is_confirmed, proof = is_lost(task, seen.lease)
+  end
+  local release = is_confirmed and Hooks.may_requeue.task(task, seen)
+  if not release then
     return { 'STALE_STATE', status }
   end
-  if reason == 'AGENT_LOST' and status == 'RUNNING' and leased[2] ~= boot and Clock.leases_in_doubt() then
-    return { 'STALE_STATE', status }
-  end
-  local released = Wait.release_of(task, id, lease, found[7], boot, reason, status == 'RUNNING' and found[6])
-  if not released then
-    return { 'STALE_STATE', status }
-  end
-  local after, lost = outcome(task, found, status, reason)
-  local detail = ',"reason":' .. cjson.encode(reason) .. ',"agent":' .. cjson.encode(found[7])
-    .. ',"boot":' .. cjson.encode(boot) .. (ARGV[3] ~= '' and ',"epoch":' .. ARGV[3] or '')
-    .. (leased[2] == boot and leased[3] and ',"proof":' .. leased[3] or '') .. released
+
+  local after, lost = outcome(task, reason, release.most_lost)
   if after == 'PENDING' then
-    Status.move(id, task, status, after, 'lost', lost)
-    if status == 'RUNNING' then
-      Warnings.on_restart(task, found[7])
-    end
+    Status.move(id, key, status, after, 'lost', lost)
+    Hooks.moved.back_to_queue(task)
     local keeps_turn = reason == 'MOVED' or reason == 'HANDED_BACK'
-    Queue.ready(KEYS[9], KEYS[10], id, fields(task, 'priority'), keeps_turn and ready_since(task) or nil)
+    Queue.ready(pending, bell, id, fields(key, 'priority'), keeps_turn and ready_since(key) or nil)
   elseif after == 'CANCELLED' then
-    Status.move(id, task, status, after, 'lost', lost, 'reason', 'CANCELLED', 'finishedAt', Time.stamp)
+    Status.move(id, key, status, after, 'lost', lost, 'reason', 'CANCELLED', 'finishedAt', Time.stamp)
   else
-    Status.move(id, task, status, after, 'lost', lost, 'reason', 'AGENT_LOST', 'finishedAt', Time.stamp, 'exitCode', '',
-      'error', MaxLost.with_max_lost(task, 'its agent was lost ' .. lost .. ' time(s); see its history', lost))
-    Attempts.give_up(KEYS[11], id, lost)
+    Status.move(id, key, status, after, 'lost', lost, 'reason', 'AGENT_LOST', 'finishedAt', Time.stamp, 'exitCode', '',
+      'error', 'its agent was lost ' .. lost .. ' time(s); see its history' .. release.advice)
+    Attempts.give_up(dead, id, lost)
   end
   -- Remove these entries only now. A full Redis checks only a script's first write, so that write must need memory.
-  Attempts.let_go(held, id)
-  if found[4] == '1' then
-    redis.call('ZREM', KEYS[12], id)
+  Attempts.let_go(seen.held, id)
+  if task.cancelRequested == '1' then
+    redis.call('ZREM', cancelling, id)
   end
-  redis.call('RPUSH', history, History.entry('requeue', status, after, attempt, detail))
-  if found[8] then
-    Ending.settle(task, id, after)
+  local detail = ',"reason":' .. cjson.encode(reason) .. History.where_of(task.agent, task.boot)
+    .. (epoch ~= '' and ',"epoch":' .. epoch or '') .. (proof and ',"proof":' .. proof or '') .. release.detail
+  redis.call('RPUSH', task.history, History.entry('requeue', status, after, task.attempt, detail))
+  if task.linked then
+    Ending.settle(key, id, after)
   end
-  if found[9] then
-    Watches.wake(id, task, found[9], Status.final[after])
+  if task.watches then
+    Watches.wake(id, key, task.watches, Status.final[after])
   end
   return { 'OK', after }
 end
 
-for at = 5, #ARGV, 5 do
-  answers[#answers + 1] = requeue(KEYS[k], KEYS[k + 1], KEYS[k + 2], KEYS[k + 3], unpack(ARGV, at, at + 4))
-  k = k + 4
+local answers = {}
+for n = 1, count do
+  answers[n] = requeue(request(n))
 end
 return answers

@@ -1,48 +1,45 @@
 -- retry: runs a FAILED or CANCELLED task again, with all its retries. Attempt numbers continue.
 -- Its followers wait for their needs again: tasks that need it and were skipped, or have `when: always` or
--- `when: failure`, and the followers of those. If a follower has rolled a task back (stage5/rollbacks.lua), that task
--- and all steps after it follow too. No other SUCCESS becomes PENDING.
--- KEYS    8 queue:pending  9 bell:pending  10 queue:delayed  11 tasks:expiring
---         then per task: hash, history
---         The followers are found in the store, so the script builds their keys.
--- ARGV    3 '1' if an admin has named this run, for `stage5.on_retry`  4 the most tasks that may wait; 0 for any number
---         then per task: id
---         then optionally 'together': retry all of them, or none; then the round of a step that retries its child run
--- Returns per task OK; SAME: it waits already because of a retry; STALE_STATE: it has not ended, or a task that needs
---         it or a follower is ready or running, or `stage5.parent_refuses`, or `stage5.is_left_behind`;
---         TERMINAL: it succeeded; NOT_FOUND;
---         ARCHIVED: stage 5 must bring it or a follower back first; FULL: there is no room for it, or for its workflow;
---         or, if ARGV[4] is 0, {FULL, the reason} for a quota of stage 5
-local Approvals = require 'stage5.approvals'
-local Archived = require 'stage5.archived'
+-- `when: failure`, and the followers of those. No other SUCCESS becomes PENDING, unless a hook adds it.
+-- The followers are found in the store, so the script builds their keys.
+-- Returns per task
+--         OK
+--         SAME         it waits already because of a retry
+--         STALE_STATE  it has not ended, a task that needs it or a follower is ready or running, or a hook refuses
+--         TERMINAL     it succeeded
+--         FULL         there is no room for it, or for its workflow
+--         NOT_FOUND
+--         or another answer of the hook may_retry.plan
 local Attempts = require 'lib.attempts'
-local Beginnings = require 'stage5.beginnings'
-local Borders = require 'stage5.borders'
 local Deadlines = require 'lib.deadlines'
-local Descendants = require 'stage5.descendants'
-local Ends = require 'stage5.ends'
-local GroupPlaces = require 'stage5.group_places'
-local Groups = require 'stage5.groups'
 local History = require 'lib.history'
-local Items = require 'stage5.items'
+local Hooks = require 'hooks'
 local Needs = require 'lib.needs'
 local Queue = require 'lib.queue'
-local Quotas = require 'stage5.quotas'
 local RetryRoom = require 'lib.retry_room'
-local Rollbacks = require 'stage5.rollbacks'
-local Runs = require 'stage5.runs'
 local Status = require 'lib.status'
-local Steps = require 'stage5.steps'
-local Warnings = require 'stage5.warnings'
 local Workflows = require 'lib.workflows'
 
+local pending, bell, delayed, expiring = unpack(KEYS, 8, 11)
 local count = (#KEYS - 11) / 2
-local together = ARGV[count + 5] == 'together'
-local named = {}
-for i = 1, count do
-  named[i] = ARGV[i + 4]
+local call = {
+  vouched = ARGV[3], -- '1' if an admin has named these tasks
+  bound = ARGV[4] ~= '0' and tonumber(ARGV[4]), -- the most tasks that may wait, in a bulk retry
+  together = ARGV[count + 5] == 'together', -- retry all of them, or none
+  round = ARGV[count + 6], -- only from a step that retries its child run, which has no bound
+}
+local FIELDS = { 'status', 'attempt', 'reason', 'exitCode', 'error', 'result', 'returned', 'needs', 'workflow',
+  unpack(Hooks.fields.retry) }
+local function request(n)
+  local key, history, id = KEYS[10 + 2 * n], KEYS[11 + 2 * n], ARGV[4 + n]
+  return id, key, history
 end
-local has_room = ARGV[4] ~= '0' and RetryRoom.retry_room(tonumber(ARGV[4]), named)
+
+local named = {}
+for n = 1, count do
+  named[n] = request(n)
+end
+local has_room = call.bound and RetryRoom.retry_room(call.bound, named)
 
 local function key_of(id)
   return space .. 'task:' .. id
@@ -70,9 +67,7 @@ local function graph_of(workflow)
   return graphs[workflow]
 end
 
--- Returns lists of the tasks that need this one: those outside of workflows, those that its failure has skipped in its
--- group, and those of its workflow.
-local skipped_members = {}
+-- Returns lists of the tasks that depend on this one: those outside of workflows, a hook's, and those of its workflow.
 local function dependents_of(id)
   local task, outside = key_of(id), {}
   for _, other in ipairs(redis.pcall('SMEMBERS', task .. ':needed')) do
@@ -81,12 +76,8 @@ local function dependents_of(id)
       outside[#outside + 1] = other
     end
   end
-  local workflow, status, group, waves = fields(task, 'workflow', 'status', 'group', 'waves')
-  group = (status == 'FAILED' or waves) and group
-  if group then
-    skipped_members[group] = skipped_members[group] or GroupPlaces.skipped_by_stop(group)
-  end
-  return { outside, group and skipped_members[group] or {}, unpack(workflow and graph_of(workflow)[id] or {}) }
+  local workflow = fields(task, 'workflow')
+  return { outside, Hooks.may_retry.dependents(task), unpack(workflow and graph_of(workflow)[id] or {}) }
 end
 
 -- Returns whether a skipped task will be skipped again, because its cause has not changed.
@@ -96,30 +87,15 @@ local function stays_skipped(id)
   return cause and (not status or Status.final[status] and status ~= 'SUCCESS')
 end
 
--- Returns the followers of these tasks, each as {id, the task that it follows}. Returns nothing if a task that needs
--- one of them is ready or running: a clean-up must not run beside the work that it cleans up after.
--- The same holds if `stage5.undoes_its_run`.
--- Also returns the tasks of workflows that need one of them, but have succeeded and are not repeated; and the set of
--- tasks that start afresh because of a rollback.
-local function followers_of(ids)
+-- Returns the plan for a retry of these `ids`: their `followers`, and the tasks of workflows that need one of them, but
+-- have succeeded and are `kept`. Returns nothing if a task that needs one of them is ready or running: a clean-up must
+-- not run beside the work that it cleans up after.
+local function plan_for(ids)
   local followers, kept, queue, seen = {}, {}, {}, {}
-  local afresh, redone_lists = {}, {}
-  local function redo(id, follows)
-    local status, deleted, workflow = fields(key_of(id), 'status', 'deleted', 'workflow')
-    if afresh[id] or deleted or not workflow then
-      return
-    end
-    afresh[id] = true
-    if Status.final[status] then
-      followers[#followers + 1], queue[#queue + 1], seen[id] = { id, follows }, id, true
-    end
-    for _, list in ipairs(graph_of(workflow)[id] or {}) do
-      for _, later in ipairs(redone_lists[list] and {} or list) do
-        redo(later, id)
-      end
-      redone_lists[list] = true
-    end
+  local function follow(id, follows)
+    followers[#followers + 1], queue[#queue + 1], seen[id] = { id = id, follows = follows }, id, true
   end
+  local plan = { ids = ids, followers = followers, kept = kept, follow = follow, graph_of = graph_of }
   for _, id in ipairs(ids) do
     if not stays_skipped(id) then
       queue[#queue + 1], seen[id] = id, true
@@ -131,15 +107,12 @@ local function followers_of(ids)
       for _, id in ipairs(seen[list] and {} or list) do
         local status, waits, reason, when, deleted, workflow =
           fields(key_of(id), 'status', 'waitsFor', 'reason', 'when', 'deleted', 'workflow')
-        local undone = when == 'failure' and Rollbacks.undone_by(key_of(id))
-        if undone then
-          redo(undone, id)
-        elseif when == 'failure' and Rollbacks.undoes_its_run(key_of(id), workflow) then
+        if when == 'failure' and not Hooks.may_retry.clean_up(id, workflow, plan) then
           return
         end
         if status and not deleted and not seen[id] then
           if Status.final[status] and (reason == 'SKIPPED' or when == 'always' or when == 'failure') then
-            followers[#followers + 1], queue[#queue + 1] = { id, queue[at] }, id
+            follow(id, queue[at])
           elseif status == 'PENDING' and waits then
             queue[#queue + 1] = id
           elseif not Status.final[status] then
@@ -154,115 +127,69 @@ local function followers_of(ids)
     end
     at = at + 1
   end
-  for i = #kept, 1, -1 do
-    if afresh[kept[i]] then
-      table.remove(kept, i)
-    end
-  end
-  return followers, kept, afresh
+  return plan
 end
 
--- Sets an ended task to PENDING. `follows` is the needed task or the rollback that runs again, if that is the cause.
-local reopened, failed_members = {}, {}
+-- Returns the old result as a member of a history entry. The history keeps it, except for a large value.
+local function old_result(task)
+  return ',"was":{"reason":' .. cjson.encode(task.reason or '') .. ',"exitCode":' .. cjson.encode(task.exitCode or '')
+    .. ',"error":' .. cjson.encode(task.error or '') .. ',"result":' .. cjson.encode(task.result or '')
+    .. (task.returned and #task.returned <= 65536 and ',"returned":' .. cjson.encode(task.returned) or '') .. '}'
+end
+
+-- Sets an ended task to PENDING. `follows` is the other task that runs again, if that is the cause.
+local reopened = {}
 local function reopen(id, follows)
   if reopened[id] then
     return
   end
   reopened[id] = true
-  local task = key_of(id)
-  local found = { fields(task, 'status', 'attempt', 'reason', 'exitCode', 'error', 'result', 'needs', 'workflow',
-    'returned', 'approval', 'job', 'submittedBy') }
-  local status, needs, workflow = found[1], found[7], found[8]
-  local held_back, note = Approvals.on_retry(task, workflow, found[10], found[11], ARGV[3], follows and not together,
-    ARGV[count + 6])
-  -- The old result leaves the hash; the history keeps it, except for a large value.
-  local detail = ',"was":{"reason":' .. cjson.encode(found[3] or '') .. ',"exitCode":' .. cjson.encode(found[4] or '')
-    .. ',"error":' .. cjson.encode(found[5] or '') .. ',"result":' .. cjson.encode(found[6] or '')
-    .. (found[9] and #found[9] <= 65536 and ',"returned":' .. cjson.encode(found[9]) or '') .. '}'
-    .. (follows and ',"follows":' .. cjson.encode(follows) or '') .. (note or '')
-  Attempts.forget_result(task)
-  if workflow then
-    Beginnings.keep_beginning(task)
-  end
-  redis.call('HDEL', task, 'cancelRequested', 'startedAt', 'finishedAt', 'waiting', 'waitingIds', 'limitedBy', 'warnings')
-  Status.move(id, task, status, 'PENDING', 'failures', 0, 'lost', 0)
-  redis.call('RPUSH', task .. ':history', History.entry('retry', status, 'PENDING', found[2], detail))
-  Deadlines.set_deadline(KEYS[11], task, id, true)
-  Runs.follow_late_run(id, workflow)
-  if workflow then
+  local task = Status.read(id, key_of(id), key_of(id) .. ':history', FIELDS)
+  local note = Hooks.may_retry.conditions(task, follows, call)
+  local detail = old_result(task) .. (follows and ',"follows":' .. cjson.encode(follows) or '') .. note
+  Attempts.forget_result(task.key)
+  redis.call('HDEL', task.key, 'cancelRequested', 'startedAt', 'finishedAt', 'waiting', 'waitingIds', 'limitedBy',
+    'warnings')
+  Status.move(id, task.key, task.status, 'PENDING', 'failures', 0, 'lost', 0)
+  redis.call('RPUSH', task.history, History.entry('retry', task.status, 'PENDING', task.attempt, detail))
+  Deadlines.set_deadline(expiring, task.key, id, true)
+  if task.workflow then
     -- The next cancel is a first one again, and spares the clean-up.
-    redis.call('HDEL', space .. 'workflow:' .. workflow, 'cancelled', 'ancestorCancelled')
+    redis.call('HDEL', space .. 'workflow:' .. task.workflow, 'cancelled', 'ancestorCancelled')
   end
-  if found[12] then
-    Descendants.open_descendant(id, found[12])
-  end
-  local group, step = fields(task, 'group', 'itemOf')
-  if step then
-    Items.on_item_retry(task, step)
-    needs = nil
-  end
-  if group then
-    Groups.hold_member(task, id, group)
-    failed_members[group] = failed_members[group] or {}
-    if status == 'FAILED' then
-      table.insert(failed_members[group], id)
-    end
-  end
-  local unresolved = workflow and Steps.resolve_again(task)
-  if needs or group then
-    Needs.wait_for_needs(KEYS[10], task, id, needs, workflow)
-  elseif unresolved then
-    Steps.wait_for_server(id)
-  elseif held_back then
-    Approvals.wait_for_approval(id, task)
-  else
+  local is_held = Hooks.retried.task(task, call)
+  if task.needs or is_held then
+    Needs.wait_for_needs(delayed, task.key, id, task.needs, task.workflow)
+  elseif Hooks.may_queue.retried_task(task) then
     -- A task that was cancelled before its due time still waits for that time.
-    Queue.wait_in_turn(KEYS[10], KEYS[8], KEYS[9], id, Queue.turn(task))
+    Queue.wait_in_turn(delayed, pending, bell, id, Queue.turn(task.key))
   end
 end
 
 -- Retries these ended tasks with their followers, or changes nothing. Returns the answer.
-local function retry(ids)
-  local first = ids[1]
-  ids = Items.with_items_and_steps(ids)
-  local followers, kept, afresh = followers_of(ids or {})
-  if not (ids and followers) then
+local function retry(wanted)
+  local first, ids = wanted[1], Hooks.may_retry.tasks(wanted)
+  local plan = ids and plan_for(ids)
+  if not plan then
     return 'STALE_STATE'
   end
-  Items.add_following_items(followers, afresh)
-  for i = 1, #ids + #followers + #kept do
-    if Archived.is_archived(ids[i] or kept[i - #ids - #followers] or followers[i - #ids][1]) then
-      return 'ARCHIVED'
-    elseif i <= #ids + #followers and Borders.is_left_behind(key_of(ids[i] or followers[i - #ids][1])) then
-      return 'STALE_STATE'
-    end
-  end
-  -- A retry of one run needs only one free place, or a run that is larger than the quota could never be retried.
-  local over_quota = first and not (has_room or ARGV[count + 6]) and Quotas.over_max_waiting(Quotas.project_of_task(first), 1)
-  if ids[1] and Ends.parent_refuses(key_of(ids[1]), ARGV[count + 6]) then
-    return 'STALE_STATE'
-  elseif over_quota then
-    return { 'FULL', over_quota }
-  elseif first and has_room and not has_room(first, #ids + #followers) then
+  local refusal = Hooks.may_retry.plan(plan, first, call)
+  if refusal then
+    return refusal
+  elseif has_room and not has_room(first, #ids + #plan.followers) then
     return 'FULL'
-  elseif first and ARGV[count + 6] then
-    RetryRoom.use_reserved_room(first, #ids + #followers)
   end
   for _, id in ipairs(ids) do
     reopen(id)
   end
-  for _, follower in ipairs(followers) do
-    reopen(follower[1], follower[2])
+  for _, follower in ipairs(plan.followers) do
+    reopen(follower.id, follower.follows)
   end
-  for id in pairs(afresh) do
-    Rollbacks.start_afresh(key_of(id))
-  end
-  Warnings.warn_of_stale_values(kept, reopened)
-  Rollbacks.check_plain_rollbacks(followers)
+  Hooks.retried.plan(plan, reopened)
   return 'OK'
 end
 
--- Returns whether nothing has happened to a task since a retry, except for the notes of stage 5.
+-- Returns whether nothing has happened to a task since a retry, except for the notes of features.
 local function just_retried(history)
   local retried = false
   for _, one in ipairs(redis.call('LRANGE', history, -3, -1)) do
@@ -273,8 +200,8 @@ local function just_retried(history)
 end
 
 -- Returns OK if the task's own status allows a retry.
-local function check(task, history)
-  local status, deleted = fields(task, 'status', 'deleted')
+local function check(key, history)
+  local status, deleted = fields(key, 'status', 'deleted')
   if not status or deleted then
     return 'NOT_FOUND'
   elseif status == 'PENDING' and just_retried(history) then
@@ -286,24 +213,22 @@ local function check(task, history)
 end
 
 local answers, wanted, asked = {}, {}, {}
-for i = 1, count do
-  local id = named[i]
+for n = 1, count do
+  local id, key, history = request(n)
   -- A task that followed an earlier one of this call was retried by this call, too.
-  answers[i] = reopened[id] and not asked[id] and 'OK' or check(KEYS[10 + 2 * i], KEYS[11 + 2 * i])
+  answers[n] = reopened[id] and not asked[id] and 'OK' or check(key, history)
   asked[id] = true
-  if answers[i] == 'OK' and together then
+  if answers[n] == 'OK' and call.together then
     wanted[#wanted + 1] = id
-  elseif answers[i] == 'OK' and not reopened[id] then
-    answers[i] = retry({ id })
+  elseif answers[n] == 'OK' and not reopened[id] then
+    answers[n] = retry({ id })
   end
 end
-local outcome = together and retry(wanted) or 'OK'
+local outcome = wanted[1] and retry(wanted) or 'OK'
 if outcome ~= 'OK' then
-  for i = 1, count do
-    answers[i] = outcome
+  for n = 1, count do
+    answers[n] = outcome
   end
 end
-for group, failed in pairs(failed_members) do
-  GroupPlaces.resume_group(group, failed)
-end
+Hooks.retried.all(call)
 return answers

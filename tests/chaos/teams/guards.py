@@ -12,6 +12,7 @@ STAGE_5 = f"{STORE}/stage5"
 CONSOLE, RUNNERS = "stage5_ops/console/security.py", "stage5_ops/system/runners"
 JOIN = "stage5_ops/agents/enrollment/scripts/join.lua"
 JOBS, GATE = "stage5_ops/automation/jobs", "stage5_ops/access/secrets/gate.py"
+RULES = f"{STAGE_5}/approval_rules.lua"
 APPROVALS, AUDIENCE = f"{STAGE_5}/approvals.lua", "stage5_ops/automation/notifications/audience.py"
 
 GUARDS = (
@@ -25,7 +26,7 @@ GUARDS = (
     *tested_by(
         "stage5/access/trust/test_todays_job.py",
         ("trust: a waiting step gets the approval", f"{STAGE_5}/tasks.lua", "approvals_used == 1", "false"),
-        ("trust: a removed job keeps its approval", APPROVALS, "if not summary.approval then", "if false then"),
+        ("trust: a removed job keeps its approval", RULES, "if not summary.approval then", "if false then"),
         ("trust: no secret for an old retry", GATE, 'stored.vouched == "0"', "False"),
         ("trust: no secret after a long wait", GATE, "(workflow.trust.trusted or", "(True or"),
         ("trust: an admin names only one run", APPROVALS, "    named = '0'\n", ""),
@@ -34,7 +35,7 @@ GUARDS = (
     *tested_by(
         "stage5/access/trust/test_protected_jobs.py",
         ("trust: no input in an operator's workflow", f"{JOBS}/inputs.py", " if whole.trusted else NOTHING", ""),
-        ("trust: no input after a late approval", APPROVALS, "      guard_input(task, workflow, job)\n", ""),
+        ("trust: no input after a late approval", RULES, "      Trust.guard_input(task, workflow, job)\n", ""),
     ),
     *tested_by(
         "stage5/access/trust/test_approvers.py",
@@ -64,10 +65,10 @@ GUARDS = (
         ),
         ("approval: the start gate refuses it", f"{STORE}/hooks.lua", "return not task.unapproved", "return true"),
         ("approval: the end uses it up", f"{STAGE_5}/ends.lua", "if approval then", "if false then"),
-        ("approval: a retry needs a new one", f"{STORE}/retry.lua", "found[10], found[11],", "found[10], false,"),
+        ("approval: a retry needs a new one", f"{STORE}/hooks.lua", "approval, task.job,", "approval, false,"),
         ("approval: not by who asked for the run", DECIDE, "has_caller(requesters(member))", "false"),
         ("approval: not without a token", DECIDE, "elseif not caller then", "elseif false then"),
-        ("approval: not after its expiry", DECIDE, "or now) <= now then", "or now) <= 0 then"),
+        ("approval: not after its expiry", DECIDE, "now) <= Time.now then", "now) <= 0 then"),
         ("approval: not for another request", DECIDE, "approval.askedAt ~= seen", "false"),
     ),
     *tested_by(
@@ -78,11 +79,11 @@ GUARDS = (
     ),
     *tested_by(
         "stage5/automation/approvals/test_child_runs.py",
-        ("child run: a retry asks again", APPROVALS, "(lacking or retried_alone)", "lacking"),
-        ("child run: a new approval holds it", APPROVALS, "(lacking or retried_alone)", "retried_alone"),
+        ("child run: a retry asks again", RULES, "(lacking or retried_alone)", "lacking"),
+        ("child run: a new approval holds it", RULES, "(lacking or retried_alone)", "retried_alone"),
         ("child run: no lower role", f"{STAGE_5}/runs.lua", "    inherit_role(task, workflow)\n", ""),
         ("child run: its authors count", f"{STAGE_5}/ends.lua", "{ 'writtenBy', 'retriers' }", "{ 'retriers' }"),
-        ("approval: it holds an assigned task", APPROVALS, "if not stricter_rule(id) then", "if true then"),
+        ("approval: it holds an assigned task", RULES, "if not stricter_rule(id) then", "if true then"),
     ),
     *tested_by(
         "stage5/automation/late_runs/test_runs.py",

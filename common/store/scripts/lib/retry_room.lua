@@ -1,13 +1,9 @@
--- Included after the prelude in retry: keeps a bulk retry under three quarters of the bound of waiting tasks, and of
--- the quota maxWaiting of stage 5.
+-- Keeps a bulk retry under three quarters of the bound of waiting tasks.
 -- A workflow is taken or left whole, although its tasks can be spread over many calls and requests. So its first task
 -- reserves room for all, and the workflow's field `bulkRetry` keeps that decision for the next calls, as JSON:
 --   {"ends": ms, "reserved": for how many more tasks} or {"ends": ms, "refused": the id of that first task}
--- Child runs continue only when a task-manager reaches their steps, so their room stays reserved until then.
 -- The hash retry:reserved has the reserved numbers by workflow, so that calls for other tasks respect them.
--- Defines retry_room, use_reserved_room
-local Nesting = require 'stage5.nesting'
-local Quotas = require 'stage5.quotas'
+local Hooks = require 'hooks'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
 
@@ -33,30 +29,17 @@ local function keep_decision(workflow, decision, count)
   end
 end
 
--- Called when a step retries `count` tasks of its child run. `id` is one of them.
-local function use_reserved_room(id, count)
-  local nesting = Nesting.nesting_of(id)
-  local decision = decoded(nesting and fields(nesting.key, 'bulkRetry'))
-  if decision.reserved and decision.ends > Time.now then
-    keep_decision(nesting.run, decision, count)
-  end
-end
-
--- Returns how many tasks of a workflow and its child runs a retry can run again. It stops counting above `most`.
+-- Returns how many tasks a retry of a workflow can run again. It stops counting above `most`.
 local function count_retryable(workflow, most)
   local count = 0
   for name in string.gmatch(fields(space .. 'workflow:' .. workflow, 'tasks') or '', '%S+') do
     local task = space .. 'task:' .. workflow .. '.' .. name
-    local status, when, child, below = fields(task, 'status', 'when', 'child', 'tasksBelow')
+    local status, when = fields(task, 'status', 'when')
     if count > most then
       break
     elseif Status.final[status] and (status ~= 'SUCCESS' or when == 'always' or when == 'failure') then
       count = count + 1
-      if child and status ~= 'SUCCESS' then
-        -- Of a child run in the archive, only the number of all its tasks is known.
-        count = count + (redis.call('HEXISTS', space .. 'workflow:' .. child, 'tasks') == 1
-          and count_retryable(child, most - count) or tonumber(below or 0))
-      end
+      count = count + (status ~= 'SUCCESS' and Hooks.may_retry.count_inside(task, most - count) or 0)
     end
   end
   return count
@@ -65,7 +48,8 @@ end
 -- Returns a function for a call that retries `ids`. That function takes room for the `count` tasks that the retry of
 -- one id runs again, and returns whether there was enough.
 local function retry_room(bound, ids)
-  local room, workflows, decisions = math.max(1, math.floor(bound * 0.75)) - redis.call('ZCARD', Status.index.PENDING), {}, {}
+  local workflows, decisions = {}, {}
+  local room = math.max(1, math.floor(bound * 0.75)) - redis.call('ZCARD', Status.index.PENDING)
   for _, reserved in ipairs(redis.call('HVALS', RESERVED)) do
     room = room - reserved
   end
@@ -81,7 +65,7 @@ local function retry_room(bound, ids)
     end
   end
   local function take(count, id)
-    local fits = count <= room and Quotas.retry_fits_quota(id, count, RESERVED, workflows[id])
+    local fits = count <= room and Hooks.may_retry.in_bulk(id, count, RESERVED, workflows[id])
     room = fits and room - count or room
     return fits
   end
@@ -101,4 +85,4 @@ local function retry_room(bound, ids)
   end
 end
 
-return { use_reserved_room = use_reserved_room, retry_room = retry_room }
+return { keep_decision = keep_decision, count_retryable = count_retryable, retry_room = retry_room }

@@ -18,20 +18,23 @@ local function note_people(task)
   approval.writtenBy = People.union(approval.writtenBy or {}, decoded(whole and fields(whole, 'writtenBy')),
     { People.author_of(task) }, { whole and People.author_of(whole) or nil }, lineage.authors or {})
   -- Runs of 0.5.0 have no field `scheduledBy`.
-  approval.scheduledBy = People.union(approval.scheduledBy or scheduled_by and decoded(scheduled_by) or People.schedulers_of(task) or {},
-    lineage.askers or {})
+  local schedulers = approval.scheduledBy or scheduled_by and decoded(scheduled_by) or People.schedulers_of(task)
+  approval.scheduledBy = People.union(schedulers or {}, lineage.askers or {})
   redis.call('HSET', task, 'approval', cjson.encode(approval))
 end
 
 -- Returns the rule of a job, if it has an approval and has changed since a run of this revision was created.
 -- With the name of a `step`, returns nil if the job has that step, and it needs no approval.
 local function rule_since(job, revision, created, step)
-  local current = job and { fields(space .. 'job:' .. job, 'revision', 'summary', 'updatedAt') } or {}
-  -- After a restore, a number can be used again while the archive has runs of it.
-  if not job or current[1] == revision and (current[3] or '') <= (created or '') then
+  if not job then
     return
   end
-  local summary = decoded(current[2])
+  local current, text, updated = fields(space .. 'job:' .. job, 'revision', 'summary', 'updatedAt')
+  -- After a restore, a number can be used again while the archive has runs of it.
+  if current == revision and (updated or '') <= (created or '') then
+    return
+  end
+  local summary = decoded(text)
   if not summary.approval then
     -- A removed job keeps its last rule, also if an operator has taken its id since.
     local removed = decoded(fields(space .. 'jobs:approvals', job))
@@ -79,7 +82,7 @@ local function inherited_rule(workflow)
   return rule, lacking, work
 end
 
--- Called with a new task that has its own approval. In a child run, that approval can't lower the role of the runs around it.
+-- Called with a new task that has its own approval. In a child run, that can't lower the role of the runs around it.
 local function inherit_role(task, workflow)
   if strictness((inherited_rule(workflow))) == 2 then
     local approval = decoded(fields(task, 'approval'))

@@ -18,8 +18,8 @@ local function approval_prefix(id, workflow, scope)
   return workflow and (scope == 'workflow' and workflow .. '.' or scope == 'shards' and string.match(id, '^(.*%.)%d+$'))
 end
 
--- Returns the unapproved PENDING tasks that share a request with this one, each as {id, key, approval, whether it still
--- waits for other tasks}.
+-- Returns the unapproved PENDING tasks that share a request with this one, each with its `id`, its key as `task`, its
+-- `approval`, and `needs` if it still waits for other tasks.
 local function approval_members(id, scope)
   local workflow = fields(space .. 'task:' .. id, 'workflow')
   local prefix, ids, members = approval_prefix(id, workflow, scope), { id }, {}
@@ -31,10 +31,10 @@ local function approval_members(id, scope)
   end
   for _, one in ipairs(ids) do
     local task = space .. 'task:' .. one
-    local found = { fields(task, 'status', 'unapproved', 'approval', 'waitsFor') }
-    local approval = decoded(found[3])
-    if found[1] == 'PENDING' and found[2] and approval.scope == scope then
-      members[#members + 1] = { id = one, task = task, approval = approval, needs = found[4] }
+    local status, unapproved, text, waits = fields(task, 'status', 'unapproved', 'approval', 'waitsFor')
+    local approval = decoded(text)
+    if status == 'PENDING' and unapproved and approval.scope == scope then
+      members[#members + 1] = { id = one, task = task, approval = approval, needs = waits }
     end
   end
   return members
@@ -98,9 +98,9 @@ local function open_request(id, scope)
     return
   end
   local key, field = space .. 'workflow:' .. workflow, 'approval:' .. prefix
-  local known = { fields(space .. 'task:' .. (fields(key, field) or id), 'status', 'approval') }
-  if known[1] == 'PENDING' and decoded(known[2]).state == 'waiting' then
-    return decoded(known[2])
+  local status, text = fields(space .. 'task:' .. (fields(key, field) or id), 'status', 'approval')
+  if status == 'PENDING' and decoded(text).state == 'waiting' then
+    return decoded(text)
   end
   redis.call('HSET', key, field, id)
   for _, member in ipairs(approval_members(id, scope)) do
@@ -137,15 +137,16 @@ local function wait_for_approval(id, task)
   end
   local ends = Time.instant(approval['until'] or '') or Time.now
   redis.call('ZADD', space .. 'approvals:waiting', ends, id)
-  Queue.wait_in_turn(space .. 'queue:delayed', nil, nil, id, Time.iso(math.max(Time.now + 1, math.min(ends, Time.now + 60000))))
+  local look_again = math.max(Time.now + 1, math.min(ends, Time.now + 60000))
+  Queue.wait_in_turn(space .. 'queue:delayed', nil, nil, id, Time.iso(look_again))
 end
 
 -- Like wait_for_approval, for a task whose request may have been closed, or may have expired by now.
 local function await_approval(id, task)
-  local found = { fields(task, 'status', 'approval') }
-  local approval = decoded(found[2])
+  local status, text = fields(task, 'status', 'approval')
+  local approval = decoded(text)
   local ends = approval.state == 'waiting' and (Time.instant(approval['until'] or '') or Time.now)
-  if found[1] ~= 'PENDING' then
+  if status ~= 'PENDING' then
     -- It has ended with an earlier task of its request.
     redis.call('ZREM', space .. 'queue:delayed', id)
   elseif approval.state == 'rejected' or approval.state == 'expired' then
@@ -161,7 +162,10 @@ end
 -- machines with the same values and starter share that field. Also returns who has retried the nearest step around it.
 local function rollout_work(id)
   local workflow, starter = fields(space .. 'task:' .. id, 'workflow', 'jobStartedBy')
-  local step, values = unpack(workflow and { fields(space .. 'workflow:' .. workflow, 'parent', 'jobRequest') } or {}, 1, 2)
+  if not workflow then
+    return
+  end
+  local step, values = fields(space .. 'workflow:' .. workflow, 'parent', 'jobRequest')
   local path, retrier, seen = ApprovalRules.step_name(id, workflow), nil, {}
   while step and values and not seen[step] do
     local outer, machine, retried = fields(space .. 'task:' .. step, 'workflow', 'machineLabels', 'retriedBy')
@@ -170,7 +174,8 @@ local function rollout_work(id)
     end
     path, retrier, seen[step] = ApprovalRules.step_name(step, outer) .. '/' .. path, retrier or retried, true
     if machine then
-      return space .. 'workflow:' .. outer, 'work:' .. path .. ' ' .. values .. ' ' .. (People.identity(starter or '') or ''), retrier
+      local field = 'work:' .. path .. ' ' .. values .. ' ' .. (People.identity(starter or '') or '')
+      return space .. 'workflow:' .. outer, field, retrier
     end
     step = fields(space .. 'workflow:' .. outer, 'parent')
   end

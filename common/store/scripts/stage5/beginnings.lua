@@ -1,15 +1,19 @@
 -- Whether a task has ever begun, for rollbacks.
 
--- Returns whether an agent has ever started this task, or a task of one of its child runs.
-local function ever_began(task)
-  local began, started, plan = fields(task, 'began', 'startedAt', 'step')
+-- Decides by a task's fields. A server step has `startedAt` too, but no agent has started it.
+local function has_begun(began, started, plan)
   return began or started and not string.find(plan or '', '^{"kind"')
 end
 
--- Called before a retry deletes the `startedAt` of a workflow's task.
+-- Returns whether an agent has ever started this task, or a task of one of its child runs.
+local function ever_began(task)
+  return has_begun(fields(task, 'began', 'startedAt', 'step'))
+end
+
+-- Called when a retry has deleted the `startedAt` of a workflow's task. `task` has the fields from before.
 local function keep_beginning(task)
-  if ever_began(task) then
-    redis.call('HSET', task, 'began', 1)
+  if has_begun(task.began, task.startedAt, task.step) then
+    redis.call('HSET', task.key, 'began', 1)
   end
 end
 

@@ -15,7 +15,8 @@ local function family_cancel_comes(path)
   end
 end
 
--- Returns whether a running task of a family is being cancelled. It can submit nothing, so it often fails before it is stopped.
+-- Returns whether a running task of a family is being cancelled. It can submit nothing, so it often fails
+-- before it is stopped.
 local function cancelled_in_family(task)
   local path, cancelled, workflow, when = fields(task, 'ancestry', 'cancelRequested', 'workflow', 'when')
   return path and (cancelled == '1' or not (workflow and when == 'always') and family_cancel_comes(path))

@@ -14,14 +14,19 @@ local function item_waits(id)
   return status == 'PENDING' and phase ~= 'open'
 end
 
--- Returns the ids of the items to cancel with their step: those that have a place. Once the script has cancelled 100
--- items (`done`), those that wait are left out. They can't start, and `take_steps` skips them in batches.
-local function items_to_cancel(step, done)
+-- Cancels the items of a step that have a place. Once a `call` of cancel.lua has cancelled 100 items, those that wait
+-- are left out. They can't start, and `take_steps` skips them in batches.
+local function cancel_items(step, call)
+  local _, placed = Groups.group_keys(step)
   local ids = {}
-  for _, id in ipairs(redis.call('SMEMBERS', (select(2, Groups.group_keys(step))))) do
-    ids[#ids + 1] = (done + #ids < 100 or not item_waits(id)) and id or nil
+  call.items = call.items or 0
+  for _, id in ipairs(redis.call('SMEMBERS', placed)) do
+    ids[#ids + 1] = (call.items + #ids < 100 or not item_waits(id)) and id or nil
   end
-  return ids
+  for _, id in ipairs(ids) do
+    call.items = call.items + 1
+    call.cancel(space .. 'task:' .. id, space .. 'task:' .. id .. ':history', id)
+  end
 end
 
 -- Returns the ids of the items that run again with their step: those that did not succeed, or with `all` every one.
@@ -43,11 +48,13 @@ local function with_items_and_steps(ids)
   end
   for _, id in ipairs(ids) do
     local step, made = fields(space .. 'task:' .. id, 'itemOf', 'itemsMade')
-    local status, cancelled = unpack(step and { fields(space .. 'task:' .. step, 'status', 'cancelRequested') } or {}, 1, 2)
-    if Status.final[status] then
-      add(step)
-    elseif step and (cancelled or not status) then
-      return
+    if step then
+      local status, cancelled = fields(space .. 'task:' .. step, 'status', 'cancelRequested')
+      if Status.final[status] then
+        add(step)
+      elseif cancelled or not status then
+        return
+      end
     end
     add(id)
     for _, item in ipairs(made and items_to_retry(id) or {}) do
@@ -61,10 +68,10 @@ end
 -- does a step in the set `afresh`.
 local function add_following_items(followers, afresh)
   for i = 1, #followers do
-    local step = followers[i][1]
+    local step = followers[i].id
     local made, when = fields(space .. 'task:' .. step, 'itemsMade', 'when')
     for _, item in ipairs(made and items_to_retry(step, afresh[step] or when == 'always' or when == 'failure') or {}) do
-      followers[#followers + 1], afresh[item] = { item, step }, afresh[step]
+      followers[#followers + 1], afresh[item] = { id = item, follows = step }, afresh[step]
     end
   end
 end
@@ -82,7 +89,7 @@ local function on_item_retry(task, step)
 end
 
 -- Skips the waiting items of a step that has ended or is being cancelled, or `most` of them. Returns whether more may be
--- left. `on_ended` is `settle`.
+-- left. `on_ended` is `Ending.settle`.
 local function skip_waiting_items(step, after, on_ended, most)
   local cause = fields(space .. 'task:' .. step, 'cause') or (after == 'FAILED' and 'failure ' or 'cancel ') .. step
   local why, skipped = step .. (after == 'FAILED' and ' failed' or ' was cancelled'), 0
@@ -100,8 +107,8 @@ local function skip_waiting_items(step, after, on_ended, most)
         Attempts.forget_result(task)
         Status.move(id, task, 'PENDING', 'CANCELLED', 'reason', 'SKIPPED', 'error', 'skipped: ' .. why, 'cause', cause,
           'finishedAt', Time.stamp)
-        redis.call('RPUSH', task .. ':history', History.entry(unjudged and 'judge' or 'cancel', 'PENDING', 'CANCELLED', attempt,
-          ',"reason":"SKIPPED","because":' .. cjson.encode(why)))
+        redis.call('RPUSH', task .. ':history', History.entry(unjudged and 'judge' or 'cancel', 'PENDING', 'CANCELLED',
+          attempt, ',"reason":"SKIPPED","because":' .. cjson.encode(why)))
         on_ended(task, id, 'CANCELLED')
         if watches then
           Watches.wake(id, task, watches, true)
@@ -113,6 +120,6 @@ local function skip_waiting_items(step, after, on_ended, most)
 end
 
 return {
-  items_to_cancel = items_to_cancel, with_items_and_steps = with_items_and_steps,
-  add_following_items = add_following_items, on_item_retry = on_item_retry, skip_waiting_items = skip_waiting_items,
+  cancel_items = cancel_items, with_items_and_steps = with_items_and_steps, add_following_items = add_following_items,
+  on_item_retry = on_item_retry, skip_waiting_items = skip_waiting_items,
 }

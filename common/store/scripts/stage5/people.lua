@@ -30,11 +30,15 @@ end
 local function schedulers_of(task)
   local started_by, job = fields(task, 'jobStartedBy', 'job')
   local schedule = string.match(started_by, '^schedule:(.+)$')
-  local found = schedule and { fields(space .. 'schedule:' .. schedule, 'ownedByJob', 'writtenBy', 'updatedBy', 'askedBy') }
-  local people = decoded(found and found[4])
+  if not schedule then
+    return nil
+  end
+  local of_job, writer, updater, askers =
+    fields(space .. 'schedule:' .. schedule, 'ownedByJob', 'writtenBy', 'updatedBy', 'askedBy')
+  local people = decoded(askers)
   -- The job's own schedule is a part of what admins have written. That of another job, which names this one, is not.
-  if found and not (found[1] and schedule == job) then
-    people[#people + 1] = found[1] and fields(space .. 'job:' .. schedule, 'updatedBy') or found[2] or found[3] or nil
+  if not (of_job and schedule == job) then
+    people[#people + 1] = of_job and fields(space .. 'job:' .. schedule, 'updatedBy') or writer or updater or nil
   end
   return people[1] and people or nil
 end

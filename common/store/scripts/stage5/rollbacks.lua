@@ -1,6 +1,7 @@
 -- Steps with `onEach: {reached: STEP}`. Each of their tasks has the id of STEP's task for the same machine in `reached`.
 -- With `when: failure` such a task is a rollback: once it has begun, the work of that other task counts as undone.
 local Beginnings = require 'stage5.beginnings'
+local Status = require 'lib.status'
 local Warnings = require 'stage5.warnings'
 
 -- Returns the id of the task that this one has rolled back, wholly or in part; or a false value.
@@ -18,9 +19,44 @@ local function start_afresh(task)
   end
 end
 
--- Returns whether a task with `when: failure` has begun in the child run of a machine. Only a new child run can follow.
-local function undoes_its_run(task, workflow)
-  return workflow and fields(space .. 'workflow:' .. workflow, 'machine') and Beginnings.ever_began(task)
+-- Adds a task and all steps after it to the plan of a retry (retry.lua), and to its set `afresh`.
+local function redo(plan, id, follows)
+  local status, deleted, workflow = fields(space .. 'task:' .. id, 'status', 'deleted', 'workflow')
+  if plan.afresh[id] or deleted or not workflow then
+    return
+  end
+  plan.afresh[id] = true
+  if Status.final[status] then
+    plan.follow(id, follows)
+  end
+  for _, list in ipairs(plan.graph_of(workflow)[id] or {}) do
+    for _, later in ipairs(plan.redone_lists[list] and {} or list) do
+      redo(plan, later, id)
+    end
+    plan.redone_lists[list] = true
+  end
+end
+
+-- Called when a retry reaches a task with `when: failure`. The work that it has rolled back runs again too. Returns
+-- false if it has begun in the child run of a machine instead, because only a new child run can follow that.
+local function redo_undone(id, workflow, plan)
+  local task = space .. 'task:' .. id
+  local undone = undone_by(task)
+  if undone then
+    plan.afresh, plan.redone_lists = plan.afresh or {}, plan.redone_lists or {}
+    redo(plan, undone, id)
+    return true
+  end
+  return not (workflow and fields(space .. 'workflow:' .. workflow, 'machine') and Beginnings.ever_began(task))
+end
+
+-- Removes the tasks that start afresh from those that a plan keeps.
+local function drop_from_kept(plan)
+  for at = #plan.kept, 1, -1 do
+    if plan.afresh[plan.kept[at]] then
+      table.remove(plan.kept, at)
+    end
+  end
 end
 
 -- Returns the machine of a task of an `onEach` step, and that step's name; or nothing.
@@ -50,7 +86,7 @@ end
 local function check_plain_rollbacks(followers)
   local rollbacks, by_step = {}, {}
   for _, follower in ipairs(followers) do
-    local id = follower[1]
+    local id = follower.id
     local when, reached, began, workflow = fields(space .. 'task:' .. id, 'when', 'reached', 'began', 'workflow')
     if when == 'failure' and began and not reached and machine_and_step(id, workflow) then
       local machine, step = machine_and_step(id, workflow)
@@ -67,7 +103,10 @@ local function check_plain_rollbacks(followers)
     local kept, named = {}, {}
     for _, id in ipairs(with_all_needs(rollback.ids)) do
       local machine = machine_and_step(id, rollback.workflow)
-      local status, phase = unpack(rollback.on[machine or ''] and { fields(space .. 'task:' .. id, 'status', 'unresolved') } or {}, 1, 2)
+      local status, phase
+      if rollback.on[machine or ''] then
+        status, phase = fields(space .. 'task:' .. id, 'status', 'unresolved')
+      end
       if status == 'SUCCESS' and not named[machine] then
         kept[#kept + 1], named[machine] = machine, true
       elseif status == 'PENDING' and phase ~= 'open' then
@@ -76,13 +115,14 @@ local function check_plain_rollbacks(followers)
     end
     if kept[1] then
       -- Older processes can show only the `message`.
-      Warnings.add_warnings(space .. 'workflow:' .. rollback.workflow, '{"kind":"rolled-back","step":' .. cjson.encode(rollback.step)
+      Warnings.add_warnings(space .. 'workflow:' .. rollback.workflow,
+        '{"kind":"rolled-back","step":' .. cjson.encode(rollback.step)
         .. ',"machines":' .. cjson.encode(kept) .. ',"message":"a retry did not redo machines that were rolled back"}\n')
     end
   end
 end
 
 return {
-  undone_by = undone_by, start_afresh = start_afresh, undoes_its_run = undoes_its_run,
+  start_afresh = start_afresh, redo_undone = redo_undone, drop_from_kept = drop_from_kept,
   check_plain_rollbacks = check_plain_rollbacks,
 }

@@ -1,18 +1,18 @@
 -- The rules of `onAgentLost: wait`. An attempt with this setting keeps running without a lease, so it stays RUNNING
--- until it has certainly ended. This file also has the rules of `maxLost`.
+-- until it has certainly ended.
 local Clock = require 'lib.clock'
 local Time = require 'lib.time'
 
 -- Returns the time (ms) at which no process is left of an attempt that is granted at `since` (ms). It is
 -- common.domain.stage5.run_limit, 0.1 % for clocks that run at different speeds, and 15 s. `grace` is the agent's, or nil.
 local function wait_bound(task, since, grace)
-  local asked = { fields(task, 'timeout', 'needs') }
+  local timeout, needs = fields(task, 'timeout', 'needs')
   local LONGEST_GRACE, LONGEST_TIMEOUT = 300, 30 * 86400
   grace = tonumber(grace)
   if not (grace and grace >= 0 and grace <= LONGEST_GRACE) then
     grace = LONGEST_GRACE
   end
-  local limit = (tonumber(asked[1]) or LONGEST_TIMEOUT) + grace + 10 + (asked[2] and 300 or 0)
+  local limit = (tonumber(timeout) or LONGEST_TIMEOUT) + grace + 10 + (needs and 300 or 0)
   return since + math.ceil(limit * 1001) + 15000
 end
 
@@ -52,16 +52,12 @@ local function note_unreachable(task, id, lease, agent)
   redis.pcall('HSET', task, 'unreachableSince', Time.iso(since))
 end
 
--- Returns why an attempt may be taken back, as members of a history entry; nil if it may still run. `on_lost` is the
--- task's `onAgentLost` if it is RUNNING.
-local function release_of(task, id, lease, agent, boot, reason, on_lost)
-  if on_lost ~= 'wait' then
-    return ''
-  end
-  local wait_until, started, admin = fields(task, 'waitUntil', 'startedAt', 'declaredLostBy')
-  local bound = Time.instant(wait_until or '') or wait_bound(task, Time.instant(started or '') or 0)
+-- Returns why a RUNNING attempt may be taken back, as members of a history entry; nil if it may still run.
+local function release_of(task, lease, reason)
+  local wait_until, started, admin = fields(task.key, 'waitUntil', 'startedAt', 'declaredLostBy')
+  local bound = Time.instant(wait_until or '') or wait_bound(task.key, Time.instant(started or '') or 0)
   bound = bound + Clock.jumped_since(Time.instant(started or '') or 0)
-  local how = proved_end(id, lease, boot)
+  local how = proved_end(task.id, lease, task.boot)
   if how then
     return ',"released":"proof","endedBy":' .. cjson.encode(how)
   elseif admin then
@@ -69,7 +65,7 @@ local function release_of(task, id, lease, agent, boot, reason, on_lost)
   elseif bound <= Time.now then
     return ',"released":"timeout","waitUntil":"' .. Time.iso(bound) .. '"'
   elseif reason == 'AGENT_LOST' then
-    note_unreachable(task, id, lease, agent)
+    note_unreachable(task.key, task.id, lease, task.agent)
   end
 end
 

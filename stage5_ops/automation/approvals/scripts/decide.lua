@@ -1,8 +1,5 @@
 -- decide: approves or rejects the request of a waiting task, for all tasks that share it.
--- KEYS    8 the task's hash  9 queue:delayed  10 queue:pending  11 bell:pending  12 tasks:expiring  13 approvals:waiting
---         The other tasks are found in the store, so the script builds their keys.
--- ARGV    3 id  4 'approved' or 'rejected'  5 a comment or ''  6 when the request was made, as the caller saw it
---         7 '1' if the caller is an admin  8 JSON: the parts of each task's work, by id (same_work.py)
+-- The other tasks are found in the store, so the script builds their keys.
 -- Returns OK; SAME: this caller has decided so before; NOT_FOUND; CLOSED: no request is open, or it has just expired;
 --         RENEWED: another request is open; ANONYMOUS: the caller has no token; OWN: the caller asked for the run;
 --         AUTHOR: the caller wrote a part of it, and is not an admin; ROLE: it needs an admin
@@ -15,8 +12,12 @@ local Queue = require 'lib.queue'
 local Steps = require 'stage5.steps'
 local Time = require 'lib.time'
 
-local id, decision, comment, seen, admin = unpack(ARGV, 3, 7)
-local work = decoded(ARGV[8])
+local key, delayed, pending, bell, expiring, waiting = unpack(KEYS, 8, 13)
+-- The decision is 'approved' or 'rejected'. The comment may be ''.
+-- `seen` is when the request was made, as the caller saw it.
+local id, decision, comment, seen = unpack(ARGV, 3, 6)
+-- `work` has the parts of each task's work, by id (same_work.py).
+local is_admin, work = ARGV[7] == '1', decoded(ARGV[8])
 
 local caller = People.identity(by)
 
@@ -71,35 +72,38 @@ local function approve(member)
   approval.state, approval.askedAt, approval.decidedBy, approval.decidedAt = 'approved', seen, by, Time.stamp
   approval.comment = comment ~= '' and comment or nil
   redis.call('HDEL', task, 'unapproved', 'waiting', 'waitingIds')
-  redis.call('ZREM', KEYS[13], member.id)
-  Approvals.note_approval(member.id, task, approval, 'approve', (admin ~= '1' and ',"byOperator":true' or '')
+  redis.call('ZREM', waiting, member.id)
+  Approvals.note_approval(member.id, task, approval, 'approve', (not is_admin and ',"byOperator":true' or '')
     .. (parts and ',"work":' .. cjson.encode(parts) or '')
     .. (comment ~= '' and ',"comment":' .. cjson.encode(comment) or ''))
   if not member.needs then
-    Deadlines.restart_deadline(KEYS[12], task, member.id)
-    redis.call('ZREM', KEYS[9], member.id)
-    redis.call('ZREM', KEYS[10], member.id)
-    Queue.wait_in_turn(KEYS[9], KEYS[10], KEYS[11], member.id, Queue.turn(task))
+    Deadlines.restart_deadline(expiring, task, member.id)
+    redis.call('ZREM', delayed, member.id)
+    redis.call('ZREM', pending, member.id)
+    Queue.wait_in_turn(delayed, pending, bell, member.id, Queue.turn(task))
     Steps.wake_step(member.id)
   end
 end
 
 -- Adds the decision to the task's workflow, and to the runs around it. A task without a workflow has it in its history.
 local function note_decision(scope)
-  local workflow = fields(KEYS[8], 'workflow')
+  local workflow = fields(key, 'workflow')
   local made = { state = decision, decidedBy = by, decidedAt = Time.stamp, comment = comment ~= '' and comment or nil,
     workflowId = workflow, step = scope ~= 'workflow' and ApprovalRules.step_name(id, workflow) or '' }
   while workflow and redis.call('HEXISTS', space .. 'workflow:' .. workflow, 'spec') == 1 do
     local lines, step = fields(space .. 'workflow:' .. workflow, 'decisions', 'parent')
     redis.call('HSET', space .. 'workflow:' .. workflow, 'decisions', (lines or '') .. cjson.encode(made) .. '\n')
-    local outer, title = unpack(step and { fields(space .. 'task:' .. step, 'workflow', 'title') } or {}, 1, 2)
+    if not step then
+      return
+    end
+    local outer, title = fields(space .. 'task:' .. step, 'workflow', 'title')
     made.step = outer and ApprovalRules.step_name(step, outer) .. (title and ' (' .. title .. ')' or '')
       .. (made.step ~= '' and '/' .. made.step or '')
     workflow = outer
   end
 end
 
-local status, unapproved, text = fields(KEYS[8], 'status', 'unapproved', 'approval')
+local status, unapproved, text = fields(key, 'status', 'unapproved', 'approval')
 local approval = decoded(text)
 if not status then
   return 'NOT_FOUND'
@@ -109,7 +113,7 @@ elseif approval.state == decision and approval.askedAt == seen and caller
 elseif status ~= 'PENDING' or not unapproved or approval.state ~= 'waiting' then
   return 'CLOSED'
 elseif (Time.instant(approval['until'] or '') or Time.now) <= Time.now then
-  Approvals.await_approval(id, KEYS[8])
+  Approvals.await_approval(id, key)
   return 'CLOSED'
 elseif approval.askedAt ~= seen then
   return 'RENEWED'
@@ -122,9 +126,9 @@ for _, member in ipairs(members) do
   local rule = member.approval
   if has_caller(requesters(member)) then
     return 'OWN'
-  elseif admin ~= '1' and rule.role ~= 'operator' then
+  elseif not is_admin and rule.role ~= 'operator' then
     return 'ROLE'
-  elseif admin ~= '1' and has_caller(rule.writtenBy or {}) then
+  elseif not is_admin and has_caller(rule.writtenBy or {}) then
     return 'AUTHOR'
   end
 end
@@ -141,6 +145,7 @@ else
   end
   Approvals.close_request(members, { state = 'rejected', askedAt = seen, decidedBy = by, decidedAt = Time.stamp,
     comment = comment ~= '' and comment or nil })
-  Notifications.notable({ event = 'rejected', taskId = id, data = { decidedBy = by, comment = comment, scope = approval.scope } })
+  Notifications.notable({ event = 'rejected', taskId = id,
+    data = { decidedBy = by, comment = comment, scope = approval.scope } })
 end
 return 'OK'

@@ -36,11 +36,11 @@ GUARDS = (
         "stage5/agents/unreachable/test_store.py",
         (
             "a wait attempt is not taken back",
-            "common/store/scripts/requeue.lua",
-            "== 'RUNNING' and found[6])",
-            "and false)",
+            "common/store/scripts/hooks.lua",
+            "task.status == 'RUNNING' and task.onAgentLost == 'wait'",
+            "false",
         ),
-        ("the store waits until the bound", WAIT, "elseif bound <= now then", "elseif true then"),
+        ("the store waits until the bound", WAIT, "elseif bound <= Time.now then", "elseif true then"),
         ("the bound has a margin", WAIT, "math.ceil(limit * 1001) + 15000", "math.ceil(limit * 1000)"),
         (
             "a repeated grant counts anew",

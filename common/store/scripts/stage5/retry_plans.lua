@@ -1,0 +1,74 @@
+-- What groups, child runs, projects and the archive mean for a retry. retry.lua describes a `plan` and a `call`.
+local Archived = require 'stage5.archived'
+local Borders = require 'stage5.borders'
+local Ends = require 'stage5.ends'
+local GroupPlaces = require 'stage5.group_places'
+local Groups = require 'stage5.groups'
+local Nesting = require 'stage5.nesting'
+local Quotas = require 'stage5.quotas'
+local RetryRoom = require 'lib.retry_room'
+local Time = require 'lib.time'
+
+-- Returns the members that a failure has skipped in a group. It is always the same list, so a plan visits it once.
+local skipped = {}
+local function skipped_members(group)
+  skipped[group] = skipped[group] or GroupPlaces.skipped_by_stop(group)
+  return skipped[group]
+end
+
+-- Holds a retried member of a group. `call.groups` collects the FAILED members of each group that has to resume.
+local function rejoin_group(task, call)
+  Groups.hold_member(task.key, task.id, task.group)
+  call.groups = call.groups or {}
+  call.groups[task.group] = call.groups[task.group] or {}
+  if task.status == 'FAILED' then
+    table.insert(call.groups[task.group], task.id)
+  end
+end
+
+-- Returns the answer if a plan is refused: ARCHIVED if one of its tasks must be brought back first, STALE_STATE, or
+-- {FULL, the reason} for a quota. `first` is the first task that the caller has named.
+local function refusal(plan, first, call)
+  for n = 1, #plan.ids + #plan.followers do
+    local id = plan.ids[n] or plan.followers[n - #plan.ids].id
+    if Archived.is_archived(id) then
+      return 'ARCHIVED'
+    elseif Borders.is_left_behind(space .. 'task:' .. id) then
+      return 'STALE_STATE'
+    end
+  end
+  for _, id in ipairs(plan.kept) do
+    if Archived.is_archived(id) then
+      return 'ARCHIVED'
+    end
+  end
+  -- A retry of one run needs only one free place, or a run that is larger than the quota could never be retried.
+  local over_quota = not (call.bound or call.round) and Quotas.over_max_waiting(Quotas.project_of_task(first), 1)
+  if Ends.parent_refuses(space .. 'task:' .. plan.ids[1], call.round) then
+    return 'STALE_STATE'
+  end
+  return over_quota and { 'FULL', over_quota }
+end
+
+-- Returns how many tasks a retry can run again in the child run of a step. It stops counting above `most`.
+local function count_in_child(step, most)
+  local child, below = fields(step, 'child', 'tasksBelow')
+  -- Of a child run in the archive, only the number of all its tasks is known.
+  return redis.call('HEXISTS', space .. 'workflow:' .. child, 'tasks') == 1 and RetryRoom.count_retryable(child, most)
+    or tonumber(below or 0)
+end
+
+-- Called when a step retries `count` tasks of its child run. `id` is one of them. Child runs continue only when a
+-- task-manager reaches their steps, so a bulk retry has kept their room reserved until now.
+local function use_reserved_room(id, count)
+  local nesting = Nesting.nesting_of(id)
+  local decision = decoded(nesting and fields(nesting.key, 'bulkRetry'))
+  if decision.reserved and decision.ends > Time.now then
+    RetryRoom.keep_decision(nesting.run, decision, count)
+  end
+end
+
+return {
+  skipped_members = skipped_members, rejoin_group = rejoin_group, refusal = refusal, count_in_child = count_in_child,
+  use_reserved_room = use_reserved_room,
+}
