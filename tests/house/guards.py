@@ -149,7 +149,7 @@ GUARDS = (
         (
             "token: a login link is for one session",
             f"{ACCESS}/tokens/scripts/use_link.lua",
-            "link.session == ARGV[6] and 'SAME' or 'NOT_FOUND'",
+            "link.session == session_id and 'SAME' or 'NOT_FOUND'",
             "'SAME'",
         ),
     ),
@@ -222,7 +222,7 @@ GUARDS = (
         (
             "gateway: an evicted boot can't renew",
             f"{AGENTS}/presence/scripts/renew.lua",
-            " or redis.call('ZSCORE', KEYS[12], boot)",
+            " or redis.call('ZSCORE', evicted, boot)",
             "",
         ),
     ),
@@ -241,8 +241,8 @@ GUARDS = (
         (
             "join: a name with tasks is not free",
             f"{AGENTS}/enrollment/scripts/join.lua",
-            "KEYS[12], KEYS[13])",
-            "KEYS[12])",
+            "lease, held_tasks)",
+            "lease)",
         ),
     ),
     *tested_by(

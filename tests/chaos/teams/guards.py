@@ -92,7 +92,7 @@ GUARDS = (
     ),
     *tested_by(
         "stage5/automation/late_runs/test_races.py",
-        ("late: only once", MARK, "marked or not late_at or not unchanged(name, ARGV[4])", "not late_at"),
+        ("late: only once", MARK, "marked or not late_at or not Shared.unchanged(late, name, seen)", "not late_at"),
     ),
     *tested_by(
         "stage5/automation/late_runs/test_schedules.py",

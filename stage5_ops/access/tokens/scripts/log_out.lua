@@ -1,8 +1,8 @@
 -- log_out: remembers that the user of a console's session has logged out. It can be repeated.
--- KEYS    12 tokens:sessions
--- ARGV    3 the session  4 for how many seconds
 -- Returns OK
 local Shared = require 'shared'
 
-Shared.end_session(ARGV[3], ARGV[4])
+local sessions, session, remember_seconds = KEYS[12], ARGV[3], ARGV[4]
+
+Shared.end_session(sessions, session, remember_seconds)
 return 'OK'

@@ -1,6 +1,7 @@
--- Returns the entries of tokens, tokens:links or tokens:sessions by their fields. Damaged entries are left out.
+-- Reads the hashes tokens, tokens:links and tokens:sessions, and ends links and sessions.
 local Clock = require 'lib.clock'
 
+-- Returns the entries of such a hash by their fields. Damaged entries are left out.
 local function json_entries(key)
   local stored, entries = redis.call('HGETALL', key), {}
   for i = 1, #stored, 2 do
@@ -10,25 +11,25 @@ local function json_entries(key)
   return entries
 end
 
--- Ends a session of the console, and remembers that for `seconds`. KEYS[12] is tokens:sessions.
-local function end_session(session, seconds)
+-- Ends a session of the console, and remembers that for `seconds`.
+local function end_session(sessions, session, seconds)
   local key = space .. 'tokens:logout:' .. session
   redis.call('SET', key, '1')
   Clock.delete_after(key, seconds * 1000)
-  redis.call('HDEL', KEYS[12], session)
+  redis.call('HDEL', sessions, session)
 end
 
--- Ends the login links that an admin has created, and their sessions. KEYS[11] is tokens:links.
+-- Ends the login links that an admin has created, and their sessions.
 -- `creator` is the end of their `createdBy`: a slash and a token's name, or a tilde and a person's id.
-local function end_links_of(creator, seconds)
-  for name, link in pairs(json_entries(KEYS[11])) do
+local function end_links_of(links, sessions, creator, seconds)
+  for name, link in pairs(json_entries(links)) do
     if string.sub(link.createdBy or '', -#creator) == creator then
-      redis.call('HDEL', KEYS[11], name)
+      redis.call('HDEL', links, name)
     end
   end
-  for id, session in pairs(json_entries(KEYS[12])) do
+  for id, session in pairs(json_entries(sessions)) do
     if string.sub(session.createdBy or '', -#creator) == creator then
-      end_session(id, seconds)
+      end_session(sessions, id, seconds)
     end
   end
 end

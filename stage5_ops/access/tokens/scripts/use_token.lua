@@ -1,12 +1,13 @@
 -- use_token: records that a token was used now.
--- KEYS    8 tokens  9 tokens:used
--- ARGV    3 its name  4 its hash
 -- Returns OK; NOT_FOUND: it was revoked
 local Time = require 'lib.time'
 
-local stored = redis.call('HGET', KEYS[8], ARGV[3])
-if not (stored and string.find(stored, ARGV[4], 1, true)) then
+local tokens, last_used = KEYS[8], KEYS[9]
+local name, digest = ARGV[3], ARGV[4]
+
+local stored = redis.call('HGET', tokens, name)
+if not (stored and string.find(stored, digest, 1, true)) then
   return 'NOT_FOUND'
 end
-redis.call('HSET', KEYS[9], ARGV[3], Time.stamp)
+redis.call('HSET', last_used, name, Time.stamp)
 return 'OK'

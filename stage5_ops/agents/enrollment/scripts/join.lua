@@ -1,8 +1,5 @@
 -- join: gives a name to a credential, and uses the join token once. A refusal changes nothing.
 -- A credential that has joined before gets the labels of a new token, if that has any.
--- KEYS    8 agents:joined  9 agents:credentials  10 join:tokens  11 agents:known  12 the agent's lease
---         13 the agent's list of tasks  14 agents:seen (not used)  15 secrets
--- ARGV    3 agent  4 the credential's hash  5 the token's id  6 the token's hash
 -- Returns {OK, the identity}; {SAME, the identity}: it has joined before, whatever became of the token since
 --         {CREDENTIAL_REVOKED}; {OTHER_NAME, the identity}: the credential has joined with another name
 --         {UNKNOWN}, {REVOKED}, {USED}, {EXPIRED}: the token is; {RESERVED}: the token is for another name
@@ -13,9 +10,13 @@ local Joined = require 'stage5.joined'
 local Machines = require 'stage5.machines'
 local Time = require 'lib.time'
 
-local agent, credential = ARGV[3], ARGV[4]
-local token = cjson.decode(redis.call('HGET', KEYS[10], ARGV[5]) or '{}')
-local project, its_project = token.project or 'default', Machines.owner_in(redis.call('HGET', space .. 'agents:projects', agent))
+-- `credential` is a hash, like `token_digest`.
+local joined_agents, credentials, tokens, known_agents, lease, held_tasks, _, secrets = unpack(KEYS, 8, 15)
+local agent, credential, token_id, token_digest = unpack(ARGV, 3, 6)
+
+local token = cjson.decode(redis.call('HGET', tokens, token_id) or '{}')
+local project = token.project or 'default'
+local its_project = Machines.owner_in(redis.call('HGET', space .. 'agents:projects', agent))
 if token.project then
   -- The tokens of a removed project don't work for a later one with the same id.
   local settings = redis.call('HGET', space .. 'projects:all', project)
@@ -25,7 +26,7 @@ end
 local function changes_identity(identity)
   -- A server's own agent has no token; its labels are a setting. The token with which an agent has joined does not undo
   -- `dts agent label`: a container repeats its join at each start.
-  if token.digest ~= ARGV[6] or identity.token == '' or identity.token == ARGV[5] then
+  if token.digest ~= token_digest or identity.token == '' or identity.token == token_id then
     return false
   end
   local old, new = cjson.decode(identity.labels), cjson.decode(token.labels)
@@ -33,11 +34,11 @@ local function changes_identity(identity)
 end
 
 local function enroll()
-  local identity = cjson.encode({ agent = agent, labels = token.labels, joinedAt = Time.stamp, token = ARGV[5] })
+  local identity = cjson.encode({ agent = agent, labels = token.labels, joinedAt = Time.stamp, token = token_id })
   token.used = token.used + 1
-  redis.call('HSET', KEYS[10], ARGV[5], cjson.encode(token))
-  redis.call('HSET', KEYS[9], credential, identity)
-  redis.call('HSET', KEYS[8], agent, credential)
+  redis.call('HSET', tokens, token_id, cjson.encode(token))
+  redis.call('HSET', credentials, credential, identity)
+  redis.call('HSET', joined_agents, agent, credential)
   if project == its_project then
     Machines.ask_guests_again(agent)
   else
@@ -46,7 +47,7 @@ local function enroll()
   return { 'OK', identity }
 end
 
-local before = redis.call('HGET', KEYS[9], credential)
+local before = redis.call('HGET', credentials, credential)
 if before then
   local identity = cjson.decode(before)
   if identity.revokedAt then
@@ -58,7 +59,7 @@ if before then
   end
 end
 
-if token.digest ~= ARGV[6] then
+if token.digest ~= token_digest then
   return { 'UNKNOWN' }
 elseif token.revokedAt then
   return { 'REVOKED' }
@@ -72,14 +73,14 @@ elseif before and project ~= its_project then
   return { 'OTHER_PROJECT' }
 elseif before then
   -- Schedulers read the labels from the lease, which would keep the old ones.
-  return redis.call('EXISTS', KEYS[12]) == 1 and { 'RUNNING' } or enroll()
+  return redis.call('EXISTS', lease) == 1 and { 'RUNNING' } or enroll()
 end
 
-local owner = redis.call('HGET', KEYS[8], agent)
-owner = owner and cjson.decode(redis.call('HGET', KEYS[9], owner) or '{}')
+local owner = redis.call('HGET', joined_agents, agent)
+owner = owner and cjson.decode(redis.call('HGET', credentials, owner) or '{}')
 -- While attempts of the last owner may still run, a new one could report them, or claim that they have ended.
-local busy = redis.call('EXISTS', KEYS[12], KEYS[13]) > 0
-local known = busy or redis.call('SISMEMBER', KEYS[11], agent) == 1
+local busy = redis.call('EXISTS', lease, held_tasks) > 0
+local known = busy or redis.call('SISMEMBER', known_agents, agent) == 1
 if project ~= its_project and (owner or known or token.reuse) then
   return { 'FOREIGN' }
 elseif owner and not owner.revokedAt then
@@ -92,7 +93,7 @@ elseif busy then
   return { 'BUSY' }
 end
 -- Version 0.5.0 let a secret be limited to a free name, and a server's own agent frees its name when it gets another.
-for _, secret in ipairs(token.reuse and {} or redis.call('HVALS', KEYS[15])) do
+for _, secret in ipairs(token.reuse and {} or redis.call('HVALS', secrets)) do
   if string.find(secret, '"dts.agent":"' .. agent .. '"', 1, true) then
     return { token.project and 'FOREIGN' or 'HAS_SECRET' }
   end

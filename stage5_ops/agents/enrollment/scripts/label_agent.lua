@@ -1,14 +1,15 @@
 -- label_agent: changes the labels of a joined agent, and all copies of them. The agent itself does not use them.
--- KEYS    8-15 as in `join`  16 joined:leases  17 joined:boots
--- ARGV    3 agent  4 the labels to set as JSON  5 the names of those to remove as JSON  6 how many an agent may have
 -- Returns {OK, the identity}; {SAME, the identity}; {NOT_FOUND}; {REVOKED}; {LOCAL}: it is a server's own agent;
 --         {FULL}: it would have too many
 local Machines = require 'stage5.machines'
 local Queue = require 'lib.queue'
 
-local agent = ARGV[3]
-local credential = redis.call('HGET', KEYS[8], agent)
-local before = credential and redis.call('HGET', KEYS[9], credential)
+-- `to_set` has labels and `to_remove` has names, both as JSON. `expiries` is joined:leases.
+local joined_agents, credentials, _, _, lease, _, seen_agents, _, expiries, boots = unpack(KEYS, 8, 17)
+local agent, to_set, to_remove, most_labels = unpack(ARGV, 3, 6)
+
+local credential = redis.call('HGET', joined_agents, agent)
+local before = credential and redis.call('HGET', credentials, credential)
 local identity = decoded(before)
 if not identity.labels then
   return { 'NOT_FOUND' }
@@ -19,11 +20,11 @@ elseif identity.token == '' then
 end
 
 local labels, changed, count = decoded(identity.labels), false, 0
-for name, value in pairs(decoded(ARGV[4])) do
+for name, value in pairs(decoded(to_set)) do
   changed, labels[name] = changed or labels[name] ~= value, value
 end
 local gains = changed
-for _, name in ipairs(decoded(ARGV[5])) do
+for _, name in ipairs(decoded(to_remove)) do
   changed, labels[name] = changed or labels[name] ~= nil, nil
 end
 for _ in pairs(labels) do
@@ -31,7 +32,7 @@ for _ in pairs(labels) do
 end
 if not changed then
   return { 'SAME', before }
-elseif count > tonumber(ARGV[6]) then
+elseif count > tonumber(most_labels) then
   return { 'FULL' }
 end
 
@@ -43,23 +44,23 @@ end
 
 local text = count > 0 and cjson.encode(labels) or '{}'
 local after = with_member(before, 'labels', text)
-redis.call('HSET', KEYS[9], credential, after)
+redis.call('HSET', credentials, credential, after)
 if gains then
   Machines.ask_guests_again(agent)
 end
-local joined, info = fields(KEYS[12], 'joined', 'info')
+local joined, info = fields(lease, 'joined', 'info')
 if joined then
-  redis.call('HSET', KEYS[12], 'labels', text, 'info', with_member(info, 'labels', labels))
+  redis.call('HSET', lease, 'labels', text, 'info', with_member(info, 'labels', labels))
 end
-local seen = redis.call('HGET', KEYS[14], agent)
+local seen = redis.call('HGET', seen_agents, agent)
 if seen then
-  redis.call('HSET', KEYS[14], agent, with_member(seen, 'labels', text))
+  redis.call('HSET', seen_agents, agent, with_member(seen, 'labels', text))
 end
-local boot, expiry = redis.call('HGET', KEYS[17], agent), redis.call('ZSCORE', KEYS[16], agent)
+local boot, expiry = redis.call('HGET', boots, agent), redis.call('ZSCORE', expiries, agent)
 if boot and expiry then
-  redis.call('HSET', KEYS[17], agent, with_member(boot, 'info', with_member(decoded(boot).info, 'labels', labels)))
+  redis.call('HSET', boots, agent, with_member(boot, 'info', with_member(decoded(boot).info, 'labels', labels)))
   -- Schedulers read an agent again when its score has changed.
-  redis.call('ZADD', KEYS[16], expiry + 1, agent)
+  redis.call('ZADD', expiries, expiry + 1, agent)
   Queue.ring('bell:pending')
 end
 return { 'OK', after }

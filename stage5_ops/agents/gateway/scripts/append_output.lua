@@ -1,36 +1,37 @@
 -- append_output: appends output from a joined agent. Unlike `log`, it trusts neither the attempt, the offset nor the size.
--- KEYS    per chunk, from 8 on: hash, log of the attempt
--- ARGV    3 by how many bytes a log may exceed its task's limit
---         then per chunk: attempt, boot, byte offset, bytes
 -- Returns per chunk {answer, the length of the log}
 --         OK; GAP: it begins after the end of the log; FULL: only what fits was stored; FENCED: the attempt does not
 --         run in this boot of this agent
 local Attempts = require 'lib.attempts'
 local Watches = require 'lib.watches'
 
-local answers = {}
-local k = 8
+-- A log may exceed its task's limit by `extra_bytes`. A chunk's `offset` is in bytes, too.
+local extra_bytes, count = ARGV[3], (#ARGV - 3) / 4
+local function request(n)
+  local attempt, boot, offset, text = unpack(ARGV, 4 * n, 4 * n + 3)
+  return { task = KEYS[6 + 2 * n], log = KEYS[7 + 2 * n], attempt = attempt, boot = boot }, tonumber(offset), text
+end
 
-local function write(task, log, attempt, boot, offset, text)
-  local found = { fields(task, 'status', 'attempt', 'agent', 'boot', 'outputLimit', 'watches') }
-  if found[1] ~= 'RUNNING' or found[2] ~= attempt or found[3] ~= by or found[4] ~= boot then
+local function write(chunk, offset, text)
+  local status, attempt, agent, boot, limit, watches =
+    fields(chunk.task, 'status', 'attempt', 'agent', 'boot', 'outputLimit', 'watches')
+  if status ~= 'RUNNING' or attempt ~= chunk.attempt or agent ~= by or boot ~= chunk.boot then
     return { 'FENCED', 0 }
   end
-  local have, most = redis.call('STRLEN', log), (tonumber(found[5]) or 0) + ARGV[3]
-  offset = tonumber(offset)
+  local have, most = redis.call('STRLEN', chunk.log), (tonumber(limit) or 0) + extra_bytes
   if offset > have then
     return { have < most and 'GAP' or 'FULL', have }
   end
   local fitting = string.sub(text, 1, math.max(0, most - offset))
-  have = math.max(have, (Attempts.append(log, offset, fitting)))
-  if found[6] then
-    Watches.wake(string.sub(task, #space + 6), task, found[6])
+  have = math.max(have, (Attempts.append(chunk.log, offset, fitting)))
+  if watches then
+    Watches.wake(string.sub(chunk.task, #space + 6), chunk.task, watches)
   end
   return { #fitting < #text and 'FULL' or 'OK', have }
 end
 
-for at = 4, #ARGV, 4 do
-  answers[#answers + 1] = write(KEYS[k], KEYS[k + 1], unpack(ARGV, at, at + 3))
-  k = k + 2
+local answers = {}
+for n = 1, count do
+  answers[n] = write(request(n))
 end
 return answers

@@ -1,43 +1,44 @@
 -- take_lease: a joined agent's boot takes its lease. It replaces a boot whose end it proves.
--- KEYS    8 the agent's lease  9 agents:known  10 agents:evicted  11 the prefix of leases  12 agents:joined
---         13 agents:credentials
--- ARGV    3 boot  4 for how many ms  5 a JSON object whose keys are the boots that have certainly ended
---         then: field, value, ...; `labels` are those that the caller has read
 -- Returns {answer, the length of the lease in ms}
 --         OK; SAME: this boot has it already; FENCED: another boot has it; TERMINAL: this boot was evicted, or its id
 --         is that of another agent's boot; STALE_STATE: its labels have just changed
 local Joined = require 'stage5.joined'
 local Time = require 'lib.time'
 
-local boot = ARGV[3]
-local held = redis.call('HMGET', KEYS[8], 'boot', 'joined', 'leaseMs')
-if redis.call('ZSCORE', KEYS[10], boot) then
+local lease, known_agents, evicted, lease_prefix, joined_agents, credentials = unpack(KEYS, 8, 13)
+-- `ended_boots` is a JSON object whose keys are the boots that have certainly ended.
+local boot, lease_ms, ended_boots = unpack(ARGV, 3, 5)
+-- Field, value, ...; `labels` are those that the caller has read.
+local about = { unpack(ARGV, 6) }
+
+local holder, joined, granted_ms = unpack(redis.call('HMGET', lease, 'boot', 'joined', 'leaseMs'))
+if redis.call('ZSCORE', evicted, boot) then
   return { 'TERMINAL', 0 }
 end
-if held[1] == boot and held[2] then
+if holder == boot and joined then
   -- The length stays, because the agent may still count on an earlier answer.
-  redis.call('PEXPIRE', KEYS[8], held[3])
-  return { 'SAME', tonumber(held[3]) }
+  redis.call('PEXPIRE', lease, granted_ms)
+  return { 'SAME', tonumber(granted_ms) }
 end
-if held[1] and not (held[2] and cjson.decode(ARGV[5])[held[1]]) then
+if holder and not (joined and cjson.decode(ended_boots)[holder]) then
   return { 'FENCED', 0 }
 end
 -- Boots are evicted by their ids alone, so evicting a copy of an id would end its owner, too.
-for _, agent in ipairs(redis.call('SMEMBERS', KEYS[9])) do
-  if redis.pcall('HGET', KEYS[11] .. agent, 'boot') == boot then
+for _, agent in ipairs(redis.call('SMEMBERS', known_agents)) do
+  if redis.pcall('HGET', lease_prefix .. agent, 'boot') == boot then
     return { 'TERMINAL', 0 }
   end
 end
 -- A label that an admin has just removed must not come back with the lease: it could give the agent secrets.
-local identity = decoded(redis.call('HGET', KEYS[13], redis.call('HGET', KEYS[12], by) or ''))
-for at = 6, identity.labels and #ARGV or 0, 2 do
-  if ARGV[at] == 'labels' and not Joined.same_labels(decoded(ARGV[at + 1]), decoded(identity.labels)) then
+local identity = decoded(redis.call('HGET', credentials, redis.call('HGET', joined_agents, by) or ''))
+for at = 1, identity.labels and #about or 0, 2 do
+  if about[at] == 'labels' and not Joined.same_labels(decoded(about[at + 1]), decoded(identity.labels)) then
     return { 'STALE_STATE', 0 }
   end
 end
 -- First, because a full Redis refuses nothing after a deletion. Without agents it would never get room again.
-redis.call('DEL', KEYS[8])
-redis.call('SADD', KEYS[9], by)
-redis.call('HSET', KEYS[8], 'boot', boot, 'startedAt', Time.stamp, 'joined', '1', 'leaseMs', ARGV[4], unpack(ARGV, 6))
-redis.call('PEXPIRE', KEYS[8], ARGV[4])
-return { 'OK', tonumber(ARGV[4]) }
+redis.call('DEL', lease)
+redis.call('SADD', known_agents, by)
+redis.call('HSET', lease, 'boot', boot, 'startedAt', Time.stamp, 'joined', '1', 'leaseMs', lease_ms, unpack(about))
+redis.call('PEXPIRE', lease, lease_ms)
+return { 'OK', tonumber(lease_ms) }

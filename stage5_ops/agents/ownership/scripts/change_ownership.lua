@@ -1,16 +1,16 @@
 -- change_ownership: gives a joined machine to a project, or changes a loan. Repeating it changes nothing.
--- KEYS    8 agents:projects  9 projects:all  10 agents:joined  11 agents:credentials  12 agents:known
---         13 the agent's list of tasks
--- ARGV    3 agent  4 give, check (whether it can be given), offer, accept or end  5 the new owner, or the guest
---         6 the most loans of a machine
 -- Returns OK; SAME; NOT_FOUND: the machine, or with `accept` the offer; DIRECT, LOCAL, REVOKED: the agent is;
 --         BUSY: it has tasks; NO_PROJECT; OWNER: the guest owns it; FULL: it has too many loans
 local Machines = require 'stage5.machines'
 
-local agent, verb, project = ARGV[3], ARGV[4], ARGV[5]
-local machine = decoded(redis.call('HGET', KEYS[8], agent))
+-- `ownerships` is agents:projects, and `held` the agent's list of tasks.
+local ownerships, projects, joined_agents, credentials, known_agents, held = unpack(KEYS, 8, 13)
+-- `verb` is give, check (whether it can be given), offer, accept or end. `project` is the new owner, or the guest.
+local agent, verb, project, most_loans = unpack(ARGV, 3, 6)
+
+local machine = decoded(redis.call('HGET', ownerships, agent))
 local owner, guests, offered = machine.owner or 'default', machine.guests or {}, machine.offered or {}
-local identity = decoded(redis.call('HGET', KEYS[11], redis.call('HGET', KEYS[10], agent) or ''))
+local identity = decoded(redis.call('HGET', credentials, redis.call('HGET', joined_agents, agent) or ''))
 
 local function remove_project(list)
   for at, listed in ipairs(list) do
@@ -26,8 +26,8 @@ if verb == 'end' then
     return 'SAME'
   end
   -- A full Redis refuses no write of a script that begins with a deletion, so a loan can end then, too.
-  redis.call('HDEL', KEYS[8], agent)
-elseif verb ~= 'offer' and project ~= 'default' and redis.call('HEXISTS', KEYS[9], project) == 0 then
+  redis.call('HDEL', ownerships, agent)
+elseif verb ~= 'offer' and project ~= 'default' and redis.call('HEXISTS', projects, project) == 0 then
   return 'NO_PROJECT'
 elseif verb == 'accept' then
   if not was_offered then
@@ -35,10 +35,10 @@ elseif verb == 'accept' then
   end
   table.insert(guests, project)
 elseif not identity.agent then
-  return redis.call('SISMEMBER', KEYS[12], agent) == 1 and 'DIRECT' or 'NOT_FOUND'
+  return redis.call('SISMEMBER', known_agents, agent) == 1 and 'DIRECT' or 'NOT_FOUND'
 elseif verb == 'offer' then
   local refusal = (was_guest or was_offered) and 'SAME' or project == owner and 'OWNER'
-    or identity.revokedAt and 'REVOKED' or #guests + #offered >= tonumber(ARGV[6]) and 'FULL'
+    or identity.revokedAt and 'REVOKED' or #guests + #offered >= tonumber(most_loans) and 'FULL'
   if refusal then
     return refusal
   end
@@ -46,7 +46,7 @@ elseif verb == 'offer' then
 else
   -- The new owner's tasks could read the secrets of those that still run.
   local answer = verb == 'give' and project == owner and 'SAME' or identity.token == '' and 'LOCAL'
-    or not identity.revokedAt and redis.call('EXISTS', KEYS[13]) == 1 and 'BUSY' or verb == 'check' and 'OK'
+    or not identity.revokedAt and redis.call('EXISTS', held) == 1 and 'BUSY' or verb == 'check' and 'OK'
   if answer then
     return answer
   end

@@ -1,13 +1,16 @@
 -- forget: removes a joined agent's boot from those that schedulers see, after it has stopped or was lost.
--- KEYS    8 the agent's lease  9 joined:leases  10 joined:boots  11 joined:heartbeats
--- ARGV    3 boot  4 when its lease ended according to the caller (ms), or ''
 -- Returns OK; STALE_STATE: this boot has the lease or has renewed it since, or another boot has come
-local listed = decoded(redis.call('HGET', KEYS[10], by) or '{}').boot
-if listed and listed ~= ARGV[3] or redis.call('HGET', KEYS[8], 'boot') == ARGV[3]
-  or ARGV[4] ~= '' and tonumber(redis.call('ZSCORE', KEYS[9], by)) ~= tonumber(ARGV[4]) then
+
+-- `expiries` is joined:leases. `seen_expiry` is when the lease ended according to the caller (ms), or ''.
+local lease, expiries, boots, heartbeats = unpack(KEYS, 8, 11)
+local boot, seen_expiry = ARGV[3], ARGV[4]
+
+local listed = decoded(redis.call('HGET', boots, by) or '{}').boot
+if listed and listed ~= boot or redis.call('HGET', lease, 'boot') == boot
+  or seen_expiry ~= '' and tonumber(redis.call('ZSCORE', expiries, by)) ~= tonumber(seen_expiry) then
   return 'STALE_STATE'
 end
-redis.call('ZREM', KEYS[9], by)
-redis.call('HDEL', KEYS[10], by)
-redis.call('HDEL', KEYS[11], by)
+redis.call('ZREM', expiries, by)
+redis.call('HDEL', boots, by)
+redis.call('HDEL', heartbeats, by)
 return 'OK'

@@ -1,13 +1,17 @@
 -- note: sets fields in the lease of a joined agent, and lets schedulers read it again.
--- KEYS    8 the agent's lease  9 joined:leases  10, 11 as in `renew`; not used
--- ARGV    3 boot, or '' for any  4 when its lease must end (ms), or '' for any time
---         then: field, value, ...
 -- Returns OK; STALE_STATE: there is no such lease, or it was renewed
-local boot, expiry = redis.call('HGET', KEYS[8], 'boot'), tonumber(redis.call('ZSCORE', KEYS[9], by))
-if not boot or not expiry or ARGV[3] ~= '' and boot ~= ARGV[3] or ARGV[4] ~= '' and expiry ~= tonumber(ARGV[4]) then
+
+-- `expiries` is joined:leases. The lease must have this boot and expiry (ms); '' for any.
+local lease, expiries = KEYS[8], KEYS[9]
+local seen_boot, seen_expiry = ARGV[3], ARGV[4]
+local fields_and_values = { unpack(ARGV, 5) }
+
+local boot, expiry = redis.call('HGET', lease, 'boot'), tonumber(redis.call('ZSCORE', expiries, by))
+if not boot or not expiry or seen_boot ~= '' and boot ~= seen_boot
+  or seen_expiry ~= '' and expiry ~= tonumber(seen_expiry) then
   return 'STALE_STATE'
 end
-redis.call('HSET', KEYS[8], unpack(ARGV, 5))
+redis.call('HSET', lease, unpack(fields_and_values))
 -- Schedulers read an agent again when its score has changed. A millisecond later is on the safe side.
-redis.call('ZADD', KEYS[9], expiry + 1, by)
+redis.call('ZADD', expiries, expiry + 1, by)
 return 'OK'

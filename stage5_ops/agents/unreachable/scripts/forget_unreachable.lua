@@ -1,13 +1,18 @@
--- forget_unreachable: removes the note of wait.lua from tasks that have ended, or whose agent is back.
--- KEYS    8 tasks:unreachable  9 the prefix of task hashes  10 the prefix of agents' keys
--- ARGV    from 3 on: task ids
+-- forget_unreachable: removes the note of stage5/wait.lua from tasks that have ended, or whose agent is back.
 -- Returns OK
-for at = 3, #ARGV do
-  local id = ARGV[at]
-  local task = KEYS[9] .. id
+
+local unreachable, task_prefix, lease_prefix = unpack(KEYS, 8, 10)
+local count = #ARGV - 2
+local function request(n)
+  local id = ARGV[2 + n]
+  return id, task_prefix .. id
+end
+
+for n = 1, count do
+  local id, task = request(n)
   local status, agent, boot, since = fields(task, 'status', 'agent', 'boot', 'unreachableSince')
-  if status ~= 'RUNNING' or not since or fields(KEYS[10] .. (agent or ''), 'boot') == boot then
-    redis.call('ZREM', KEYS[8], id)
+  if status ~= 'RUNNING' or not since or fields(lease_prefix .. (agent or ''), 'boot') == boot then
+    redis.call('ZREM', unreachable, id)
     if since then
       redis.call('HDEL', task, 'unreachableSince')
     end

@@ -1,11 +1,14 @@
 -- add_token: stores the hash of an attempt's token. An agent that repeats its request at the start gate gets another
 -- token, and may use any of the answers. So the newest hashes stay valid too.
--- KEYS    8 the task's hash
--- ARGV    3 attempt  4 the entry for the field `tokens`  5 how many characters of earlier entries to keep
 -- Returns OK; STALE_ATTEMPT: that attempt does not run
-local status, attempt, tokens = fields(KEYS[8], 'status', 'attempt', 'tokens')
-if status ~= 'RUNNING' or attempt ~= ARGV[3] then
+
+-- `entry` goes into the field `tokens`, before `kept_characters` of the earlier entries.
+local task = KEYS[8]
+local wanted_attempt, entry, kept_characters = unpack(ARGV, 3, 5)
+
+local status, attempt, tokens = fields(task, 'status', 'attempt', 'tokens')
+if status ~= 'RUNNING' or attempt ~= wanted_attempt then
   return 'STALE_ATTEMPT'
 end
-redis.call('HSET', KEYS[8], 'tokens', ARGV[4] .. ' ' .. string.sub(tokens or '', 1, tonumber(ARGV[5])))
+redis.call('HSET', task, 'tokens', entry .. ' ' .. string.sub(tokens or '', 1, tonumber(kept_characters)))
 return 'OK'

@@ -1,10 +1,5 @@
 -- mark_missing: stores up to which time a schedule was checked. If times have no run, it lists them as late and leaves
 -- the note for their notification. Repeating it changes nothing.
--- KEYS    8-12 as in shared.lua  13 the schedule's hash
--- ARGV    3 schedule:<id>  4 the time of this check as the caller read it, and 5 that of the next one (ms, '' for none)
---         6 the schedule's revision  7 the last time that was checked, and 8 the next one (s); '' for none
---         if runs are missing: 9 their name in the list  10 their entry there, as JSON
---         11 the note as JSON, or '' if they are added to an entry that was reported  from 12 on: the runs' ids
 -- Returns OK; SAME: somebody else has checked or changed it; STALE_STATE: one of the runs exists by now;
 --         SHUT: the system is on hold
 local Agents = require 'lib.agents'
@@ -12,29 +7,38 @@ local Notifications = require 'stage5.notifications'
 local Shared = require 'shared'
 local Time = require 'lib.time'
 
+local late, schedule = Shared.parse_keys(), KEYS[13]
+-- `name` is schedule:<id>. `seen` is the time of this check as the caller read it, and `following` that of the next (ms).
+-- `last_time` is the schedule's last time that was checked, and `next_time` its next one (s). A time is '' for none.
+local name, seen, following, revision, last_time, next_time = unpack(ARGV, 3, 8)
+-- Only if runs are missing. `entry` and `note` are JSON; `note` is '' if they are added to an entry that was reported.
+local entry_name, entry, note, run_ids = ARGV[9], ARGV[10], ARGV[11], {}
+for at = 12, #ARGV do
+  table.insert(run_ids, ARGV[at])
+end
+
 local REPORTED_KEPT = 10000
-local schedule = KEYS[13]
 if Agents.on_hold() then
   return 'SHUT'
-elseif not Shared.unchanged(ARGV[3], ARGV[4]) or fields(schedule, 'revision') ~= ARGV[6] then
+elseif not Shared.unchanged(late, name, seen) or fields(schedule, 'revision') ~= revision then
   return 'SAME'
 end
-for at = 12, #ARGV do
-  if redis.call('EXISTS', space .. 'task:' .. ARGV[at], space .. 'workflow:' .. ARGV[at]) > 0 then
+for _, id in ipairs(run_ids) do
+  if redis.call('EXISTS', space .. 'task:' .. id, space .. 'workflow:' .. id) > 0 then
     return 'STALE_STATE'
   end
 end
-Shared.check_at(ARGV[3], ARGV[5])
-redis.call('HSET', schedule, 'lateChecked', ARGV[7], 'lateNext', ARGV[8])
-if ARGV[9] then
-  redis.call('HSET', schedule, 'lateEntry', ARGV[9])
-  Shared.list_run(ARGV[9], ARGV[10])
-  for at = 12, #ARGV do
-    redis.call('ZADD', KEYS[12], Time.now_text, ARGV[at])
+Shared.check_at(late, name, following)
+redis.call('HSET', schedule, 'lateChecked', last_time, 'lateNext', next_time)
+if entry_name then
+  redis.call('HSET', schedule, 'lateEntry', entry_name)
+  Shared.list_run(late, entry_name, entry)
+  for _, id in ipairs(run_ids) do
+    redis.call('ZADD', late.reported, Time.now_text, id)
   end
-  redis.call('ZREMRANGEBYRANK', KEYS[12], 0, -REPORTED_KEPT - 1)
-  if ARGV[11] ~= '' then
-    Notifications.notable(cjson.decode(ARGV[11]))
+  redis.call('ZREMRANGEBYRANK', late.reported, 0, -REPORTED_KEPT - 1)
+  if note ~= '' then
+    Notifications.notable(cjson.decode(note))
   end
 end
 return 'OK'

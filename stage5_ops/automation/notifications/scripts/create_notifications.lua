@@ -1,45 +1,49 @@
 -- create_notifications: decides on the oldest note in notifications:ended. Removes it, and stores the
 -- notifications that follow from it. Repeating it changes nothing.
--- KEYS  8 notifications:ended  9 notifications:due  10 notifications:all  11 the prefix of notifications
---       12 notifications:due:0.3  13 notifications:due:0.6, by the field `needs`: older task-managers would send them wrongly
--- ARGV  3 the note as the caller read it; '' for a notification that needs none
---       4 for how many ms notifications are kept
---       5 how many counts of failures in a row change, then per count: the hash that has it, field, value ('' for none)
---       then per notification: id, count of fields, field, value, ...
 -- Returns OK; SAME: somebody else has decided on this note.
 local Archive = require 'stage5.archive'
 local Notifications = require 'stage5.notifications'
 local Status = require 'lib.status'
 
-local oldest = redis.call('LINDEX', KEYS[8], 0)
-if oldest == ARGV[3] then
-  redis.call('LPOP', KEYS[8])
-elseif ARGV[3] ~= '' then
-  return 'SAME'
-end
-local at = 6
-for _ = 1, tonumber(ARGV[5]) do
-  local owner, field, value = unpack(ARGV, at, at + 2)
-  if value == '' then
-    redis.call('HDEL', owner, field)
-  elseif redis.call('EXISTS', owner) == 1 then
-    redis.call('HSET', owner, field, value)
-  end
-  local task_id, status = fields(owner, 'taskId', 'status')
-  if task_id and Status.final[status] then
-    Archive.queue_for_archive(task_id, owner)
-  end
-  at = at + 3
+-- The field `needs` puts a notification into `due_0_3` or `due_0_6`: older task-managers would send it wrongly.
+local notes, due, all, prefix, due_0_3, due_0_6 = unpack(KEYS, 8, 13)
+-- `note` is as the caller read it; '' for a notification that needs none. A streak is a changed count of failures in a
+-- row, in the hash `owner`; its value is '' for none. A notification's `content` is field, value, ...
+local note, kept_ms, streak_count = unpack(ARGV, 3, 5)
+local streaks, notifications, at = {}, {}, 6
+for n = 1, tonumber(streak_count) do
+  streaks[n], at = { owner = ARGV[at], field = ARGV[at + 1], value = ARGV[at + 2] }, at + 3
 end
 while at <= #ARGV do
-  local id, count = ARGV[at], tonumber(ARGV[at + 1])
-  local due = KEYS[9]
-  for i = at + 2, at + count, 2 do
-    if ARGV[i] == 'needs' then
-      due = ARGV[i + 1] == '0.6' and KEYS[13] or KEYS[12]
+  local id, length = ARGV[at], tonumber(ARGV[at + 1])
+  table.insert(notifications, { id = id, content = { unpack(ARGV, at + 2, at + 1 + length) } })
+  at = at + 2 + length
+end
+
+local oldest = redis.call('LINDEX', notes, 0)
+if oldest == note then
+  redis.call('LPOP', notes)
+elseif note ~= '' then
+  return 'SAME'
+end
+for _, streak in ipairs(streaks) do
+  if streak.value == '' then
+    redis.call('HDEL', streak.owner, streak.field)
+  elseif redis.call('EXISTS', streak.owner) == 1 then
+    redis.call('HSET', streak.owner, streak.field, streak.value)
+  end
+  local task_id, status = fields(streak.owner, 'taskId', 'status')
+  if task_id and Status.final[status] then
+    Archive.queue_for_archive(task_id, streak.owner)
+  end
+end
+for _, notification in ipairs(notifications) do
+  local content, set = notification.content, due
+  for i = 1, #content - 1, 2 do
+    if content[i] == 'needs' then
+      set = content[i + 1] == '0.6' and due_0_6 or due_0_3
     end
   end
-  Notifications.add_notification(KEYS[11], due, KEYS[10], ARGV[4], id, unpack(ARGV, at + 2, at + 1 + count))
-  at = at + 2 + count
+  Notifications.add_notification(prefix, set, all, kept_ms, notification.id, unpack(content))
 end
 return 'OK'

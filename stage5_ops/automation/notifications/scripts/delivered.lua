@@ -1,41 +1,43 @@
 -- delivered: stores how a try to send a notification ended.
--- KEYS  8 notifications:due  9 the notification  10 notifications:due:0.3  11 notifications:due:0.6  12 the prefix of notifications
--- ARGV  3 id  4 'sent', 'failed', or 'waiting' for another try  5 after how many ms that follows  6 what went wrong, or ''
---       7 for how many ms it is tried; if the next try would come later, it has failed  8 the receiver's answer, or ''
 -- Returns OK; SAME: another sender has sent it, or it has expired
 local Time = require 'lib.time'
 
-local state, created, own_needs, project = fields(KEYS[9], 'state', 'createdAt', 'needs', 'project')
+local due, notification, due_0_3, due_0_6, prefix = unpack(KEYS, 8, 12)
+-- `outcome` is 'sent', 'failed', or 'waiting' for another try after `retry_ms`. If that would be more than `give_up_ms`
+-- after its creation, it has failed. `problem` and the receiver's `answer` may be ''.
+local id, outcome, retry_ms, problem, give_up_ms, answer = unpack(ARGV, 3, 8)
+
+local state, created, own_needs, project = fields(notification, 'state', 'createdAt', 'needs', 'project')
 local function due_set(needs)
-  return project and KEYS[8] .. ':of:' .. project or needs == '0.6' and KEYS[11] or needs and KEYS[10] or KEYS[8]
+  return project and due .. ':of:' .. project or needs == '0.6' and due_0_6 or needs and due_0_3 or due
 end
-local due = due_set(own_needs)
+local own_set = due_set(own_needs)
 if state ~= 'waiting' then
-  redis.call('ZREM', due, ARGV[3])
+  redis.call('ZREM', own_set, id)
   return 'SAME'
 end
-state = ARGV[4]
-if state == 'waiting' and Time.now + ARGV[5] > (Time.instant(created or '') or Time.now) + ARGV[7] then
+state = outcome
+if state == 'waiting' and Time.now + retry_ms > (Time.instant(created or '') or Time.now) + give_up_ms then
   state = 'failed'
 end
-redis.call('HSET', KEYS[9], 'state', state, 'triedAt', Time.stamp, 'error', ARGV[6])
-if ARGV[8] ~= '' then
-  redis.call('HSET', KEYS[9], 'answer', ARGV[8])
+redis.call('HSET', notification, 'state', state, 'triedAt', Time.stamp, 'error', problem)
+if answer ~= '' then
+  redis.call('HSET', notification, 'answer', answer)
 end
 if state == 'waiting' then
-  redis.call('HSET', KEYS[9], 'nextAt', Time.iso(Time.now + ARGV[5]))
-  redis.call('ZADD', due, Time.now + ARGV[5], ARGV[3])
+  redis.call('HSET', notification, 'nextAt', Time.iso(Time.now + retry_ms))
+  redis.call('ZADD', own_set, Time.now + retry_ms, id)
 else
-  redis.call('HDEL', KEYS[9], 'nextAt', 'headers')
-  redis.call('ZREM', due, ARGV[3])
+  redis.call('HDEL', notification, 'nextAt', 'headers')
+  redis.call('ZREM', own_set, id)
 end
 -- It has also reported those that take_turn combined with it.
-for id in string.gmatch(state == 'sent' and fields(KEYS[9], 'combined') or '', '%S+') do
-  local other_state, other_needs = fields(KEYS[12] .. id, 'state', 'needs')
+for other in string.gmatch(state == 'sent' and fields(notification, 'combined') or '', '%S+') do
+  local other_state, other_needs = fields(prefix .. other, 'state', 'needs')
   if other_state == 'waiting' then
-    redis.call('HSET', KEYS[12] .. id, 'state', 'sent', 'triedAt', Time.stamp, 'error', '')
-    redis.call('HDEL', KEYS[12] .. id, 'nextAt', 'headers')
-    redis.call('ZREM', due_set(other_needs), id)
+    redis.call('HSET', prefix .. other, 'state', 'sent', 'triedAt', Time.stamp, 'error', '')
+    redis.call('HDEL', prefix .. other, 'nextAt', 'headers')
+    redis.call('ZREM', due_set(other_needs), other)
   end
 end
 return 'OK'

@@ -1,18 +1,21 @@
 -- take_turn: decides whether a notification may be sent to its chat now.
 -- Each lane has a bucket of turns. The first notification that finds it empty waits for the next turn, and those that come
--- meanwhile are added to its field `combined`. All lanes together also keep to the chat's limit, and to one message a second.
--- KEYS  8 the chat  9 the prefix of notifications
--- ARGV  3 id  4 its lane; '' for a test, which only keeps to the limit  5 how many turns a bucket holds
---       6 after how many ms it gets another  7 the limit: how many messages  8 in how many ms
+-- meanwhile are added to its field `combined`. All lanes together also keep to the chat's limit, and to one message
+-- a second.
 -- Returns 0 to send it now; otherwise after how many ms to ask again
 local Agents = require 'lib.agents'
 local Time = require 'lib.time'
 
+-- `lane` is '' for a test, which only keeps to the limit. A bucket holds `burst` turns, and gets another after `refill` ms.
+-- The chat takes `limit` messages in `period` ms.
+local chat, prefix = KEYS[8], KEYS[9]
+local id, lane = ARGV[3], ARGV[4]
+local burst, refill, limit, period = tonumber(ARGV[5]), tonumber(ARGV[6]), tonumber(ARGV[7]), tonumber(ARGV[8])
+
 local GAP, OVERDUE, LONGEST_LIST = 1000, 5000, 27000
 -- If the combined message has not arrived by then, each of its parts is tried again.
 local COMBINED_FOR = 600000
-local chat, id, lane, own = KEYS[8], ARGV[3], ARGV[4], KEYS[9] .. ARGV[3]
-local burst, refill, limit, period = tonumber(ARGV[5]), tonumber(ARGV[6]), tonumber(ARGV[7]), tonumber(ARGV[8])
+local own = prefix .. id
 
 local function wait_for_bucket()
   local full_at, first = fields(chat, lane .. ':fullAt', lane .. ':first')
@@ -20,10 +23,10 @@ local function wait_for_bucket()
   full_at = tonumber(full_at or 0) <= Time.now + burst * refill and tonumber(full_at or 0) or 0
   local wait = full_at - (burst - 1) * refill - Time.now
   if first and first ~= id and wait > -OVERDUE and not Agents.on_hold() then
-    local state, combined = fields(KEYS[9] .. first, 'state', 'combined')
+    local state, combined = fields(prefix .. first, 'state', 'combined')
     combined = (combined or '') .. ' ' .. id .. (fields(own, 'combined') or '')
     if state == 'waiting' and #combined <= LONGEST_LIST then
-      redis.call('HSET', KEYS[9] .. first, 'combined', combined)
+      redis.call('HSET', prefix .. first, 'combined', combined)
       redis.call('HDEL', own, 'combined')
       return COMBINED_FOR
     end

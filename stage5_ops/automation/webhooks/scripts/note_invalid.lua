@@ -1,10 +1,12 @@
 -- note_invalid: keeps the newest deliveries that got 200 although a value was invalid, for the list of problems.
--- KEYS    8 hooks:invalid
--- ARGV    3 <job>:<digest>  4 how many to keep  5 for how long (ms)
 -- Returns OK
 local Time = require 'lib.time'
 
-redis.call('ZADD', KEYS[8], string.format('%.0f', Time.now), ARGV[3])
-redis.call('ZREMRANGEBYRANK', KEYS[8], 0, -tonumber(ARGV[4]) - 1)
-redis.call('PEXPIRE', KEYS[8], ARGV[5])
+-- `delivery` is <job>:<digest>.
+local invalid = KEYS[8]
+local delivery, most, kept_ms = unpack(ARGV, 3, 5)
+
+redis.call('ZADD', invalid, string.format('%.0f', Time.now), delivery)
+redis.call('ZREMRANGEBYRANK', invalid, 0, -tonumber(most) - 1)
+redis.call('PEXPIRE', invalid, kept_ms)
 return 'OK'
