@@ -105,7 +105,6 @@ def encode_submission(submission: Submission) -> list[str]:
     flat += (submission.trust or callers_trust()).task_fields(needs=bool(submission.needs))
     flat += project
     if run := submission.job_run:
-        # Put the job's fields first, so that scripts find them without a search.
         flat[:0] = encode_job(run)
     values = _optional(submission.__dict__)
     if project and submission.limits:

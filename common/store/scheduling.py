@@ -169,7 +169,7 @@ class ScheduleOperations(ResultReader):
         return [Answer(answer) for answer in self._scripts.call("schedule_many", by, keys, args)] if writes else []
 
     def schedule_keys(self, schedule_id: str) -> list[str]:
-        """Return the Redis keys that scripts/write_schedule.lua needs to store this schedule."""
+        """Return the Redis keys that scripts/lib/schedules.lua needs to store this schedule."""
         keys = self.keys
         return [keys.schedules, keys.schedule_outcomes, keys.schedule(schedule_id), keys.schedule_history(schedule_id)]
 

@@ -171,7 +171,7 @@ class WorkflowOperations(TaskWriter):
         return Submitted(found, within_budget(answer, self.run_budget), *map(quota_reason, why))
 
     def workflow_args(self, workflow_id: str, workflow: Workflow) -> list[Any]:
-        """Return the arguments that create a workflow (scripts/create_workflow.lua). Raises InvalidWorkflow."""
+        """Return the arguments that create a workflow (scripts/lib/new_workflow.lua). Raises InvalidWorkflow."""
         trust = workflow.trust or callers_trust()
         workflow = workflow.with_trust(trust)
         agents, joined = self._machines_for(workflow)

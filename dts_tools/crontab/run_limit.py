@@ -8,7 +8,7 @@ from common.domain.schedules.schedule import Schedule
 from common.domain.workflows.expansion import AGENT_LABEL
 
 PREFIX = "dts.schedule."
-"""A schedule skips its times while a limit with such a key has no free place (common/store/scripts/fire.lua)."""
+"""A schedule skips its times while a limit with such a key has no free place (stage5/job_schedules.lua)."""
 LONGEST_KEY = 63
 
 

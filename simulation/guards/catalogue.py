@@ -169,7 +169,7 @@ GUARDS: Mapping[str, Guard] = {
         stage=5,
         prevents="I4",
         edits=[
-            Edit(FLOWS, "not step_is(step, 'open', ARGV[5]) or tonumber(cursor or 0) ~= made", "false"),
+            Edit(FLOWS, "not Steps.step_is(step, 'open', round) or tonumber(cursor or 0) ~= made", "false"),
             Edit(FLOWS, "elseif redis.call('EXISTS', space .. 'task:' .. id) == 1 then", "elseif false then"),
         ],
         tasks=[TaskKind(0.1)],

@@ -104,8 +104,8 @@ GUARDS = (
         (
             "project: a workflow owns the ids of its later tasks",
             f"{STORE}/stage5/borders.lua",
-            "string.gmatch(id .. '.', '()%.')",
-            "string.gmatch(id, '()$')",
+            "string.gmatch(new.id .. '.', '()%.')",
+            "string.gmatch(new.id, '()$')",
         ),
     ),
     *tested_by(
@@ -122,7 +122,7 @@ GUARDS = (
         (
             "project: maxRunning counts dispatched tasks",
             f"{STORE}/stage5/quotas.lua",
-            " + count_in_project(project, 'DISPATCHED')",
+            " + ProjectIndexes.count_in_project(project, 'DISPATCHED')",
             "",
         ),
     ),

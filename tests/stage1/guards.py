@@ -84,7 +84,7 @@ GUARDS = (
     Guard(
         "a repeated message creates no second task",
         "common/store/scripts/submit.lua",
-        (("if redis.call('EXISTS', task) == 1 then", "if false then"),),
+        (("if redis.call('EXISTS', task.key) == 1 then", "if false then"),),
         _crashing("kill-push-stored", "lose-push-stored"),
     ),
     Guard(

@@ -8,6 +8,8 @@ local Approvals = require 'stage5.approvals'
 local Archive = require 'stage5.archive'
 local Archived = require 'stage5.archived'
 local Beginnings = require 'stage5.beginnings'
+local Borders = require 'stage5.borders'
+local Budget = require 'stage5.budget'
 local Cancels = require 'stage5.cancels'
 local Descendants = require 'stage5.descendants'
 local Ending = require 'lib.ending'
@@ -15,10 +17,13 @@ local Ends = require 'stage5.ends'
 local GroupPlaces = require 'stage5.group_places'
 local Groups = require 'stage5.groups'
 local Items = require 'stage5.items'
+local JobSchedules = require 'stage5.job_schedules'
 local Joined = require 'stage5.joined'
 local Lanes = require 'stage5.lanes'
 local Machines = require 'stage5.machines'
 local MaxLost = require 'stage5.max_lost'
+local Needs = require 'lib.needs'
+local Notifications = require 'stage5.notifications'
 local OldRuns = require 'stage5.old_runs'
 local ProjectIndexes = require 'stage5.project_indexes'
 local ProjectLists = require 'stage5.project_lists'
@@ -40,6 +45,8 @@ local Warnings = require 'stage5.warnings'
 
 ---- fields: what a script reads for its hooks, along with its own fields of a task
 
+Hooks.fields.due = { 'calendarRevision', 'trusted', 'digest', 'writtenBy' }
+Hooks.fields.fire = { 'calendarRevision', 'askedBy' }
 Hooks.fields.assign = { 'unapproved', 'job', 'unresolved', 'group', 'project', 'ancestry' }
 Hooks.fields.cancel = { 'unresolved', 'ancestry' }
 Hooks.fields.requeue = { 'maxLost' }
@@ -58,6 +65,22 @@ Hooks.fields.pauses_deadline = 'unapproved' -- `startWithin` does not count whil
 
 ---- may_see: does something that exists count for new work?
 
+-- `key` is the hash of a task or workflow.
+function Hooks.may_see.work(new, key)
+  return not ((Used.has_project_indexes() or new.submittedBy) and Borders.is_foreign(key, new))
+end
+
+-- Returns what else the leader needs to build its runs: the calendar's revision, '1' if it is trusted, and who wrote it.
+function Hooks.may_see.schedule(schedule)
+  local trusted = schedule.trusted and schedule.trusted == schedule.digest
+  return schedule.calendarRevision or '', trusted and '1' or '', schedule.writtenBy or ''
+end
+
+-- Returns the revision by which the caller must have decided about a schedule's times.
+function Hooks.may_see.revision(schedule)
+  return schedule.calendarRevision and schedule.revision .. '/' .. schedule.calendarRevision or schedule.revision
+end
+
 function Hooks.may_see.judged_need(need)
   if not need.deleted and Used.has_archive() then
     Archived.note_need(need)
@@ -65,13 +88,86 @@ function Hooks.may_see.judged_need(need)
   return not need.deleted
 end
 
----- may_create: may this be stored?
+---- may_create: may this be stored? Each returns the script's answer if not.
+
+function Hooks.may_create.task(task)
+  return (task.job or Used.has_project_indexes()) and Runs.refuse_task(task)
+end
+
+function Hooks.may_create.workflow(workflow)
+  return Runs.refuse_workflow(workflow)
+end
+
+-- The first check of a workflow. If it is a part of another run, the second value is the room for its tasks.
+function Hooks.may_create.inner_workflow(workflow, bounds)
+  if workflow.parent then
+    return Budget.room_for_child(workflow, bounds)
+  end
+end
+
+-- The last check of a task, or of a workflow of `count` tasks. Unless it is refused, the caller must create it.
+function Hooks.may_create.within(bounds, new, count)
+  return not bounds.only_total and Used.has_project_indexes() and Quotas.refuse_over_quota(new, count)
+    or new.submittedBy and not new.fired_for and Descendants.admit_descendant(new, count, bounds)
+end
+
+function Hooks.may_create.schedule(new)
+  return JobSchedules.refuse_schedule(new)
+end
 
 function Hooks.may_create.lease(reserved_names, details_at)
   return not Joined.name_is_reserved(reserved_names, details_at)
 end
 
 ---- created: it has been stored
+
+-- It is in the index `all`, but in no queue yet.
+function Hooks.created.task(task, all)
+  if task.job then
+    Runs.on_create(task)
+  end
+  if task.lateAfter then
+    Runs.watch_lateness(task, 'task:' .. task.id)
+  end
+  if task.needs and not task.workflow then
+    Trust.inherit_trust(task.key, task.needs)
+  end
+  if task.job then
+    Runs.note_schedulers(task)
+  end
+  if task.unapproved then
+    ApprovalRules.note_people(task.key)
+    ApprovalRules.inherit_role(task.key, task.workflow)
+    Approvals.inherit_work(task.key, task.id)
+  end
+  if Used.has_project_indexes() then
+    ProjectIndexes.index_by_project(task.key, task.id, Status.index.PENDING, Time.now_text)
+    ProjectIndexes.index_by_project(task.key, task.id, all, Time.now_text)
+  end
+  if task.group then
+    Groups.hold_member(task.key, task.id, task.group)
+  end
+end
+
+-- Its tasks don't exist yet.
+function Hooks.created.workflow(workflow)
+  Runs.on_create_workflow(workflow)
+  if Used.has_project_indexes() then
+    ProjectIndexes.index_by_project(workflow.key, workflow.id, workflow.index, Time.now_text)
+  end
+end
+
+-- A task of a new workflow has joined its queue.
+function Hooks.created.step(task, workflow)
+  if workflow.submittedBy then
+    Descendants.open_descendant(task.id, workflow.submittedBy)
+  end
+end
+
+-- A person has asked a schedule for runs.
+function Hooks.created.asked_times(stored)
+  JobSchedules.note_asker(stored)
+end
 
 function Hooks.created.audit_entry(log, id, projects)
   if projects ~= '' then
@@ -80,6 +176,24 @@ function Hooks.created.audit_entry(log, id, projects)
 end
 
 ---- may_queue: may a task that waits for nothing else join the queue?
+
+-- A feature that says no lets it wait elsewhere.
+function Hooks.may_queue.new_task(task, delayed)
+  if task.group then
+    Needs.wait_for_needs(delayed, task.key, task.id, nil, task.workflow)
+  elseif task.unresolved then
+    Steps.wait_for_server(task.id)
+  elseif task.unapproved then
+    Approvals.wait_for_approval(task.id, task.key)
+  else
+    return true
+  end
+end
+
+-- If not, the schedule skips the time that is due.
+function Hooks.may_queue.overlapping_run(schedule)
+  return not (schedule.runs[1] and JobSchedules.at_own_limit(schedule))
+end
 
 -- A delayed task is due. A feature that says no, here or below, lets the task wait elsewhere.
 function Hooks.may_queue.due(task)
@@ -144,6 +258,18 @@ function Hooks.may_queue.retried_task(task)
 end
 
 ---- turn: in which order do things come?
+
+-- Returns the ids of up to `limit` schedules that are due.
+function Hooks.turn.schedules(index, limit)
+  return Turns.due_in_turns(index, Time.now, limit)
+end
+
+-- A time of a schedule has come, and its overlap policy is applied next.
+function Hooks.turn.due_time(schedule, how)
+  if schedule.overlap == 'replace' then
+    JobSchedules.count_replaced(schedule, how)
+  end
+end
 
 -- Returns the score in the queue of a task whose turn is `at`.
 function Hooks.turn.task(id, at)
@@ -292,6 +418,11 @@ end
 
 ---- moved: something has another status or place
 
+-- Its times count from `last` again.
+function Hooks.moved.schedule(key, id, last)
+  Timers.on_rewind(key, id, last)
+end
+
 function Hooks.moved.task(id, key, before, after)
   if Used.has_project_indexes() then
     ProjectIndexes.index_by_project(key, id, Status.index[after], Time.now_text, Status.index[before])
@@ -329,6 +460,24 @@ function Hooks.moved.within_index(task, index, score)
 end
 
 ---- changed: something has changed, but not its status
+
+-- Called before it is stored, even if it stays the `same`.
+function Hooks.changed.schedule(new, old, same)
+  JobSchedules.note_trust(new.key, old.digest, new.digest, new.admin)
+  if not same then
+    JobSchedules.on_write_schedule(new)
+  end
+end
+
+-- Times of a schedule may have been fired, skipped or missed.
+function Hooks.changed.outcomes(schedule, stored)
+  if stored.askedBy then
+    JobSchedules.forget_askers(schedule)
+  end
+  if schedule.missed > 0 then
+    Notifications.notable({ schedule = schedule.id, count = schedule.missed })
+  end
+end
 
 -- The clock went back from the time `from`. The owner of a lock has `lock_ms` to renew it.
 function Hooks.changed.clock(from, lock_ms)
@@ -488,6 +637,16 @@ function Hooks.retried.all(call)
 end
 
 ---- may_remove: may this be deleted?
+
+-- New work has the requestId of a task that it may not see. A feature that says yes has freed the requestId.
+function Hooks.may_remove.request(task_key, request_key)
+  return Borders.free_request(task_key, request_key)
+end
+
+-- After a yes, the caller must delete it.
+function Hooks.may_remove.schedule(schedule)
+  return JobSchedules.release_schedule(schedule.key, schedule.id)
+end
 
 -- With an archive, only the archiver removes tasks.
 function Hooks.may_remove.by_purge()

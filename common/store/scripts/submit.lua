@@ -1,79 +1,75 @@
 -- submit: creates PENDING tasks. A repeated request returns the task that exists already.
--- KEYS    8-12 as in create_task.lua
---         then per task: hash, history, request (without a requestId: the hash again)
--- ARGV    3 the most tasks that may wait  4 '1' if the quotas of stage 5 apply  5 the budget of a run
---         then per task: id, digest, requestId or '', number of fields, field, value, ...
--- Returns per task {answer, task id}, and the reason if stage 5 answers FULL
---         OK; SAME: it exists, with the same body; CONFLICT: it exists, with another body; FULL: too many tasks wait;
---         NOT_FOUND: it needs a task that does not exist, and the id is that task's;
---         STALE_STATE: from `stage5.refuse_task`
-local Borders = require 'stage5.borders'
-local Descendants = require 'stage5.descendants'
+-- Returns per task {answer, task id}, and the reason if a hook answers FULL
+--         OK           it was created
+--         SAME         it exists, with the same body
+--         CONFLICT     it exists, with another body
+--         FULL         too many tasks wait
+--         NOT_FOUND    it needs a task that does not exist, and the id is that task's
+--         STALE_STATE  it was built from a definition that has changed since
+local Hooks = require 'hooks'
 local NewTask = require 'lib.new_task'
-local Quotas = require 'stage5.quotas'
-local Runs = require 'stage5.runs'
 local Status = require 'lib.status'
 
-local room = tonumber(ARGV[3]) - redis.call('ZCARD', Status.index.PENDING)
-local answers = {}
-local at, k = 6, 13
+-- lib/new_task.lua names the first keys, and explains `bounds`. A task without a requestId has '' as its `request_id`.
+local bounds = { waiting = tonumber(ARGV[3]), only_total = ARGV[4] ~= '1', budget = tonumber(ARGV[5]) }
+local count, next_argument = (#KEYS - 12) / 3, 6
+local function request(n)
+  local task = { key = KEYS[10 + 3 * n], history = KEYS[11 + 3 * n], request_key = KEYS[12 + 3 * n],
+    id = ARGV[next_argument], digest = ARGV[next_argument + 1], request_id = ARGV[next_argument + 2] }
+  next_argument = NewTask.parse_fields(task, next_argument + 3)
+  return task
+end
+
+local room = bounds.waiting - redis.call('ZCARD', Status.index.PENDING)
 
 -- Returns the answer for a task that exists already, else nil.
-local function existing(task, request, digest, id, request_id, from, to)
-  if request_id ~= '' then
-    local known = redis.call('GET', request)
-    if known then
-      local known_id, known_digest = string.match(known, '^(%S+) (%S+)$')
-      if not Borders.is_foreign(space .. 'task:' .. known_id, from, to) then
-        return { known_digest == digest and 'SAME' or 'CONFLICT', known_id }
-      elseif not Borders.free_request(space .. 'task:' .. known_id, request) then
-        return { 'CONFLICT', id }
-      end
+local function existing(task)
+  local known = task.request_id ~= '' and redis.call('GET', task.request_key)
+  if known then
+    local id, digest = string.match(known, '^(%S+) (%S+)$')
+    if Hooks.may_see.work(task, space .. 'task:' .. id) then
+      return { digest == task.digest and 'SAME' or 'CONFLICT', id }
+    elseif not Hooks.may_remove.request(space .. 'task:' .. id, task.request_key) then
+      return { 'CONFLICT', task.id }
     end
   end
-  if redis.call('EXISTS', task) == 1 then
-    local known = { fields(task, 'digest', 'requestId') }
+  if redis.call('EXISTS', task.key) == 1 then
+    local digest, request_id = fields(task.key, 'digest', 'requestId')
     -- A task has only one requestId. A second one could not be stored.
-    local same = known[1] == digest and (request_id == '' or known[2] == request_id)
-    return { same and not Borders.is_foreign(task, from, to) and 'SAME' or 'CONFLICT', id }
+    local same = digest == task.digest and (task.request_id == '' or request_id == task.request_id)
+    return { same and Hooks.may_see.work(task, task.key) and 'SAME' or 'CONFLICT', task.id }
   end
 end
 
 -- Returns the answer for a task that needs a task which does not exist, else nil.
-local function unknown_need(task, id, from, to)
-  for i = from, to, 2 do
-    if ARGV[i] == 'needs' then
-      for _, need in ipairs(decoded(ARGV[i + 1])) do
-        local needed = string.sub(task, 1, -#id - 1) .. need
-        if not fields(needed, 'status') or Borders.is_foreign(needed, from, to) then
-          return { 'NOT_FOUND', need }
-        end
-      end
+local function unknown_need(task)
+  for _, need in ipairs(decoded(task.needs)) do
+    local key = space .. 'task:' .. need
+    if not fields(key, 'status') or not Hooks.may_see.work(task, key) then
+      return { 'NOT_FOUND', need }
     end
   end
 end
 
-while at <= #ARGV do
-  local id, digest, request_id, count = ARGV[at], ARGV[at + 1], ARGV[at + 2], tonumber(ARGV[at + 3])
-  local task, history, request = KEYS[k], KEYS[k + 1], KEYS[k + 2]
-  local answer = existing(task, request, digest, id, request_id, at + 4, at + 3 + count)
-  if not answer and room <= 0 then
-    answer = { 'FULL', id }
+local function submit(task)
+  local answer = existing(task)
+    or room <= 0 and { 'FULL', task.id }
+    or Hooks.may_create.task(task)
+    or task.needs and unknown_need(task)
+    or Hooks.may_create.within(bounds, task, 1)
+  if answer then
+    return answer
   end
-  answer = answer or Runs.refuse_task(id, request_id, at + 4, at + 3 + count)
-    or unknown_need(task, id, at + 4, at + 3 + count)
-  answer = answer or ARGV[4] == '1' and Quotas.refuse_over_quota(id, at + 4, at + 3 + count, 1)
-  local parent, attempt = Borders.submitter_of(at + 4, at + 3 + count)
-  answer = answer or parent and Descendants.admit_descendant('task', id, parent, attempt, 1, ARGV[3], ARGV[5])
-  if not answer then
-    NewTask.create(task, history, id, digest, request_id, at + 4, at + 3 + count)
-    if request_id ~= '' then
-      redis.call('SET', request, id .. ' ' .. digest)
-    end
-    room = room - 1
-    answer = { 'OK', id }
+  NewTask.create(task)
+  if task.request_id ~= '' then
+    redis.call('SET', task.request_key, task.id .. ' ' .. task.digest)
   end
-  answers[#answers + 1] = answer
-  at, k = at + 4 + count, k + 3
+  room = room - 1
+  return { 'OK', task.id }
+end
+
+local answers = {}
+for n = 1, count do
+  answers[n] = submit(request(n))
 end
 return answers

@@ -1,22 +1,25 @@
 -- unschedule: deletes schedules with their histories. The tasks that they created stay.
--- KEYS    8 schedules:next
---         then per schedule: hash, history
--- ARGV    per schedule, from 3 on: id, revision as the caller saw it ('' for any)
--- Returns per schedule OK; NOT_FOUND; CONFLICT: it has another revision; FENCED: stage 5 owns it
-local JobSchedules = require 'stage5.job_schedules'
+-- Returns per schedule OK; NOT_FOUND; CONFLICT: it has another revision; FENCED: a hook keeps it
+local Hooks = require 'hooks'
+
+-- A request is a schedule, and its revision as the caller has seen it ('' for any).
+local schedules, count = KEYS[8], (#ARGV - 2) / 2
+local function request(n)
+  return { key = KEYS[7 + 2 * n], history = KEYS[8 + 2 * n], id = ARGV[1 + 2 * n] }, ARGV[2 + 2 * n]
+end
 
 local answers = {}
-for at = 3, #ARGV, 2 do
-  local k, seen = at + 6, ARGV[at + 1]
-  local exists = redis.call('EXISTS', KEYS[k]) == 1
-  if exists and seen ~= '' and redis.call('HGET', KEYS[k], 'revision') ~= seen then
-    answers[#answers + 1] = 'CONFLICT'
-  elseif not JobSchedules.release_schedule(KEYS[k], ARGV[at]) then
-    answers[#answers + 1] = 'FENCED'
+for n = 1, count do
+  local schedule, seen = request(n)
+  local exists = redis.call('EXISTS', schedule.key) == 1
+  if exists and seen ~= '' and redis.call('HGET', schedule.key, 'revision') ~= seen then
+    answers[n] = 'CONFLICT'
+  elseif not Hooks.may_remove.schedule(schedule) then
+    answers[n] = 'FENCED'
   else
-    answers[#answers + 1] = exists and 'OK' or 'NOT_FOUND'
-    redis.call('UNLINK', KEYS[k], KEYS[k + 1])
-    redis.call('ZREM', KEYS[8], ARGV[at])
+    answers[n] = exists and 'OK' or 'NOT_FOUND'
+    redis.call('UNLINK', schedule.key, schedule.history)
+    redis.call('ZREM', schedules, schedule.id)
   end
 end
 return answers

@@ -39,7 +39,7 @@ GUARDS = (
     ),
     *tested_by(
         "stage5/access/trust/test_approvers.py",
-        ("trust: a run records its schedulers", f"{STAGE_5}/runs.lua", "  is_fired = true\n", ""),
+        ("trust: a run records its schedulers", f"{STAGE_5}/runs.lua", "new.fired_for ~= nil", "false"),
         ("trust: a cancel ends an unapproved run", "common/store/workflows.py", "task.approval == WAITING", "False"),
     ),
     *tested_by(
@@ -74,14 +74,14 @@ GUARDS = (
     *tested_by(
         "stage5/automation/approvals/test_workflows.py",
         ("approval: only with the role", DECIDE, "and rule.role ~= 'operator'", "and false"),
-        ("approval: not by the schedule's author", f"{STAGE_5}/runs.lua", "    note_people(task)\n", ""),
+        ("approval: not by the schedule's author", f"{STORE}/hooks.lua", "ApprovalRules.note_people(task.key)", ""),
         ("approval: also after its needs", f"{STORE}/hooks.lua", "task.unapproved then -- An", "false then -- An"),
     ),
     *tested_by(
         "stage5/automation/approvals/test_child_runs.py",
         ("child run: a retry asks again", RULES, "(lacking or retried_alone)", "lacking"),
         ("child run: a new approval holds it", RULES, "(lacking or retried_alone)", "retried_alone"),
-        ("child run: no lower role", f"{STAGE_5}/runs.lua", "    inherit_role(task, workflow)\n", ""),
+        ("child run: no lower role", f"{STORE}/hooks.lua", "ApprovalRules.inherit_role(task.key, task.workflow)", ""),
         ("child run: its authors count", f"{STAGE_5}/ends.lua", "{ 'writtenBy', 'retriers' }", "{ 'retriers' }"),
         ("approval: it holds an assigned task", RULES, "if not stricter_rule(id) then", "if true then"),
     ),
@@ -97,20 +97,20 @@ GUARDS = (
     *tested_by(
         "stage5/automation/late_runs/test_schedules.py",
         ("late: not again when the run is created", MARK, "if created < late_at or", "if true or"),
-        ("late: counts from the nominal time", f"{STAGE_5}/runs.lua", "(nominal_time or now)", "now"),
+        ("late: counts from the nominal time", f"{STAGE_5}/runs.lua", "nominal_time(new) or ", ""),
     ),
     *tested_by(
         "stage5/automation/calendars/test_firing.py",
         (
             "calendar: a decision by an old one is refused",
             f"{STORE}/fire.lua",
-            "stage5.revision_of(found[1], found[8]) ~= revision",
-            "found[1] ~= string.match(revision, '^[^/]*')",
+            "Hooks.may_see.revision(stored) ~= change.revision",
+            "stored.revision ~= string.match(change.revision, '^[^/]*')",
         ),
         (
             "calendar: a schedule gets the current one",
-            f"{STAGE_5}/schedules.lua",
-            "elseif calendar ~= ''",
+            f"{STAGE_5}/job_schedules.lua",
+            "elseif new.calendar ~= ''",
             "elseif false",
         ),
         (

@@ -1,60 +1,49 @@
--- Included after create_task.lua in scripts that create workflows: workflow, fire.
--- Defines create_workflow
-local Borders = require 'stage5.borders'
-local Descendants = require 'stage5.descendants'
+-- Creates workflows. A new workflow is a table like a new task (new_task.lua), with the list of its `tasks`.
+local Hooks = require 'hooks'
 local NewTask = require 'lib.new_task'
-local ProjectIndexes = require 'stage5.project_indexes'
-local Quotas = require 'stage5.quotas'
-local Runs = require 'stage5.runs'
 local Time = require 'lib.time'
 
--- Creates a workflow with its tasks. Its arguments begin at ARGV[at]:
---         id, digest, spec (JSON), which agents got a task of their own (JSON or ''), names of its tasks separated by
---         blanks, number of tasks, number of its fields for stage 5, field, value, ...
---         then per task, after those that it needs: id, digest, number of fields, field, value, ...
--- Returns {answer, id}, and the reason if a quota of stage 5 answers FULL. For a child run, the caller checks the quota.
---         OK; SAME: it exists, with the same spec; CONFLICT: a workflow or task with this id exists; FULL: there is no
---         room for all its tasks; STALE_STATE: from `stage5.refuse_workflow`
-local function create_workflow(all, tasks, workflows, room, at, is_child_run)
+-- Returns the workflow whose arguments begin at `at`. `spec` is JSON, `each` says which agents got a task of their own
+-- (JSON or ''), and `names` are those of its tasks, separated by blanks. Each task comes after those that it needs.
+local function parse(at, keys, fired_for)
   local id, digest, spec, each, names, count = unpack(ARGV, at, at + 5)
-  local workflow = workflows .. id
-  local known = redis.call('HGET', workflow, 'digest')
+  local workflow = { id = id, key = keys.workflow_prefix .. id, index = keys.index, digest = digest, spec = spec,
+    each = each, names = names, fired_for = fired_for, tasks = {} }
+  at = NewTask.parse_fields(workflow, at + 6)
+  for n = 1, tonumber(count) do
+    local key = keys.task_prefix .. ARGV[at]
+    local task = { id = ARGV[at], digest = ARGV[at + 1], key = key, history = key .. ':history', fired_for = fired_for }
+    workflow.tasks[n], at = task, NewTask.parse_fields(task, at + 2)
+  end
+  return workflow
+end
+
+-- Creates a workflow with its tasks, if there is `room` for all of them. Returns an answer of workflow.lua.
+local function create(workflow, bounds, room)
+  local id, known = workflow.id, redis.call('HGET', workflow.key, 'digest')
   if known then
-    local same = known == digest and not Borders.is_foreign(workflow, at + 7, at + 6 + ARGV[at + 6])
-    return { same and 'SAME' or 'CONFLICT', id }
-  elseif room < tonumber(count) then
+    return { known == workflow.digest and Hooks.may_see.work(workflow, workflow.key) and 'SAME' or 'CONFLICT', id }
+  elseif room < #workflow.tasks then
     return { 'FULL', id }
   end
-  for name in string.gmatch(names, '%S+') do
-    if redis.call('EXISTS', tasks .. id .. '.' .. name) == 1 then
+  for name in string.gmatch(workflow.names, '%S+') do
+    if redis.call('EXISTS', space .. 'task:' .. id .. '.' .. name) == 1 then
       return { 'CONFLICT', id .. '.' .. name }
     end
   end
-  local first = at + 7
-  at = first + tonumber(ARGV[at + 6])
-  local refusal = Runs.refuse_workflow(id, first, at, tonumber(count))
-  refusal = refusal or not is_child_run and Quotas.refuse_over_quota(id, first, at - 1, tonumber(count))
-  -- Only workflow.lua gets the workflows that tasks submit, so ARGV[3] and ARGV[4] are its arguments.
-  local parent, attempt = Borders.submitter_of(first, at - 1)
-  refusal = refusal or parent and Descendants.admit_descendant('workflow', id, parent, attempt, count, ARGV[3], ARGV[4])
+  local refusal = Hooks.may_create.workflow(workflow) or Hooks.may_create.within(bounds, workflow, #workflow.tasks)
   if refusal then
     return refusal
   end
-  redis.call('HSET', workflow, 'workflowId', id, 'digest', digest, 'spec', spec, 'each', each, 'tasks', names, 'createdAt', Time.stamp,
-    'createdBy', by, unpack(ARGV, first, at - 1))
-  redis.call('ZADD', all, Time.now, id)
-  Runs.on_create_workflow(id, first, at)
-  ProjectIndexes.index_by_project(workflow, id, all, Time.now_text)
-  for _ = 1, tonumber(count) do
-    local task, fields_from = tasks .. ARGV[at], at + 3
-    local fields_to = fields_from + tonumber(ARGV[at + 2]) - 1
-    NewTask.create(task, task .. ':history', ARGV[at], ARGV[at + 1], '', fields_from, fields_to)
-    if parent then
-      Descendants.open_descendant(ARGV[at], parent)
-    end
-    at = fields_to + 1
+  redis.call('HSET', workflow.key, 'workflowId', id, 'digest', workflow.digest, 'spec', workflow.spec, 'each', workflow.each,
+    'tasks', workflow.names, 'createdAt', Time.stamp, 'createdBy', by, unpack(workflow.flat))
+  redis.call('ZADD', workflow.index, Time.now, id)
+  Hooks.created.workflow(workflow)
+  for _, task in ipairs(workflow.tasks) do
+    NewTask.create(task)
+    Hooks.created.step(task, workflow)
   end
   return { 'OK', id }
 end
 
-return { create_workflow = create_workflow }
+return { parse = parse, create = create }

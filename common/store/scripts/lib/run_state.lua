@@ -1,5 +1,4 @@
--- Included after the prelude in due and fire.
--- Defines run_goes_on
+-- The state of the runs that schedules have started.
 local Status = require 'lib.status'
 local Workflows = require 'lib.workflows'
 

@@ -1,23 +1,38 @@
--- Included in scripts that write schedules: schedule, schedule_many, and those of plug-ins.
--- Defines write_schedule
+-- Creates and replaces schedules.
 local History = require 'lib.history'
-local JobSchedules = require 'stage5.job_schedules'
+local Hooks = require 'hooks'
 local Queue = require 'lib.queue'
+local Status = require 'lib.status'
 local Time = require 'lib.time'
+
+-- Returns the keys of a schedule, which begin at `k`. All schedules share the first two.
+local function parse_keys(k)
+  return { index = KEYS[k], outcomes = KEYS[k + 1], key = KEYS[k + 2], history = KEYS[k + 3] }
+end
+
+-- Returns a schedule to write, whose arguments begin at `at`. `seen` is the revision that the caller saw: '' for any, '0'
+-- for none. `spec` and `paused` are JSON. Its times count from `since`, and it is checked at `looks_at` (ms) for the `next`
+-- one; both are '' if there is none. A `source` of '' leaves it as it is. The last three are for the hooks.
+local function parse(k, at)
+  local new = parse_keys(k)
+  new.id, new.seen, new.spec, new.digest, new.overlap, new.paused, new.since, new.next, new.looks_at, new.source,
+    new.calendar, new.calendar_revision, new.admin = unpack(ARGV, at, at + 12)
+  return new
+end
 
 -- Returns the waiting runs that keep their turn, and notes the others as skipped. A new pause drops all of them.
 -- Times after `since` are dropped too, because the new definition decides about those.
-local function keep_waiting(outcomes, schedule, history, waiting, since, pauses)
+local function keep_waiting(schedule, waiting, since, pauses)
   local kept = {}
   for time in string.gmatch(waiting or '', '%S+') do
     local written = string.gsub(time, '^(%d%d%d%d)(%d%d)(%d%d)T(%d%d)(%d%d)(%d%d)Z.*$', '%1-%2-%3T%4:%5:%6Z')
     local how = string.match(time, 'Z$') and '' or string.match(time, '%*$') and ',"backfill":true' or ',"manual":true'
     if pauses or how == '' and written > since then
-      redis.call('RPUSH', history, '{"at":"' .. Time.stamp .. '","outcome":"skipped","time":"' .. written .. '"' .. how
-        .. ',"reason":"the schedule was changed","reasonId":["run.changed"]}')
+      redis.call('RPUSH', schedule.history, '{"at":"' .. Time.stamp .. '","outcome":"skipped","time":"' .. written
+        .. '"' .. how .. ',"reason":"the schedule was changed","reasonId":["run.changed"]}')
       if how == '' then
-        redis.call('HINCRBY', schedule, 'skipped', 1)
-        redis.call('HINCRBY', outcomes, 'skipped', 1)
+        redis.call('HINCRBY', schedule.key, 'skipped', 1)
+        redis.call('HINCRBY', schedule.outcomes, 'skipped', 1)
       end
     else
       kept[#kept + 1] = time
@@ -35,48 +50,44 @@ local function times_of(spec)
   return cjson.encode(values)
 end
 
--- Creates or replaces a schedule. Its keys begin at KEYS[k] and its arguments at ARGV[at], as in schedule.lua.
-local function write_schedule(k, at, by_owner)
-  local all, outcomes, schedule, history = unpack(KEYS, k, k + 3)
-  local id, seen, spec, digest, overlap, paused, since, following, look, source = unpack(ARGV, at, at + 9)
-  local found = { fields(schedule, 'revision', 'digest', 'paused', 'waiting', 'replacing', 'last', 'next') }
-  if seen ~= '' and seen ~= '0' and not found[1] then
-    return { 'NOT_FOUND', '' }
-  elseif seen ~= '' and (found[1] or '0') ~= seen then
-    return { 'CONFLICT', found[1] }
+-- Creates or replaces a schedule. Returns an answer of schedule.lua.
+local function write(new)
+  local old = Status.read(new.id, new.key, nil, { 'revision', 'digest', 'paused', 'waiting', 'replacing', 'last', 'next' })
+  if new.seen ~= '' and new.seen ~= (old.revision or '0') then
+    return { old.revision and 'CONFLICT' or 'NOT_FOUND', old.revision or '' }
   end
-  local refusal = JobSchedules.refuse_schedule(schedule, at, by_owner)
+  local refusal = Hooks.may_create.schedule(new)
   if refusal then
-    return { refusal, found[1] or '' }
+    return { refusal, old.revision or '' }
   end
-  if source ~= '' then
-    redis.call('HSET', schedule, 'source', source)
+  if new.source ~= '' then
+    redis.call('HSET', new.key, 'source', new.source)
   end
-  JobSchedules.note_trust(schedule, found[2], digest, ARGV[at + 12])
-  if found[1] and found[2] == digest and found[3] == paused then
-    return { 'SAME', found[1] }
+  local same = old.revision and old.digest == new.digest and old.paused == new.paused
+  Hooks.changed.schedule(new, old, same)
+  if same then
+    return { 'SAME', old.revision }
   end
-  if (found[7] or '') ~= '' and found[7] <= since and times_of(fields(schedule, 'spec')) == times_of(spec) then
+  if (old.next or '') ~= '' and old.next <= new.since and times_of(fields(new.key, 'spec')) == times_of(new.spec) then
     -- A time has passed without an outcome, because of jitter or an outage. It still counts.
-    since, following, look = found[6], found[7], Time.now_text
+    new.since, new.next, new.looks_at = old.last, old.next, Time.now_text
   end
-  local waiting = keep_waiting(outcomes, schedule, history, found[4], since, paused ~= 'false' and paused ~= found[3])
-  local replacing = waiting ~= '' and overlap == 'replace' and found[5] or ''
-  redis.call('HDEL', schedule, 'rewoundFrom')
-  JobSchedules.on_write_schedule(schedule, at, by_owner)
+  local waiting = keep_waiting(new, old.waiting, new.since, new.paused ~= 'false' and new.paused ~= old.paused)
+  local replacing = waiting ~= '' and new.overlap == 'replace' and old.replacing or ''
+  redis.call('HDEL', new.key, 'rewoundFrom')
   -- Larger than all earlier revisions, even those of a deleted schedule with this id.
-  local revision = string.format('%.0f', math.max(Time.now, (tonumber(found[1]) or 0) + 1))
-  if not found[1] then
-    redis.call('HSET', schedule, 'scheduleId', id, 'createdAt', Time.stamp, 'fired', 0, 'skipped', 0, 'missed', 0)
+  local revision = string.format('%.0f', math.max(Time.now, (tonumber(old.revision) or 0) + 1))
+  if not old.revision then
+    redis.call('HSET', new.key, 'scheduleId', new.id, 'createdAt', Time.stamp, 'fired', 0, 'skipped', 0, 'missed', 0)
   end
-  redis.call('HSET', schedule, 'revision', revision, 'spec', spec, 'digest', digest, 'overlap', overlap, 'paused', paused,
-    'since', since, 'last', since, 'next', following, 'looksAt', look, 'waiting', waiting, 'replacing', replacing,
-    'trouble', '', 'updatedAt', Time.stamp, 'updatedBy', by)
-  redis.call('RPUSH', history, '{"at":"' .. Time.stamp .. '","verb":"' .. (found[1] and 'change' or 'create') .. '","by":'
-    .. History.author.json .. ',"since":"' .. since .. '","paused":' .. paused .. '}')
-  redis.call('ZADD', all, waiting ~= '' and Time.now or tonumber(look) or math.huge, id)
+  redis.call('HSET', new.key, 'revision', revision, 'spec', new.spec, 'digest', new.digest, 'overlap', new.overlap,
+    'paused', new.paused, 'since', new.since, 'last', new.since, 'next', new.next, 'looksAt', new.looks_at,
+    'waiting', waiting, 'replacing', replacing, 'trouble', '', 'updatedAt', Time.stamp, 'updatedBy', by)
+  redis.call('RPUSH', new.history, '{"at":"' .. Time.stamp .. '","verb":"' .. (old.revision and 'change' or 'create')
+    .. '","by":' .. History.author.json .. ',"since":"' .. new.since .. '","paused":' .. new.paused .. '}')
+  redis.call('ZADD', new.index, waiting ~= '' and Time.now or tonumber(new.looks_at) or math.huge, new.id)
   Queue.ring('bell:schedules')
   return { 'OK', revision }
 end
 
-return { write_schedule = write_schedule }
+return { parse_keys = parse_keys, parse = parse, write = write }

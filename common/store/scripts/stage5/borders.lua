@@ -8,17 +8,9 @@ local function project_of_run(hash)
   return ProjectIndexes.indexed_under(hash) or 'default'
 end
 
--- Returns the project of new work, whose fields are ARGV[from] to ARGV[to]; false if the store has no projects.
-local function project_of_new(from, to)
-  if not Used.has_project_indexes() then
-    return false
-  end
-  for i = from, to, 2 do
-    if ARGV[i] == 'project' then
-      return ARGV[i + 1]
-    end
-  end
-  return 'default'
+-- Returns the project of a new task or workflow; false if the store has no projects.
+local function project_of_new(new)
+  return Used.has_project_indexes() and (new.project or 'default')
 end
 
 -- Returns the project whose id a name begins with, before this separator. The usual one is '-'.
@@ -28,24 +20,15 @@ local function project_by_prefix(name, separator)
 end
 
 -- Returns whether a job or schedule has come to another project since its new run was built.
-local function has_moved(name, from, to)
-  return Used.has_project_indexes() and project_by_prefix(name) ~= project_of_new(from, to)
-end
-
--- Returns the task and the attempt that submit the new work, if a task does (descendants.lua).
-local function submitter_of(from, to)
-  for i = from, to, 2 do
-    if ARGV[i] == 'submittedBy' then
-      return ARGV[i + 1], ARGV[i + 3]
-    end
-  end
+local function has_moved(name, new)
+  return Used.has_project_indexes() and project_by_prefix(name) ~= project_of_new(new)
 end
 
 -- Returns whether the task or workflow with this key belongs to another project than the new work, or does not descend
 -- from the task that submits the new work.
-local function is_foreign(hash, from, to)
-  local parent = submitter_of(from, to)
-  return Used.has_project_indexes() and project_of_run(hash) ~= project_of_new(from, to) or parent and not Descendants.descends(hash, parent)
+local function is_foreign(hash, new)
+  return Used.has_project_indexes() and project_of_run(hash) ~= project_of_new(new)
+    or new.submittedBy and not Descendants.descends(hash, new.submittedBy)
 end
 
 -- Takes its requestId from a task whose project was removed, so that a later project can use it. Returns if it did.
@@ -59,24 +42,24 @@ local function free_request(task, request)
 end
 
 -- Returns whether new work can't have the ids that its caller has chosen, or its project was just removed.
-local function ids_are_foreign(id, request_id, from, to)
+local function ids_are_foreign(new)
   if not Used.has_project_indexes() then
     return false
   end
-  local project, prefix = project_of_new(from, to), project_by_prefix(id)
+  local project, prefix = project_of_new(new), project_by_prefix(new.id)
   if prefix ~= 'default' then
     return prefix ~= project
-  elseif project_by_prefix(project == 'default' and request_id or project .. '=', '=') ~= project then
+  elseif project_by_prefix(project == 'default' and (new.request_id or '') or project .. '=', '=') ~= project then
     return true
   end
   -- A workflow gets some of its tasks later, so it owns all ids that begin with its own and a dot.
-  for dot in string.gmatch(id .. '.', '()%.') do
-    local workflow = space .. 'workflow:' .. string.sub(id, 1, dot - 1)
+  for dot in string.gmatch(new.id .. '.', '()%.') do
+    local workflow = space .. 'workflow:' .. string.sub(new.id, 1, dot - 1)
     if redis.call('EXISTS', workflow) == 1 and project_of_run(workflow) ~= project then
       return true
     end
   end
-  return redis.call('EXISTS', space .. 'task:' .. id) == 1 and project_of_run(space .. 'task:' .. id) ~= project
+  return redis.call('EXISTS', space .. 'task:' .. new.id) == 1 and project_of_run(space .. 'task:' .. new.id) ~= project
 end
 
 -- Returns whether a task can't run again, because its project was removed, or because its job or the id of a task that
@@ -102,6 +85,6 @@ end
 
 return {
   project_of_new = project_of_new, project_by_prefix = project_by_prefix, has_moved = has_moved,
-  submitter_of = submitter_of, is_foreign = is_foreign, free_request = free_request, ids_are_foreign = ids_are_foreign,
+  is_foreign = is_foreign, free_request = free_request, ids_are_foreign = ids_are_foreign,
   is_left_behind = is_left_behind, limit_of_schedule = limit_of_schedule,
 }

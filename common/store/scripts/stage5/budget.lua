@@ -68,7 +68,8 @@ end
 -- Returns the room of a step under the server's bound and its project's maxWaiting. If the quota leaves less, the second
 -- value is the project.
 local function room_for(id, bound, is_child_run)
-  local room, project = room_under(bound, redis.call('ZCARD', Status.index.PENDING), id, is_child_run), Quotas.project_of_task(id)
+  local room = room_under(bound, redis.call('ZCARD', Status.index.PENDING), id, is_child_run)
+  local project = Quotas.project_of_task(id)
   local most = Quotas.quota_of(project, 'maxWaiting')
   local own = most and room_under(most, ProjectIndexes.count_in_project(project, 'PENDING'), id, is_child_run) or room
   return math.min(room, own), own < room and project
@@ -114,21 +115,19 @@ local function pass_room_on(id)
   end
 end
 
--- Returns the room for the workflow whose arguments begin at ARGV[at] (create_workflow.lua), if it is a child run. The
--- second value is the script's answer if the run exceeds the budget or a quota.
-local function room_for_child(at, bound, budget)
-  local count, from = tonumber(ARGV[at + 5]), at + 7
-  if ARGV[from] ~= 'job' or ARGV[from + 4] ~= 'parent' then
-    return
-  elseif Followers.cause_is_gone(from) then
-    return count -- `refuse_workflow` refuses it.
-  elseif not spend_budget(ARGV[from + 5], count, budget) then
-    return 0, { 'OVER_BUDGET', ARGV[at] }
-  elseif has_room_for_child(ARGV[from + 5], count, bound) then
-    return count
+-- Returns the script's answer if a new child run exceeds the budget or a quota, and the room for its tasks.
+local function room_for_child(run, bounds)
+  local count = #run.tasks
+  bounds.only_total = true -- The quota is checked here, with the exceptions for child runs.
+  if Followers.cause_is_gone(run) then
+    return nil, count -- `refuse_workflow` refuses it.
+  elseif not spend_budget(run.parent, count, bounds.budget) then
+    return { 'OVER_BUDGET', run.id }, 0
+  elseif has_room_for_child(run.parent, count, bounds.waiting) then
+    return nil, count
   end
-  local _, project = room_for(ARGV[from + 5], bound, true)
-  return 0, project and { 'FULL', ARGV[at], Quotas.quota_reason(project, count) }
+  local _, project = room_for(run.parent, bounds.waiting, true)
+  return project and { 'FULL', run.id, Quotas.quota_reason(project, count) }, 0
 end
 
 return {

@@ -62,12 +62,13 @@ local function family_count(id)
   return key, tonumber(fields(key, 'taskCount') or nesting and Nesting.task_count(nesting) or 1)
 end
 
--- Returns the answer FULL with its reason, unless this attempt of `parent` may submit `count` more tasks. Like a run, a
+-- Returns the answer FULL with its reason, unless the submitting attempt may add `count` more tasks. Like a run, a
 -- family leaves as many of the `bound` places for waiting tasks to others as it has tasks, up to a half.
 local GENERATIONS = 1000
-local function refuse_descendant(id, parent, attempt, count, bound, budget)
+local function refuse_descendant(new, count, bound, budget)
+  local parent, attempt = new.submittedBy, new.submittedIn
   local function refusal(english, phrase, value)
-    return { 'FULL', id, cjson.encode({ { string.format(english, value), phrase, value } }) }
+    return { 'FULL', new.id, cjson.encode({ { string.format(english, value), phrase, value } }) }
   end
   local status, current, cancelled, workflow =
     fields(space .. 'task:' .. parent, 'status', 'attempt', 'cancelRequested', 'workflow')
@@ -103,16 +104,17 @@ local function open_descendant(id, parent)
   redis.call('ZADD', space .. 'descendants:open', 0, Used.family_paths[id] .. ' ' .. id)
 end
 
--- The last check of a new task, or a workflow of `count` tasks, that an attempt of `parent` submits. Returns the answer
+-- The last check of a new task, or a workflow of `count` tasks, that another task submits. Returns the answer
 -- of `refuse_descendant`, or else adds it to the family. Then the caller must create it.
 local LISTED = 20
-local function admit_descendant(kind, id, parent, attempt, count, bound, budget)
-  local refusal = refuse_descendant(id, parent, attempt, tonumber(count), tonumber(bound), tonumber(budget))
+local function admit_descendant(new, count, bounds)
+  local refusal = refuse_descendant(new, count, bounds.waiting, bounds.budget)
   if refusal then
     return refusal
   end
+  local kind, id, parent = new.tasks and 'workflow' or 'task', new.id, new.submittedBy
   local name, task, counter, size = kind .. ':' .. id, space .. 'task:' .. parent, family_count(parent)
-  Budget.store_count(counter, size + count, Budget.limit_for(parent, tonumber(budget)))
+  Budget.store_count(counter, size + count, Budget.limit_for(parent, bounds.budget))
   local number = redis.call('HINCRBY', task, 'submittedCount', 1)
   if number <= LISTED then
     redis.call('HSET', task, 'submittedFirst', (fields(task, 'submittedFirst') or '') .. name .. ' ')

@@ -1,6 +1,7 @@
--- Schedules with a calendar, a job, an approval or `lateAfter` (stage5_ops/automation). The arguments of a schedule
--- begin at ARGV[at], as in schedule.lua. The last three are its calendar or '', the revision of that with which its
--- times were computed, and '1' if an admin stores it. `by_owner` is true if the job that owns the schedule writes it.
+-- Schedules with a calendar, a job, an approval or `lateAfter` (stage5_ops/automation). `new` is from lib/schedules.lua.
+-- It has its `calendar` or '', the `calendar_revision` with which its times were computed, and '1' in `admin` if an admin
+-- stores it. `by_owner` is true if the job that owns the schedule writes it.
+local Borders = require 'stage5.borders'
 local History = require 'lib.history'
 local ProjectLists = require 'stage5.project_lists'
 local Status = require 'lib.status'
@@ -16,12 +17,11 @@ end
 
 -- Returns FENCED if a job owns the schedule and somebody else changes more than `paused`, STALE_STATE if its calendar
 -- was changed or deleted, else nil.
-local function refuse_schedule(schedule, at, by_owner)
-  local digest, owned = fields(schedule, 'digest', 'ownedByJob')
-  local source, calendar, calendar_revision = unpack(ARGV, at + 9, at + 11)
-  if owned and not by_owner and (digest ~= ARGV[at + 3] or source ~= '') then
+local function refuse_schedule(new)
+  local digest, owned = fields(new.key, 'digest', 'ownedByJob')
+  if owned and not new.by_owner and (digest ~= new.digest or new.source ~= '') then
     return 'FENCED'
-  elseif calendar ~= '' and fields(space .. 'calendar:' .. calendar, 'revision') ~= calendar_revision then
+  elseif new.calendar ~= '' and fields(space .. 'calendar:' .. new.calendar, 'revision') ~= new.calendar_revision then
     return 'STALE_STATE'
   end
 end
@@ -35,18 +35,18 @@ local function note_trust(key, old_digest, digest, admin)
 end
 
 -- Called before a schedule is created or changed.
-local function on_write_schedule(schedule, at, by_owner)
+local function on_write_schedule(new)
+  local schedule, id, spec, calendar = new.key, new.id, new.spec, new.calendar
   local digest, old_calendar = fields(schedule, 'digest', 'calendar')
-  local id, spec, calendar = ARGV[at], ARGV[at + 2], ARGV[at + 10]
   ProjectLists.index_name(id, true)
   leave_calendar(old_calendar, id)
   if calendar ~= '' then
-    redis.call('HSET', schedule, 'calendar', calendar, 'calendarRevision', ARGV[at + 11])
+    redis.call('HSET', schedule, 'calendar', calendar, 'calendarRevision', new.calendar_revision)
     redis.call('SADD', space .. 'calendar:' .. calendar .. ':schedules', id)
   elseif old_calendar then
     redis.call('HDEL', schedule, 'calendar', 'calendarRevision')
   end
-  if digest ~= ARGV[at + 3] and not by_owner then
+  if digest ~= new.digest and not new.by_owner then
     -- Unlike updatedBy, a pause does not change it. This person can't approve the runs (approvals.lua).
     redis.call('HSET', schedule, 'writtenBy', by)
   end
@@ -65,26 +65,20 @@ local function release_schedule(schedule, id)
   return not owned
 end
 
--- Returns the revision of a schedule, followed by '/' and that of its calendar if it has one.
-local function revision_of(revision, calendar_revision)
-  return calendar_revision and revision .. '/' .. calendar_revision or revision
-end
-
--- If the caller has `asked` for runs, adds it to the `askers`: the people whose runs wait in this schedule. They can't
--- approve its runs (approvals.lua). Returns whether there are any.
-local function note_asker(schedule, askers, asked)
-  if asked and not string.find(askers or '', History.author.json, 1, true) then
-    local people = decoded(askers)
+-- Adds the caller to `askedBy`: the people whose runs wait in this schedule. They can't approve its runs (approvals.lua).
+local function note_asker(stored)
+  if not string.find(stored.askedBy or '', History.author.json, 1, true) then
+    local people = decoded(stored.askedBy)
     people[#people + 1] = by
-    redis.call('HSET', schedule, 'askedBy', cjson.encode(people))
+    stored.askedBy = cjson.encode(people)
+    redis.call('HSET', stored.key, 'askedBy', stored.askedBy)
   end
-  return asked or askers
 end
 
 -- Forgets the askers when none of their times waits any more. Only those have '.' or '*'.
-local function forget_askers(schedule, askers, waiting)
-  if askers and not string.find(table.concat(waiting), '[.*]') then
-    redis.call('HDEL', schedule, 'askedBy')
+local function forget_askers(schedule)
+  if not string.find(table.concat(schedule.waiting), '[.*]') then
+    redis.call('HDEL', schedule.key, 'askedBy')
   end
 end
 
@@ -95,8 +89,20 @@ local function is_at_work(run)
     ids[#ids + 1] = run .. '.' .. name
   end
   for _, id in ipairs(ids) do
-    local task = { fields(space .. 'task:' .. id, 'status', 'startedAt', 'unresolved') }
-    if task[1] and not Status.final[task[1]] and ((task[2] or '') ~= '' or task[3] == 'open') then
+    local status, started, unresolved = fields(space .. 'task:' .. id, 'status', 'startedAt', 'unresolved')
+    if status and not Status.final[status] and ((started or '') ~= '' or unresolved == 'open') then
+      return true
+    end
+  end
+end
+
+-- Returns whether the schedule's task has a limit whose key begins with `dts.schedule.`, and that has no free place.
+local function at_own_limit(schedule)
+  local spec = decoded(fields(schedule.key, 'spec'))
+  local task = type(spec.job) == 'string' and decoded(fields(space .. 'job:' .. spec.job, 'spec')).task or spec.task
+  for key, most in pairs(type(task) == 'table' and task.limits or {}) do
+    if string.find(key, '^dts%.schedule%.')
+      and redis.call('SCARD', space .. 'limit:' .. Borders.limit_of_schedule(schedule.id, key)) >= most then
       return true
     end
   end
@@ -104,18 +110,18 @@ end
 
 -- Called when a time is due, with the schedule as fire.lua has it. The field `replaced` exists while each run is replaced
 -- by the next, and counts those that were at work. The search for problems reads it.
-local function count_replaced(one, how)
-  if one.overlap ~= 'replace' or one.replacing == '1' then
+local function count_replaced(schedule, how)
+  if schedule.replacing == '1' then
     return
-  elseif not one.runs[1] then
-    redis.call('HDEL', space .. 'schedule:' .. one.id, 'replaced')
+  elseif not schedule.runs[1] then
+    redis.call('HDEL', schedule.key, 'replaced')
   elseif how == 'due' then
-    redis.call('HINCRBY', space .. 'schedule:' .. one.id, 'replaced', is_at_work(one.runs[1]) and 1 or 0)
+    redis.call('HINCRBY', schedule.key, 'replaced', is_at_work(schedule.runs[1]) and 1 or 0)
   end
 end
 
 return {
   leave_calendar = leave_calendar, refuse_schedule = refuse_schedule, note_trust = note_trust,
-  on_write_schedule = on_write_schedule, release_schedule = release_schedule, revision_of = revision_of,
-  note_asker = note_asker, forget_askers = forget_askers, count_replaced = count_replaced,
+  on_write_schedule = on_write_schedule, release_schedule = release_schedule, note_asker = note_asker,
+  forget_askers = forget_askers, at_own_limit = at_own_limit, count_replaced = count_replaced,
 }

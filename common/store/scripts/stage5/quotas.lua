@@ -23,8 +23,8 @@ end
 -- Returns whether the agents have as many tasks of a project as maxRunning allows.
 local function at_max_running(project)
   local most = quota_of(project, 'maxRunning')
-  return most and most <= ProjectIndexes.count_in_project(project, 'SCHEDULED') + ProjectIndexes.count_in_project(project, 'DISPATCHED')
-    + ProjectIndexes.count_in_project(project, 'RUNNING')
+  return most and most <= ProjectIndexes.count_in_project(project, 'SCHEDULED')
+    + ProjectIndexes.count_in_project(project, 'DISPATCHED') + ProjectIndexes.count_in_project(project, 'RUNNING')
 end
 
 -- Called when a task leaves its agent. It wakes the leader, who doesn't see the tasks of a project at its quota.
@@ -52,10 +52,10 @@ local function over_max_waiting(project, count)
   return most and ProjectIndexes.count_in_project(project, 'PENDING') + count > most and quota_reason(project, count) or nil
 end
 
--- Returns the answer FULL with its reason, if maxWaiting refuses `count` tasks with the fields ARGV[from] to ARGV[to].
-local function refuse_over_quota(id, from, to, count)
-  local reason = over_max_waiting(Borders.project_of_new(from, to), count)
-  return reason and { 'FULL', id, reason }
+-- Returns the answer FULL with its reason, if maxWaiting refuses a new task or workflow of `count` tasks.
+local function refuse_over_quota(new, count)
+  local reason = over_max_waiting(Borders.project_of_new(new), count)
+  return reason and { 'FULL', new.id, reason }
 end
 
 -- Returns whether a bulk retry stays under three quarters of maxWaiting if it adds `count` tasks for the task `id`.

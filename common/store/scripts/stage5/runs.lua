@@ -1,12 +1,9 @@
--- Runs of jobs, and late runs (stage5_ops/automation). The fields of a job's run begin with: job, its id, jobRevision,
--- its number.
-local ApprovalRules = require 'stage5.approval_rules'
-local Approvals = require 'stage5.approvals'
+-- Runs of jobs, and late runs (stage5_ops/automation). New tasks and workflows are tables (lib/new_task.lua).
+-- The run of a job has the fields `job` and `jobRevision`.
 local Borders = require 'stage5.borders'
 local Followers = require 'stage5.followers'
 local People = require 'stage5.people'
 local Time = require 'lib.time'
-local Trust = require 'stage5.trust'
 local Warnings = require 'stage5.warnings'
 
 -- Adds a run to the index of its job, as the newest one. Runs that were created at later times of the clock move before
@@ -26,56 +23,60 @@ local function add_run(job, name)
   redis.call('ZADD', key .. ':runs', Time.now_text, name)
 end
 
--- The time (ms) for which a schedule creates the next run, and whether a schedule creates it.
-local nominal_time, is_fired
-
--- Returns whether the fields ARGV[from] to ARGV[to] are those of a job's run, and the job was changed, deleted or
--- adopted since the caller read it.
-local function is_outdated(from, to)
-  local job = ARGV[from] == 'job' and ARGV[from + 1]
-  return job and (fields(space .. 'job:' .. job, 'revision') ~= ARGV[from + 3] or Borders.has_moved(job, from, to))
+-- Returns whether a schedule creates this task or workflow.
+local function is_fired(new)
+  return new.fired_for ~= nil
 end
 
--- Returns the answer for a run that must not be created, else nil. Its fields are ARGV[from] to ARGV[to].
-local function refuse_task(id, request_id, from, to)
-  if ARGV[from] == 'job' then
+-- Returns whether this is a job's run, and the job was changed, deleted or adopted since the caller read it.
+local function is_outdated(new)
+  return new.job and (fields(space .. 'job:' .. new.job, 'revision') ~= new.jobRevision or Borders.has_moved(new.job, new))
+end
+
+-- Returns the answer for a task that must not be created, else a false value.
+local function refuse_task(task)
+  local id = task.id
+  if task.fired_for then
+    return (is_outdated(task) or Borders.has_moved(id, task)) and { 'STALE_STATE', id }
+  elseif task.job then
     -- The first of two equal requests may have created a workflow, if the job was one then.
     return redis.call('EXISTS', space .. 'workflow:' .. id) == 1 and { 'CONFLICT', id }
-      or Followers.cause_is_gone(from) and { 'CONFLICT', id } or is_outdated(from, to) and { 'STALE_STATE', id }
+      or Followers.cause_is_gone(task) and { 'CONFLICT', id } or is_outdated(task) and { 'STALE_STATE', id }
   end
-  return Borders.ids_are_foreign(id, request_id, from, to) and { 'CONFLICT', id }
+  return Borders.ids_are_foreign(task) and { 'CONFLICT', id }
 end
 
--- The same for a workflow. Its own fields begin at ARGV[from], and its `count` tasks at ARGV[at].
-local function refuse_workflow(id, from, at, count)
-  local is_run = from < at and ARGV[from] == 'job'
-  if is_run and (redis.call('EXISTS', space .. 'task:' .. id) == 1 or Followers.cause_is_gone(from)) then
+-- The same for a workflow.
+local function refuse_workflow(run)
+  local id = run.id
+  if run.job and (redis.call('EXISTS', space .. 'task:' .. id) == 1 or Followers.cause_is_gone(run)) then
     return { 'CONFLICT', id }
-  elseif is_run and ARGV[from + 4] == 'parent' and ARGV[from + 8] == 'machine' then
+  elseif run.parent and run.machine then
     -- All machines of a rollout get the revisions with which it began.
-    return Borders.has_moved(ARGV[from + 1], from, at - 1) and { 'STALE_STATE', id }
-  elseif not is_run and Borders.ids_are_foreign(id, '', from, at - 1) then
-    return { is_fired and Borders.has_moved(id, from, at - 1) and 'STALE_STATE' or 'CONFLICT', id }
+    return Borders.has_moved(run.job, run) and { 'STALE_STATE', id }
+  elseif not run.job and Borders.ids_are_foreign(run) then
+    return { is_fired(run) and Borders.has_moved(id, run) and 'STALE_STATE' or 'CONFLICT', id }
   end
-  local outdated = is_run and is_outdated(from, at - 1)
-  for _ = 1, count do
-    local last = at + 2 + tonumber(ARGV[at + 2])
-    outdated, at = outdated or is_outdated(at + 3, last), last + 1
+  local outdated = is_outdated(run)
+  for _, task in ipairs(run.tasks) do
+    outdated = outdated or is_outdated(task)
   end
   return outdated and { 'STALE_STATE', id }
 end
 
--- Called before a schedule creates the run for this time. Manual runs and backfills have a suffix, and get no nominal
+-- Returns the time (ms) for which a schedule creates a run. Manual runs and backfills have a suffix, and get no nominal
 -- time, because they are due when they are created.
-local function on_fire(time)
-  is_fired = true
-  nominal_time = Time.instant((string.gsub(time, '^(%d%d%d%d)(%d%d)(%d%d)T(%d%d)(%d%d)(%d%d)Z$', '%1-%2-%3T%4:%5:%6.000Z')))
+local function nominal_time(new)
+  local written = string.gsub(new.fired_for or '', '^(%d%d%d%d)(%d%d)(%d%d)T(%d%d)(%d%d)(%d%d)Z$', '%1-%2-%3T%4:%5:%6.000Z')
+  return Time.instant(written)
 end
 
 -- Stores when a task or workflow with `lateAfter` becomes late. `name` is its key without the namespace. Without a time
--- to start at (ms), it is due `delay` seconds after its nominal time or its creation.
-local function watch_lateness(name, late_after, start_at, delay)
-  local at = (start_at or (nominal_time or Time.now) + math.floor((delay or 0) * 1000)) + math.ceil(late_after * 1000)
+-- to start at, it is due `delay` seconds after its nominal time or its creation.
+local function watch_lateness(new, name)
+  local start_at = new.startAt and Time.instant(new.startAt)
+  local due = start_at or (nominal_time(new) or Time.now) + math.floor((new.delay or 0) * 1000)
+  local at = due + math.ceil(new.lateAfter * 1000)
   redis.call('HSET', space .. name, 'lateAt', Time.iso(at))
   redis.call('ZADD', space .. 'late:watched', at, name)
 end
@@ -92,55 +93,48 @@ local function number_run(job, revision, name)
   add_run(job, name)
 end
 
--- Called with a new task, whose fields begin at ARGV[from]. Returns whether it needs an approval.
-local function on_create(task, id, from, asked)
-  local job, workflow = ARGV[from] == 'job' and ARGV[from + 1], asked.workflow
-  local whole = job and workflow
-    and { fields(space .. 'workflow:' .. workflow, 'job', 'followers', 'parent', 'jobNumber', 'jobCommit') } or {}
-  if whole[2] or whole[3] or job and not workflow and Followers.link_run(task, id, from) then
-    redis.call('HSET', task, 'linked', 1, 'followed', 1)
+-- Called with a new task that has a job.
+local function on_create(task)
+  local outer_job, followers, parent, number, commit
+  if task.workflow then
+    outer_job, followers, parent, number, commit =
+      fields(space .. 'workflow:' .. task.workflow, 'job', 'followers', 'parent', 'jobNumber', 'jobCommit')
+  end
+  if followers or parent or not task.workflow and Followers.link_run(task) then
+    redis.call('HSET', task.key, 'linked', 1, 'followed', 1)
   end
   -- It is one of the job's runs, unless its whole workflow is that run.
-  if job and whole[1] ~= job then
-    number_run(job, ARGV[from + 3], 'task:' .. id)
-  elseif whole[4] then
-    redis.call('HSET', task, 'jobNumber', whole[4], unpack(whole[5] and { 'jobCommit', whole[5] } or {}))
+  if outer_job ~= task.job then
+    number_run(task.job, task.jobRevision, 'task:' .. task.id)
+  elseif number then
+    redis.call('HSET', task.key, 'jobNumber', number, unpack(commit and { 'jobCommit', commit } or {}))
   end
-  if asked.lateAfter then
-    watch_lateness('task:' .. id, asked.lateAfter, asked.startAt and Time.instant(asked.startAt), asked.delay)
-  end
-  if asked.needs and not workflow then
-    Trust.inherit_trust(task, asked.needs)
-  end
-  -- Its job may get an approval later, when the schedule no longer has these names.
-  local people = job and is_fired and People.schedulers_of(task)
-  if people then
-    redis.call('HSET', task, 'scheduledBy', cjson.encode(people))
-  end
-  if asked.unapproved then
-    ApprovalRules.note_people(task)
-    ApprovalRules.inherit_role(task, workflow)
-    Approvals.inherit_work(task, id)
-  end
-  return asked.unapproved
 end
 
--- Called with a new workflow. Its own fields are ARGV[from] to ARGV[at - 1], and `lateAfter` is the last of them.
-local function on_create_workflow(id, from, at)
-  local run, schedule = space .. 'workflow:' .. id, is_fired and string.match(id, '^(.+)%.%d+T%d+Z')
-  if schedule and (ARGV[from] == 'job' or string.find(ARGV[from - 5], '"job"', 1, true)) then
-    -- For the runs that it causes. ARGV[from - 5] is its definition.
-    redis.call('HSETNX', run, 'jobStartedBy', 'schedule:' .. schedule)
-    redis.call('HSET', run, 'scheduledBy', cjson.encode(People.schedulers_of(run) or {}))
+-- Records who has scheduled a task. Its job may get an approval later, when the schedule no longer has these names.
+local function note_schedulers(task)
+  local people = is_fired(task) and People.schedulers_of(task.key)
+  if people then
+    redis.call('HSET', task.key, 'scheduledBy', cjson.encode(people))
   end
-  if from < at and ARGV[at - 2] == 'lateAfter' then
-    watch_lateness('workflow:' .. id, ARGV[at - 1])
+end
+
+-- Called with a new workflow.
+local function on_create_workflow(run)
+  local schedule = is_fired(run) and string.match(run.id, '^(.+)%.%d+T%d+Z')
+  if schedule and (run.job or string.find(run.spec, '"job"', 1, true)) then
+    -- For the runs that it causes.
+    redis.call('HSETNX', run.key, 'jobStartedBy', 'schedule:' .. schedule)
+    redis.call('HSET', run.key, 'scheduledBy', cjson.encode(People.schedulers_of(run.key) or {}))
   end
-  if from < at and ARGV[from] == 'job' then
-    number_run(ARGV[from + 1], ARGV[from + 3], 'workflow:' .. id)
-    Followers.link_run(run, id, from)
-    if fields(run, 'warnings') then
-      Warnings.mark_job_of(run)
+  if run.lateAfter then
+    watch_lateness(run, 'workflow:' .. run.id)
+  end
+  if run.job then
+    number_run(run.job, run.jobRevision, 'workflow:' .. run.id)
+    Followers.link_run(run)
+    if fields(run.key, 'warnings') then
+      Warnings.mark_job_of(run.key)
     end
   end
 end
@@ -155,6 +149,6 @@ local function follow_late_run(id, workflow)
 end
 
 return {
-  is_outdated = is_outdated, refuse_task = refuse_task, refuse_workflow = refuse_workflow, on_fire = on_fire,
-  on_create = on_create, on_create_workflow = on_create_workflow, follow_late_run = follow_late_run,
+  refuse_task = refuse_task, refuse_workflow = refuse_workflow, watch_lateness = watch_lateness, on_create = on_create,
+  note_schedulers = note_schedulers, on_create_workflow = on_create_workflow, follow_late_run = follow_late_run,
 }

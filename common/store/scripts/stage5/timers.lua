@@ -34,9 +34,10 @@ local function reset_timers(from, lock)
   redis.call('ZREMRANGEBYSCORE', space .. 'late:reported', Time.now + 1, '+inf')
 end
 
--- Called when the times of a schedule count from `since` (s) again, so that they can be late again.
-local function on_rewind(schedule, id, since)
+-- Called when the times of a schedule count from the time `last` again, so that they can be late again.
+local function on_rewind(schedule, id, last)
   if fields(schedule, 'lateChecked') then
+    local since = string.format('%.0f', Time.instant((string.gsub(last, 'Z$', '.000Z'))) / 1000)
     redis.call('HSET', schedule, 'lateChecked', since, 'lateNext', '', 'lateEntry', '')
     redis.call('ZADD', space .. 'late:watched', Time.now_text, 'schedule:' .. id)
   end

@@ -1,18 +1,18 @@
 -- put_calendar: creates or replaces a calendar. Repeating it changes nothing.
 -- Its schedules get the new revision in the same step, so fire.lua refuses what the leader has decided with the old one.
--- KEYS    8 calendar:<name>  9 calendar:<name>:schedules  10 calendars:all  11 schedules:next  12 the prefix of schedules
---         The script finds out which schedules use it, so it builds their keys.
--- ARGV    3 name  4 the revision that the caller saw: '' for any, '0' for none  5 spec as JSON
---         6 its score in calendars:all  7 its source ('' leaves it as it is)
+-- The script finds out which schedules use it, so it builds their keys.
 -- Returns {answer, '1' if it is new}
 --         OK; SAME: it has this definition and source already; CONFLICT: it has another revision; NOT_FOUND: it was deleted
 local History = require 'lib.history'
 local Queue = require 'lib.queue'
 local Time = require 'lib.time'
 
-local KEPT = 1000
-local calendar = KEYS[8]
+-- `seen` is the revision that the caller saw: '' for any, '0' for none. `spec` is JSON, and `score` its score in
+-- `calendars`. A `source` of '' leaves it as it is.
+local calendar, used_by, calendars, schedules, schedule_prefix = unpack(KEYS, 8, 12)
 local name, seen, spec, score, source = unpack(ARGV, 3, 7)
+
+local KEPT = 1000
 local old, old_spec, old_source = fields(calendar, 'revision', 'spec', 'source')
 
 -- Before the check of the revision, because the first of two equal calls has changed it.
@@ -31,8 +31,9 @@ end
 -- Larger than all earlier revisions, even those of a deleted calendar with this name.
 local revision = string.format('%.0f', math.max(Time.now, (tonumber(old) or 0) + 1))
 redis.call('HSETNX', calendar, 'createdAt', Time.stamp)
-redis.call('HSET', calendar, 'calendarId', name, 'revision', revision, 'spec', spec, 'updatedAt', Time.stamp, 'updatedBy', by)
-redis.call('ZADD', KEYS[10], score, name)
+redis.call('HSET', calendar, 'calendarId', name, 'revision', revision, 'spec', spec,
+  'updatedAt', Time.stamp, 'updatedBy', by)
+redis.call('ZADD', calendars, score, name)
 
 local function in_seconds(ms)
   return (string.gsub(Time.iso(ms), '%.%d+Z$', 'Z'))
@@ -41,11 +42,11 @@ end
 -- The new calendar decides from the schedule's next time on if that is due already, and otherwise from now on. So a due
 -- run is not lost, and a day that becomes a working day does not make up for its past times.
 local function follow(id)
-  local schedule = KEYS[12] .. id
+  local schedule = schedule_prefix .. id
   local used, following, last, paused = fields(schedule, 'calendar', 'next', 'last', 'paused')
   if used ~= name then
     -- A command of an earlier release has deleted it.
-    redis.call('SREM', KEYS[9], id)
+    redis.call('SREM', used_by, id)
     return
   end
   redis.call('HSET', schedule, 'calendarRevision', revision)
@@ -55,14 +56,14 @@ local function follow(id)
     last = last and last > before and last or before
     -- The leader computes the true next time at once.
     redis.call('HSET', schedule, 'since', last, 'last', last, 'next', in_seconds(from), 'looksAt', Time.now_text)
-    redis.call('ZADD', KEYS[11], Time.now_text, id)
+    redis.call('ZADD', schedules, Time.now_text, id)
   end
   redis.call('RPUSH', schedule .. ':history', '{"at":"' .. Time.stamp .. '","verb":"calendar","by":' .. History.author.json
     .. ',"calendar":"' .. name .. '","since":"' .. (last or '') .. '"}')
   redis.call('LTRIM', schedule .. ':history', -KEPT, -1)
 end
 
-for _, id in ipairs(redis.call('SMEMBERS', KEYS[9])) do
+for _, id in ipairs(redis.call('SMEMBERS', used_by)) do
   follow(id)
 end
 Queue.ring('bell:schedules')

@@ -1,8 +1,14 @@
 -- decide_trust: stores for the jobs of earlier releases whether they are trusted, unless that is known by now.
--- KEYS    per job, from 8 on: job:<id>
--- ARGV    per job, from 3 on: its digest if it is trusted, else ''
-for at = 8, #KEYS do
-  if fields(KEYS[at], 'revision') then
-    redis.call('HSETNX', KEYS[at], 'trusted', ARGV[at - 5])
+
+-- A request is the hash of a job, and its digest if it is trusted, else ''.
+local count = #KEYS - 7
+local function request(n)
+  return KEYS[7 + n], ARGV[2 + n]
+end
+
+for n = 1, count do
+  local job, trusted = request(n)
+  if fields(job, 'revision') then
+    redis.call('HSETNX', job, 'trusted', trusted)
   end
 end

@@ -1,10 +1,4 @@
 -- put_job: creates a job, or gives it a new revision. Repeating it changes nothing.
--- KEYS    8 job:<id>  9 job:<id>:revisions  10 jobs:all  11 jobs:deleted  12-15 its schedule, as in schedule.lua
---         17 jobs:approvals
--- ARGV    3 id  4 the revision that the caller saw: '' for any, '0' for none  5 '1' if the caller is an admin
---         6 spec as JSON  7 its digest  8 '1' if it has secrets, else ''  9 '1' to set the source, and 10 the source
---         11 how many revisions to keep  12 what lists show of it, as JSON  13 its git commit, or ''
---         from 14 on, if it has a schedule: the arguments of schedule.lua
 -- Returns {answer, '1' if the job is new}
 --         OK; SAME: it has this definition and source already; CONFLICT: it has another revision; NOT_FOUND: it was
 --         deleted; FENCED: the old or the new revision has secrets, and the caller is not an admin;
@@ -16,10 +10,15 @@ local Schedules = require 'lib.schedules'
 local Shared = require 'shared'
 local Time = require 'lib.time'
 
-local job, revisions = KEYS[8], KEYS[9]
+-- `seen` is the revision that the caller saw: '' for any, '0' for none. `admin`, `secrets` and `sets_source` are '1' for
+-- yes. `spec` is JSON, like the `summary` that lists show. `git_commit` can be ''. Without a schedule, `schedule.id` is nil.
+local job, revisions, jobs, deleted = unpack(KEYS, 8, 11)
 local id, seen, admin, spec, digest, secrets = unpack(ARGV, 3, 8)
+local sets_source, new_source, kept_revisions, summary, git_commit = unpack(ARGV, 9, 13)
+local schedule, approvals = Schedules.parse(12, 14), KEYS[17]
+
 local revision, old_digest, old_secrets, old_source = fields(job, 'revision', 'digest', 'secrets', 'source')
-local source = ARGV[9] == '1' and ARGV[10] or old_source or ''
+local source = sets_source == '1' and new_source or old_source or ''
 
 -- Before the check of the revision, because the first of two equal calls has changed it.
 if revision and old_digest == digest and old_source == source then
@@ -32,14 +31,15 @@ elseif seen ~= '' and seen ~= (revision or '0') then
   return { revision and 'CONFLICT' or 'NOT_FOUND', '' }
 end
 
-if old_digest ~= digest and ARGV[14] then
-  local found, owned = fields(KEYS[14], 'revision', 'ownedByJob')
-  if found and not owned or (found or '0') ~= ARGV[15] or Schedules.write_schedule(12, 14, true)[1] == 'STALE_STATE' then
+if old_digest ~= digest and schedule.id then
+  schedule.by_owner = true
+  local found, owned = fields(schedule.key, 'revision', 'ownedByJob')
+  if found and not owned or (found or '0') ~= schedule.seen or Schedules.write(schedule)[1] == 'STALE_STATE' then
     return { 'STALE_STATE', '' }
   end
-  redis.call('HSET', KEYS[14], 'ownedByJob', '1')
+  redis.call('HSET', schedule.key, 'ownedByJob', '1')
 elseif old_digest ~= digest then
-  Shared.drop_own_schedule(12, id)
+  Shared.drop_own_schedule(schedule, id)
 end
 
 redis.call('HSET', job, 'source', source, 'typed', '1')
@@ -48,21 +48,21 @@ if revision and old_digest == digest then
   return { 'OK', '' }
 end
 
-local number = (tonumber(revision or redis.call('HGET', KEYS[11], id)) or 0) + 1
+local number = (tonumber(revision or redis.call('HGET', deleted, id)) or 0) + 1
 if not revision then
   redis.call('HSET', job, 'jobId', id, 'createdAt', Time.stamp)
-  redis.call('SADD', KEYS[10], id)
+  redis.call('SADD', jobs, id)
   ProjectLists.index_name(id, true)
-  redis.call('HDEL', KEYS[11], id)
+  redis.call('HDEL', deleted, id)
 end
 if admin == '1' then
-  redis.call('HDEL', KEYS[17], id)
+  redis.call('HDEL', approvals, id)
 end
-Shared.index_follower(id, fields(job, 'summary'), ARGV[12])
-local text, dropped = string.format('%d', number), string.format('%d', number - tonumber(ARGV[11]))
-redis.call('HSET', job, 'revision', text, 'spec', spec, 'digest', digest, 'secrets', secrets, 'summary', ARGV[12],
+Shared.index_follower(id, fields(job, 'summary'), summary)
+local text, dropped = string.format('%d', number), string.format('%d', number - tonumber(kept_revisions))
+redis.call('HSET', job, 'revision', text, 'spec', spec, 'digest', digest, 'secrets', secrets, 'summary', summary,
   'updatedAt', Time.stamp, 'updatedBy', by)
-local commit = ARGV[13] ~= '' and ',"commit":' .. cjson.encode(ARGV[13]) or ''
+local commit = git_commit ~= '' and ',"commit":' .. cjson.encode(git_commit) or ''
 redis.call('HSET', revisions, text, spec, text .. ':about',
   '{"updatedAt":"' .. Time.stamp .. '","updatedBy":' .. History.author.json .. commit .. '}')
 redis.call('HDEL', revisions, dropped, dropped .. ':about')

@@ -1,7 +1,8 @@
--- Called when the summary of a job changes. If it stops following a job, its starts that have failed are dropped.
+-- What put_job and delete_job have in common.
 local Followers = require 'stage5.followers'
 local JobSchedules = require 'stage5.job_schedules'
 
+-- Called when the summary of a job changes. If it stops following a job, its starts that have failed are dropped.
 local function index_follower(id, old_summary, new_summary)
   local old, new = (decoded(old_summary).after or {}).job, (decoded(new_summary).after or {}).job
   if old and old ~= new then
@@ -17,13 +18,13 @@ local function index_follower(id, old_summary, new_summary)
   end
 end
 
--- Deletes a schedule if its job owns it. Its keys begin at KEYS[k], as in schedule.lua.
-local function drop_own_schedule(k, id)
-  local owned, calendar = fields(KEYS[k + 2], 'ownedByJob', 'calendar')
+-- Deletes a schedule if its job owns it. `schedule` has its keys (lib/schedules.lua).
+local function drop_own_schedule(schedule, id)
+  local owned, calendar = fields(schedule.key, 'ownedByJob', 'calendar')
   if owned then
     JobSchedules.leave_calendar(calendar, id)
-    redis.call('UNLINK', KEYS[k + 2], KEYS[k + 3])
-    redis.call('ZREM', KEYS[k], id)
+    redis.call('UNLINK', schedule.key, schedule.history)
+    redis.call('ZREM', schedule.index, id)
   end
 end
 
