@@ -16,7 +16,7 @@ STEP = 60.0
 """How many seconds of waiting time one level of priority is worth.
 
 So a task of low priority waits at most `9 * STEP` seconds longer than without priorities, even if many tasks of high
-priority arrive later. common/store/scripts/prelude.lua has the same number.
+priority arrive later. common/store/scripts/lib/queue.lua has the same number.
 """
 MAX_DELAY = 30 * 86_400.0
 LEAST_MEMORY, MOST_MEMORY = 2**20, 2**50

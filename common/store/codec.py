@@ -92,7 +92,7 @@ def encode_submission(submission: Submission) -> list[str]:
         # `argv` distinguishes a list from a text that looks like one.
         flat += ["content", compact_json(submission.content), "argv", "1"]
     if submission.limits or submission.notify:
-        # When the task leaves its agent, other tasks may start, or somebody is notified (scripts/dependencies.lua).
+        # When the task leaves its agent, other tasks may start, or somebody is notified (scripts/lib/ending.lua).
         flat += ["linked", "1"]
     if (project := project_fields(submission.project)) or stage_5_fields_used(submission):
         # The agent of stage 1 must not claim this task.

@@ -32,7 +32,7 @@ There is one answer per item, as described in the script's header.
 
 
 NOTIFIES = ("linked", "1", "notifies")
-"""The fields and values that mark a task whose end is noted for notifications (scripts/stage5/tasks.lua).
+"""The fields and values that mark a task whose end is noted for notifications (scripts/stage5/ends.lua).
 
 The caller appends the value of `notifies`, which is `default` or `workflow`.
 """

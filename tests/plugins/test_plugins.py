@@ -91,7 +91,7 @@ def test_a_broken_plug_in_is_named_and_other_commands_still_work(tmp_path: Path)
     (tmp_path / "broken").mkdir()
     (tmp_path / "broken" / "commands.py").write_text("import not_installed\n")
     environ = install(tmp_path, "broken")
-    shown = run(environ, DTS, "--help").stdout
+    shown = run(environ, DTS, "help").stdout
     assert "Test and list notifications." in shown
     assert "(can't be loaded)" in shown
     refused = run(environ, DTS, "broken")
@@ -110,7 +110,7 @@ settings = Settings.load()
 compose_agent(settings, partial(connect, settings.redis_url), Signals(), FenceLink())
 compose_scheduler(settings, partial(connect, settings.redis_url))
 """
-HELP = "from dts_tools.cli.root import root; root.main(['--help'], standalone_mode=False)"
+HELP = "from dts_tools.cli.root import root; root.main(['help'], standalone_mode=False)"
 
 
 @pytest.mark.parametrize(("code", "parts"), [(AGENT, []), (HELP, ["", ".commands"])], ids=["agent", "help"])

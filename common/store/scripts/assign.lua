@@ -61,7 +61,7 @@ local function refusal(task, agent, boot, most)
   elseif agent.shut then
     return 'SHUT'
   end
-  return Hooks.may_assign.to_agent(task, agent) or agent.holds >= most and 'FULL'
+  return Hooks.refuse.assignment(task, agent) or agent.holds >= most and 'FULL'
 end
 
 -- Takes the task out of the queue. Returns why it can't run now after all, or nil.

@@ -157,7 +157,7 @@ end
 -- Creates a run that is a single task. Answers like `NewWorkflow.create`.
 local function create_task(task, id)
   task.id = id
-  local refusal = Hooks.may_create.task(task) or Hooks.may_create.within(bounds, task, 1)
+  local refusal = Hooks.refuse.new_task(task) or Hooks.refuse.over_bounds(bounds, task, 1)
   if refusal then
     return refusal
   end

@@ -88,35 +88,57 @@ function Hooks.may_see.judged_need(need)
   return not need.deleted
 end
 
----- may_create: may this be stored? Each returns the script's answer if not.
+---- refuse: returns the script's answer if a feature refuses this, and otherwise a false value
 
-function Hooks.may_create.task(task)
+function Hooks.refuse.new_task(task)
   return (task.job or Used.has_project_indexes()) and Runs.refuse_task(task)
 end
 
-function Hooks.may_create.workflow(workflow)
+function Hooks.refuse.new_workflow(workflow)
   return Runs.refuse_workflow(workflow)
 end
 
 -- The first check of a workflow. If it is a part of another run, the second value is the room for its tasks.
-function Hooks.may_create.inner_workflow(workflow, bounds)
+function Hooks.refuse.inner_workflow(workflow, bounds)
   if workflow.parent then
     return Budget.room_for_child(workflow, bounds)
   end
 end
 
 -- The last check of a task, or of a workflow of `count` tasks. Unless it is refused, the caller must create it.
-function Hooks.may_create.within(bounds, new, count)
+function Hooks.refuse.over_bounds(bounds, new, count)
   return not bounds.only_total and Used.has_project_indexes() and Quotas.refuse_over_quota(new, count)
     or new.submittedBy and not new.fired_for and Descendants.admit_descendant(new, count, bounds)
 end
 
-function Hooks.may_create.schedule(new)
+function Hooks.refuse.schedule(new)
   return JobSchedules.refuse_schedule(new)
 end
 
-function Hooks.may_create.lease(reserved_names, details_at)
-  return not Joined.name_is_reserved(reserved_names, details_at)
+function Hooks.refuse.lease(reserved_names, details_at)
+  return Joined.name_is_reserved(reserved_names, details_at)
+end
+
+-- The task stays in the queue.
+function Hooks.refuse.assignment(task, agent)
+  local owners = Used.owners_of(agent.name)
+  if (owners or task.project) and not Machines.machine_role(owners, agent.lease, task.project) then
+    return 'SHUT'
+  end
+  return Used.has_project_indexes() and Quotas.at_max_running(task.project or 'default') and 'FULL'
+end
+
+-- It first completes the plan.
+function Hooks.refuse.retry(plan, first, call)
+  if plan.afresh then
+    Rollbacks.drop_from_kept(plan)
+  end
+  Items.add_following_items(plan.followers, plan.afresh or {})
+  local refusal = RetryPlans.refusal(plan, first, call)
+  if call.round and not refusal then
+    RetryPlans.use_reserved_room(first, #plan.ids + #plan.followers)
+  end
+  return refusal
 end
 
 ---- created: it has been stored
@@ -293,15 +315,6 @@ end
 
 function Hooks.may_assign.now(id)
   return not (Used.has_project_indexes() and Quotas.at_max_running(Quotas.project_of_task(id)))
-end
-
--- Returns the answer if not. The task stays in the queue.
-function Hooks.may_assign.to_agent(task, agent)
-  local owners = Used.owners_of(agent.name)
-  if (owners or task.project) and not Machines.machine_role(owners, agent.lease, task.project) then
-    return 'SHUT'
-  end
-  return Used.has_project_indexes() and Quotas.at_max_running(task.project or 'default') and 'FULL'
 end
 
 -- The task has left the queue. A feature that says no lets it wait elsewhere.
@@ -559,19 +572,6 @@ end
 -- The plan has reached a task with `when: failure`. May add followers.
 function Hooks.may_retry.clean_up(id, workflow, plan)
   return Rollbacks.redo_undone(id, workflow, plan)
-end
-
--- Completes the plan. Returns the answer if it is refused.
-function Hooks.may_retry.plan(plan, first, call)
-  if plan.afresh then
-    Rollbacks.drop_from_kept(plan)
-  end
-  Items.add_following_items(plan.followers, plan.afresh or {})
-  local refusal = RetryPlans.refusal(plan, first, call)
-  if call.round and not refusal then
-    RetryPlans.use_reserved_room(first, #plan.ids + #plan.followers)
-  end
-  return refusal
 end
 
 -- Returns how many more tasks a bulk retry must reserve room for with this one, or a false value.

@@ -19,7 +19,7 @@ end
 if holder and holder ~= boot or not holder and mode == 'renew' then
   return 'FENCED'
 end
-if not holder and not Hooks.may_create.lease(reserved_names, details_at) then
+if not holder and Hooks.refuse.lease(reserved_names, details_at) then
   return 'CONFLICT'
 end
 -- Renewing must work while Redis is full, so it adds nothing that is there already.

@@ -9,7 +9,7 @@
 --         TERMINAL     it succeeded
 --         FULL         there is no room for it, or for its workflow
 --         NOT_FOUND
---         or another answer of the hook may_retry.plan
+--         or another answer of the hook refuse.retry
 local Attempts = require 'lib.attempts'
 local Deadlines = require 'lib.deadlines'
 local History = require 'lib.history'
@@ -173,7 +173,7 @@ local function retry(wanted)
   if not plan then
     return 'STALE_STATE'
   end
-  local refusal = Hooks.may_retry.plan(plan, first, call)
+  local refusal = Hooks.refuse.retry(plan, first, call)
   if refusal then
     return refusal
   elseif has_room and not has_room(first, #ids + #plan.followers) then

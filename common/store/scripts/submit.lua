@@ -54,9 +54,9 @@ end
 local function submit(task)
   local answer = existing(task)
     or room <= 0 and { 'FULL', task.id }
-    or Hooks.may_create.task(task)
+    or Hooks.refuse.new_task(task)
     or task.needs and unknown_need(task)
-    or Hooks.may_create.within(bounds, task, 1)
+    or Hooks.refuse.over_bounds(bounds, task, 1)
   if answer then
     return answer
   end

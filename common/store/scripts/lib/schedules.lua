@@ -56,7 +56,7 @@ local function write(new)
   if new.seen ~= '' and new.seen ~= (old.revision or '0') then
     return { old.revision and 'CONFLICT' or 'NOT_FOUND', old.revision or '' }
   end
-  local refusal = Hooks.may_create.schedule(new)
+  local refusal = Hooks.refuse.schedule(new)
   if refusal then
     return { refusal, old.revision or '' }
   end

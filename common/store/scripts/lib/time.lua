@@ -1,10 +1,11 @@
 -- The time of Redis, which stands still during a script, and its text in ISO 8601.
 
 local clock = redis.call('TIME')
-local now = tonumber(clock[1]) * 1000 + math.floor(tonumber(clock[2]) / 1000)
+local seconds, microseconds = clock[1], clock[2]
+local now = seconds * 1000 + math.floor(microseconds / 1000)
 
 -- `now` as a score. Redis would convert a number to text for each command, in the slow way that fractions need.
-local now_text = clock[1] .. string.sub('00000' .. clock[2], -6, -4)
+local now_text = seconds .. string.sub('00000' .. microseconds, -6, -4)
 
 -- Converts ms since 1970 to ISO 8601 text. The algorithm for the date, and its inverse in `instant`, are from
 -- http://howardhinnant.github.io/date_algorithms.html#civil_from_days
