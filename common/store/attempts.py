@@ -102,7 +102,7 @@ class LeaderOperations(TaskWriter):
         first, last = "0", "+inf"
         with redis_errors():
             if project != DEFAULT_PROJECT:
-                # Each project has eight lanes below 0 (scripts/stage5/turns.lua).
+                # Each project has eight lanes below 0 (scripts/stage5/lanes.lua).
                 number, width = int(self._redis.hget(self.keys.project_lanes, project) or 0), 8 * 10**13
                 first, last = str(-number * width), f"({(1 - number) * width}"
             return list(map(str, self._redis.zrangebyscore(self.keys.pending, first, last)))

@@ -40,11 +40,14 @@ class Scripts:
     (common.transports.redis.replication).
     """
 
-    def __init__(self, redis: Redis, keys: Keys, folder: str = __name__) -> None:
-        """`folder` is the package that has the scripts. Those of a plug-in can also require modules of the core."""
+    def __init__(self, redis: Redis, keys: Keys, folder: str = __name__, *, only_read: bool = False) -> None:
+        """`folder` is the package that has the scripts. Those of a plug-in can also require modules of the core.
+
+        Scripts that `only_read` never wait for replicas.
+        """
         self._redis, self._folder = redis, folder
         self._reading = READING if folder in (__name__, STAGE5_SCRIPTS) else frozenset()
-        self._direct = redis if isinstance(redis, ReplicatedClient) else None
+        self._direct = redis if isinstance(redis, ReplicatedClient) and not only_read else None
         self._indexes = keys.indexes
         self._registered: dict[str, Any] = {}
 

@@ -3,9 +3,8 @@
 import json
 from typing import Any
 
-from common.domain.status import Status
 from common.store.project_indexes import RunScope
-from common.store.scripts import source
+from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.base.job_keys import JobKeys
@@ -14,10 +13,8 @@ from stage5_ops.base.runs import RunRef
 
 def read_json(store: TaskStore, script: str, *args: str | int) -> Any:
     """Run a script of this folder, and decode its answer."""
-    final = ",".join(status for status in Status if status.final)
-    run = store.redis.register_script(source(script, f"{__package__}.scripts"))
-    with redis_errors():
-        return json.loads(run(store.keys.indexes, [final, "", *args]))
+    scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts", only_read=True)
+    return json.loads(scripts.call(script, "", [], args))
 
 
 def projects_argument(scope: RunScope | None) -> str:

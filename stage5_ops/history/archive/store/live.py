@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from typing import Any
 
 from common.domain.query import Query
-from common.domain.status import FINAL, Status
+from common.domain.status import Status
 from common.store.project_indexes import RunScope, with_scope
 from common.store.reading import Hash
-from common.store.scripts import source
+from common.store.scripts import Scripts
 from common.store.search import IndexEntry, TaskFinder, WorkflowFinder
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
@@ -54,9 +54,8 @@ class LiveStore(TaskStore):
     def total_counts(self, scope: RunScope | None = None) -> dict[Status, int]:
         """Return the number of tasks in each status, including those that are only in the archive."""
         if scope:
-            script = self._redis.register_script(source("project_counts", SCRIPTS))
-            with redis_errors():
-                counts = json.loads(script(self.keys.indexes, [",".join(FINAL), "", *scope.since]))
+            scripts = Scripts(self._redis, self.keys, SCRIPTS, only_read=True)
+            counts = json.loads(scripts.call("project_counts", "", [], list(scope.since)))
             return {status: int(counts[status]) for status in Status}
         with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
             pipe.hgetall(ArchiveKeys(self.keys).counts)
