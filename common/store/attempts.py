@@ -95,7 +95,8 @@ class LeaderOperations(TaskWriter):
         """
         keys = [self.keys.pending, self.keys.task_prefix, *map(self.keys.task, among[:limit])]
         answers = self._scripts.call("ready", "", keys, [limit, *BRIEF])
-        return [decode_brief(task_id, values) for task_id, *values in answers]
+        missing = [""] * len(BRIEF)
+        return [decode_brief(task_id, [value or "" for value in values] or missing) for task_id, *values in answers]
 
     def ready_ids(self, project: str) -> list[str]:
         """Return the ids of all ready tasks of a project in the order of the queue. Internal."""

@@ -181,7 +181,7 @@ class TaskReader(AgentReader):
             ids = self._redis.zrange(self.keys.pending, 0, 0)
             if ids and (projects := self._redis.hkeys(self.keys.projects)):
                 keys = [self.keys.pending, self.keys.task_prefix]
-                ids = [task_id for task_id, _ in self._scripts.call("ready", "", keys, [len(projects) + 1, "status"])]
+                ids = [task_id for task_id, *_ in self._scripts.call("ready", "", keys, [len(projects) + 1, "status"])]
             return max((self._ready_for(str(task_id)) for task_id in ids), default=0.0)
 
     def _ready_for(self, task_id: str) -> float:

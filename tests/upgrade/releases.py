@@ -15,6 +15,7 @@ RELEASES = {
     "0.6.0": "f6caf97c",
     "0.7.0": "038ba6a8",
     "0.7.1": "926ccc3d",
+    "0.13.2": "990d8d37",
 }
 """The commit of each release."""
 

@@ -106,7 +106,9 @@ def test_a_task_runs_once_if_its_old_agent_stops_before_the_result_is_stored(
 
 
 @pytest.mark.parametrize(
-    ("earlier", "system"), [("0.2.0", "Redis alone"), ("0.3.0", "ZooKeeper and Kafka")], indirect=["system"]
+    ("earlier", "system"),
+    [("0.2.0", "Redis alone"), ("0.3.0", "ZooKeeper and Kafka"), ("0.13.2", "Redis alone")],
+    indirect=["system"],
 )
 def test_a_rolling_upgrade_and_the_way_back_lose_nothing(
     earlier: str, system: Roles, source_of: SourceOf, tmp_path: Path

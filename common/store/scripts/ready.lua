@@ -1,5 +1,5 @@
 -- ready: returns the next tasks in the queue, with the fields that an assignment needs. Changes nothing.
--- Returns per task a list of its id and these fields; '' if a field is missing or the key is not a hash
+-- Returns per task a list of its id and these fields; nil if a field is missing, and only the id if its key is not a hash
 local Agents = require 'lib.agents'
 local Hooks = require 'hooks'
 
@@ -18,10 +18,6 @@ for _, key in ipairs(among) do
 end
 local answers = {}
 for n, id in ipairs(ids) do
-  local answer = { id, fields(prefix .. id, unpack(names)) }
-  for at = 2, #names + 1 do
-    answer[at] = answer[at] or ''
-  end
-  answers[n] = answer
+  answers[n] = { id, fields(prefix .. id, unpack(names)) }
 end
 return answers
