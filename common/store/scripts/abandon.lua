@@ -22,7 +22,7 @@ local function abandon(task, history, id, agent)
   if stale_term then
     return 'FENCED'
   end
-  local status, attempt, linked, watches = fields(task, 'status', 'attempt', 'linked', 'watches')
+  local status, attempt, linked, watches = hmget(task, 'status', 'attempt', 'linked', 'watches')
   if status ~= 'PENDING' then
     return status and 'STALE_STATE' or 'NOT_FOUND'
   end

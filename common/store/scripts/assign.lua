@@ -53,7 +53,7 @@ local function refusal(task, agent, boot, most)
   if task.status ~= 'PENDING' then
     -- The queue is only a hint. Wrong entries are removed, or they would be returned again and again.
     redis.call('ZREM', pending, task.id)
-    local its_agent, its_boot = fields(task.key, 'agent', 'boot')
+    local its_agent, its_boot = hmget(task.key, 'agent', 'boot')
     local same = task.status == 'SCHEDULED' and its_agent == agent.name and its_boot == boot
     return Status.final[task.status] and 'TERMINAL' or same and 'SAME' or 'STALE_STATE'
   elseif agent.boot ~= boot then
@@ -69,7 +69,7 @@ local function take(task)
   local its_turn = task.limits and redis.call('ZSCORE', pending, task.id)
   if redis.call('ZREM', pending, task.id) == 0 or not Hooks.may_assign.task(task) then
     return 'STALE_STATE'
-  elseif task.expiresAt and Deadlines.too_late(fields(task.key, 'startedAt'), task.expiresAt) then
+  elseif task.expiresAt and Deadlines.too_late(hmget(task.key, 'startedAt'), task.expiresAt) then
     Ending.expire(task.id, task.key, task.history, 'PENDING', task.attempt, task.expiresAt)
     return 'TERMINAL'
   elseif task.limits and not Limits.take_places(task.key, task.id, task.limits, its_turn) then

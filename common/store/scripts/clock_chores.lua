@@ -17,7 +17,7 @@ if jump_from ~= '' and tonumber(jump_to) <= Time.now then
   redis.call('HSET', Clock.clock_key, 'jump', 'ahead', 'from', jump_from, 'to', jump_to,
     'doubtUntil', jump_to + Clock.SMALL_STEP)
 end
-local back, from, reset_until = fields(Clock.clock_key, 'back', 'from', 'resetUntil')
+local back, from, reset_until = hmget(Clock.clock_key, 'back', 'from', 'resetUntil')
 
 -- Returns the new end of a lock. An owner that is alive has time to renew it.
 local function earlier(ends)
@@ -34,7 +34,7 @@ end
 -- A lease gets its whole length again, because its agent may still count on it.
 local function reset_lease(agent)
   local lease = space .. 'agent:' .. agent
-  local left, renewed = redis.call('PTTL', lease), Time.instant(decoded(fields(space .. 'agents:seen', agent)).at or '')
+  local left, renewed = redis.call('PTTL', lease), Time.instant(decoded(hmget(space .. 'agents:seen', agent)).at or '')
   if not Hooks.changed.clock_for_lease(lease, agent) and renewed and renewed > Time.now and Time.now + left > renewed then
     Clock.shorten(lease, Time.now + left - renewed + 1000)
   end
@@ -47,7 +47,7 @@ local function reset_locks()
   for _, group in ipairs(GROUPS) do
     shift(space .. 'registry:' .. group)
   end
-  local term_ends = tonumber(fields(space .. 'office:scheduler', 'until')) or 0
+  local term_ends = tonumber(hmget(space .. 'office:scheduler', 'until')) or 0
   if term_ends > Time.now + Clock.SMALL_STEP then
     redis.call('HSET', space .. 'office:scheduler', 'until', earlier(term_ends))
   end
@@ -65,7 +65,7 @@ end
 -- time. Other delayed tasks only wait for their next check, so they become due now.
 local function reset_delay(id, at)
   local task = space .. 'task:' .. id
-  local due, start_at, created = fields(task, 'dueAt', 'startAt', 'createdAt')
+  local due, start_at, created = hmget(task, 'dueAt', 'startAt', 'createdAt')
   local last = decoded(redis.call('LINDEX', task .. ':history', -1))
   local began = last.retryAt and last.at or due == Time.iso(at) and created
   if not began then

@@ -20,7 +20,7 @@ local NOTED_FOR = 30000
 redis.call('ZREMRANGEBYSCORE', unplaceable, '-inf', Time.now - NOTED_FOR)
 for n = 1, count do
   local task, id, aside, why, why_ids = request(n)
-  if fields(task, 'status') == 'PENDING' and redis.call('ZSCORE', pending, id) then
+  if hmget(task, 'status') == 'PENDING' and redis.call('ZSCORE', pending, id) then
     redis.call('HSET', task, 'waiting', why)
     if why_ids ~= '' then
       redis.call('HSET', task, 'waitingIds', why_ids)

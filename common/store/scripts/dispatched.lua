@@ -18,7 +18,7 @@ local function dispatched(key, history, id, attempt)
   if stale_term then
     return 'FENCED'
   end
-  local status, its_attempt, watches = fields(key, 'status', 'attempt', 'watches')
+  local status, its_attempt, watches = hmget(key, 'status', 'attempt', 'watches')
   if not status then
     return 'NOT_FOUND'
   elseif Status.final[status] then

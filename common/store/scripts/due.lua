@@ -4,7 +4,7 @@
 -- the leader has to repeat its request to end the previous run.
 -- The script finds out which schedules are due, so it builds their keys and those of their runs.
 -- Returns {now, when the next schedule has to be checked (both in ms; '' if there is none),
---         then per schedule {id, revision, next, last, waiting, the values of `Hooks.may_see.schedule`}}
+--         then per schedule {id, revision, next, last, waiting, the values of `Hooks.read.schedule`}}
 local Agents = require 'lib.agents'
 local Hooks = require 'hooks'
 local RunState = require 'lib.run_state'
@@ -41,7 +41,7 @@ for _, id in ipairs(Hooks.turn.schedules(schedules, limit)) do
     redis.call('ZADD', schedules, math.min(again, looks_at or again), id)
   else
     found[#found + 1] = { id, schedule.revision, schedule.next or '', schedule.last or '', schedule.waiting or '',
-      Hooks.may_see.schedule(schedule) }
+      Hooks.read.schedule(schedule) }
   end
 end
 local _, next_check = unpack(redis.call('ZRANGE', schedules, 0, 0, 'WITHSCORES'))

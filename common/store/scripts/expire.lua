@@ -16,7 +16,7 @@ local failed = 0
 for _, id in ipairs(late) do
   local task = task_prefix .. id
   local status, stored_attempt, stored_id, started_at, expires_at =
-    fields(task, 'status', 'attempt', 'taskId', 'startedAt', 'expiresAt')
+    hmget(task, 'status', 'attempt', 'taskId', 'startedAt', 'expiresAt')
   local attempt = Attempts.last_attempt(id, stored_id, stored_attempt)
   local before_start = status == 'PENDING' or Status.begin[status]
   local at = attempt and before_start and Deadlines.deadline(started_at, expires_at)

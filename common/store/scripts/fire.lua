@@ -221,7 +221,7 @@ local function fire(change)
   local refusal = stale_term and 'FENCED'
     or stopped and 'SHUT'
     or not stored.revision and 'NOT_FOUND'
-    or Hooks.may_see.revision(stored) ~= change.revision and 'STALE_STATE'
+    or Hooks.read.revision(stored) ~= change.revision and 'STALE_STATE'
     or change.seen ~= '' and stored.next ~= change.seen and 'SAME'
   if refusal then
     return { refusal, 0, 0, 0, '', '' }

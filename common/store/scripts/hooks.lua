@@ -63,22 +63,37 @@ Hooks.fields.purge = { 'job', 'ancestry' }
 Hooks.fields.waiting = { 'unapproved', 'unresolved' } -- A task with one of them stays among the delayed tasks.
 Hooks.fields.pauses_deadline = 'unapproved' -- `startWithin` does not count while a task has it.
 
----- may_see: does something that exists count for new work?
-
--- `key` is the hash of a task or workflow.
-function Hooks.may_see.work(new, key)
-  return not ((Used.has_project_indexes() or new.submittedBy) and Borders.is_foreign(key, new))
-end
+---- read: what else is there to know about it?
 
 -- Returns what else the leader needs to build its runs: the calendar's revision, '1' if it is trusted, and who wrote it.
-function Hooks.may_see.schedule(schedule)
+function Hooks.read.schedule(schedule)
   local trusted = schedule.trusted and schedule.trusted == schedule.digest
   return schedule.calendarRevision or '', trusted and '1' or '', schedule.writtenBy or ''
 end
 
 -- Returns the revision by which the caller must have decided about a schedule's times.
-function Hooks.may_see.revision(schedule)
+function Hooks.read.revision(schedule)
   return schedule.calendarRevision and schedule.revision .. '/' .. schedule.calendarRevision or schedule.revision
+end
+
+-- Returns the further indexes that can have this task, each mapped to the index of which it is a part; and their owner.
+function Hooks.read.indexes(key)
+  if not Used.has_project_indexes() then
+    return {}
+  end
+  return ProjectLists.project_places(key), ProjectIndexes.indexed_under(key)
+end
+
+-- All needed tasks have ended. Returns one whose result an agent could not read yet.
+function Hooks.read.missing_need(task, needs)
+  return Used.has_archive() and Archived.fetch_needs(task.id, needs, task.workflow)
+end
+
+---- may_see: does something that exists count for new work?
+
+-- `key` is the hash of a task or workflow.
+function Hooks.may_see.work(new, key)
+  return not ((Used.has_project_indexes() or new.submittedBy) and Borders.is_foreign(key, new))
 end
 
 function Hooks.may_see.judged_need(need)
@@ -241,14 +256,9 @@ function Hooks.may_queue.before_judging(task)
   return not task.parked
 end
 
--- All needed tasks have ended. Returns one whose result an agent could not read yet.
-function Hooks.may_queue.missing_need(task, needs)
-  return Used.has_archive() and Archived.fetch_needs(task.id, needs, task.workflow)
-end
-
 -- To skip the task, returns false and the causes.
 function Hooks.may_queue.needs_met(task)
-  if task.itemOf and fields(space .. 'task:' .. task.itemOf, 'cancelRequested') then
+  if task.itemOf and hmget(space .. 'task:' .. task.itemOf, 'cancelRequested') then
     return false, { cancel = task.itemOf }
   elseif task.workflow and task.reached and not Beginnings.ever_began(space .. 'task:' .. task.reached) then
     return false, { ok = task.reached, why = '%s never began' }
@@ -319,7 +329,7 @@ end
 
 -- The task has left the queue. A feature that says no lets it wait elsewhere.
 function Hooks.may_assign.task(task)
-  local first_of_job = task.job and Used.uses_approvals() and not fields(task.key, 'startedAt')
+  local first_of_job = task.job and Used.uses_approvals() and not hmget(task.key, 'startedAt')
   if (task.unapproved or first_of_job) and ApprovalRules.keeps_waiting(task.id, task.unapproved) then
     return false
   elseif (task.ancestry or string.find(task.id, '.', 1, true)) and Cancels.leave_to_cancel(task.id, task.ancestry) then
@@ -445,14 +455,6 @@ function Hooks.moved.task(id, key, before, after)
   end
 end
 
--- Returns the further indexes that can have this task, each mapped to the index of which it is a part; and their owner.
-function Hooks.moved.indexes(key)
-  if not Used.has_project_indexes() then
-    return {}
-  end
-  return ProjectLists.project_places(key), ProjectIndexes.indexed_under(key)
-end
-
 -- The task was taken back from its agent. `task` has the fields from before.
 function Hooks.moved.back_to_queue(task)
   if task.status == 'RUNNING' then
@@ -512,7 +514,7 @@ function Hooks.ended.task(task, after)
   if task.ancestry and Status.final[after] then
     Cancels.close_descendant(task)
   end
-  if after == 'FAILED' and fields(task.key, 'allowFailure') then
+  if after == 'FAILED' and hmget(task.key, 'allowFailure') then
     Allowed.allow_failure(task.key, task.id)
   end
   if task.itemsMade then
@@ -565,7 +567,7 @@ end
 
 -- Returns the ids of tasks that depend on this one, although they don't need it.
 function Hooks.may_retry.dependents(key)
-  local status, group, waves = fields(key, 'status', 'group', 'waves')
+  local status, group, waves = hmget(key, 'status', 'group', 'waves')
   return group and (status == 'FAILED' or waves) and RetryPlans.skipped_members(group) or {}
 end
 
@@ -576,15 +578,17 @@ end
 
 -- Returns how many more tasks a bulk retry must reserve room for with this one, or a false value.
 function Hooks.may_retry.count_inside(key, most)
-  return fields(key, 'child') and RetryPlans.count_in_child(key, most)
+  return hmget(key, 'child') and RetryPlans.count_in_child(key, most)
 end
 
 function Hooks.may_retry.in_bulk(id, count, reserved, workflow)
   return not Used.has_project_indexes() or Quotas.retry_fits_quota(id, count, reserved, workflow)
 end
 
+---- retried: a task becomes PENDING again
+
 -- Stores under which conditions the task runs again. Returns members for its history entry.
-function Hooks.may_retry.conditions(task, follows, call)
+function Hooks.retried.conditions(task, follows, call)
   local note
   if task.job or task.jobOrigin or task.followed or task.step then
     task.unapproved, note = Approvals.on_retry(task.key, task.workflow, task.approval, task.job, call.vouched,
@@ -592,8 +596,6 @@ function Hooks.may_retry.conditions(task, follows, call)
   end
   return note or ''
 end
-
----- retried: a task is PENDING again
 
 -- `task` has the fields from before. Returns whether it waits like a task with needs, even if it has none.
 function Hooks.retried.task(task, call)

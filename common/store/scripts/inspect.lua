@@ -22,7 +22,7 @@ end
 
 local function look(task, history, id)
   local found = Status.read(id, task, history, NAMES)
-  local further_indexes, owner = Hooks.moved.indexes(task)
+  local further_indexes, owner = Hooks.read.indexes(task)
   local values, standing, with_ttl = {}, {}, {}
   for i, name in ipairs(NAMES) do
     values[i] = found[name] or ''

@@ -7,11 +7,19 @@ function, and a branch runs only when its module is first used. It has only the 
 import re
 from functools import cache
 from importlib.resources import files
+from itertools import takewhile
 from typing import NamedTuple
 
 CORE = __name__.rpartition(".")[0]
-_REQUIRE = re.compile(r"local (\w+) = require '([\w.]+)'")
-_DEFINITION = re.compile(r"local (?:function )?(\w+(?:, \w+)*)")
+_REQUIRE = re.compile(r"""^local +(\w+) *= *require[ (]*['"]([\w.]+)['"]\)?""", re.MULTILINE)
+_OFFERS = re.compile(r"^return *\{((?:\s*(\w+) *= *\2\b,?)+)\s*\}\s*\Z", re.MULTILINE)
+_DEFINITION = re.compile(r"local +(?:function +)?(\w+(?: *, *\w+)*)")
+_TOKEN = re.compile(
+    r"""(?P<comment>--(?:\[(=*)\[.*?\]\2\]|[^\n]*))|(?P<long>\[(=*)\[.*?\]\4\])|'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*\""""
+    r"|(?P<name>\w+(?:\.\w+)*)",
+    re.DOTALL,
+)
+"""A comment, a string, or a name with its members."""
 _ON_FIRST_USE = "setmetatable(modules, { __index = function(t, name) t[name] = load_module(name) return t[name] end })"
 
 
@@ -26,38 +34,56 @@ class File:
     """A script or module. In its `code`, `Queue.ready` has become `modules['lib.queue'].ready`."""
 
     def __init__(self, folder: str, name: str) -> None:
-        path = f"{name.replace('.', '/')}.lua"
-        text = files(folder).joinpath(path).read_text("utf-8")
-        # A hook is a plain definition, with both words in its name.
-        text = re.sub(r"\bHooks\.(\w+)\.", r"Hooks.\1_", text)
-        text = re.sub(r"(?m)^(function )?Hooks\.", r"local \1", text) if name == "hooks" else text
+        path = f"{folder}.{name}".replace(".", "/") + ".lua"
+        text = files(folder).joinpath(f"{name.replace('.', '/')}.lua").read_text("utf-8")
         self.requires = dict(_REQUIRE.findall(text))
-        for variable, module in self.requires.items():
-            text = re.sub(rf"\b{variable}\.", f"modules['{module}'].", text)
-        text, *offered = re.split(r"\nreturn \{((?:\s+\w+ = \w+,?)+)\s\}\n$", text)
-        self.code = [
-            Line(line, f"{folder.replace('.', '/')}/{path}:{number}")
-            for number, line in enumerate(text.split("\n"), 1)
-            if not _REQUIRE.match(line) and not (folder == CORE and re.match(r"\s*(--|$)", line))
-        ]
-        self.definitions = dict[str, list[Line]]()
-        lines: list[Line] = []
-        for line in self.code:
-            if found := _DEFINITION.match(line.text):
-                self.definitions |= dict.fromkeys(found[1].split(", "), lines := [])
-            lines.append(line)
-        self.offers = set(self.definitions if name == "hooks" else re.findall(r"(\w+) =", "".join(offered)))
-        if not self.offers:
+        text = _TOKEN.sub(self._resolve, _REQUIRE.sub("", text))
+        text = re.sub(r"(?m)^(function )?Hooks\.", r"local \1", text)
+        offered = _OFFERS.search(text)
+        numbered = enumerate(text.split("\n"), 1)
+        self.code = [Line(line.rstrip(), f"{path}:{number}") for number, line in numbered if line.strip()]
+        if offered or name == "hooks":
+            self.definitions = _definitions(self.code)
+            self.offers = set(re.findall(r"\w+", offered[1]) if offered else self.definitions) & set(self.definitions)
+        else:
             # Another script can call a whole script.
-            self.offers = {"run"}
             self.definitions = {"run": [Line("local function run(KEYS, ARGV)"), *self.code, Line("end")]}
+            self.offers = {"run"}
+
+    def _resolve(self, token: re.Match[str]) -> str:
+        """Return what Redis gets for a token. It has as many lines, so that their numbers stay."""
+        text, breaks = token[0], "\n " * token[0].count("\n")
+        if token["comment"]:
+            return breaks
+        if token["long"]:
+            content = text[len(token[4]) + 2 : -len(token[4]) - 2].removeprefix("\n")
+            return "'" + "".join(f"\\{byte:03}" for byte in content.encode()) + "'" + breaks
+        # A hook is a plain definition, with both words in its name.
+        variable, dot, member = re.sub(r"^(Hooks\.\w+)\.", r"\1_", text).partition(".")
+        return (
+            (f"modules['{self.requires[variable]}']" if dot and variable in self.requires else variable) + dot + member
+        )
+
+
+def _definitions(code: list[Line]) -> dict[str, list[Line]]:
+    """Return the lines of each name that a module defines."""
+    definitions, lines = dict[str, list[Line]](), list[Line]()
+    for line in takewhile(lambda line: not line.text.startswith("return"), code):
+        if found := _DEFINITION.match(line.text):
+            definitions |= dict.fromkeys(re.findall(r"\w+", found[1]), lines := [])
+        elif re.match(r"(?!end\b)\w", line.text):
+            raise LookupError(f"{line.place}: a module can have only `local` definitions")
+        lines.append(line)
+    return definitions
 
 
 @cache
 def read(folder: str, name: str) -> File:
     """Return a file of this package, or else of the core. `name` is like lib.queue."""
-    is_own = folder == CORE or files(folder).joinpath(f"{name}.lua").is_file()
-    return File(folder, name) if is_own else read(CORE, name)
+    for package in (folder, CORE):
+        if files(package).joinpath(f"{name.replace('.', '/')}.lua").is_file():
+            return File(folder, name) if package == folder else read(CORE, name)
+    raise FileNotFoundError(f"there is no script or module {name} in {folder} or in the core")
 
 
 def link(name: str, folder: str = CORE) -> list[Line]:
@@ -70,10 +96,13 @@ def link(name: str, folder: str = CORE) -> list[Line]:
         wanted = re.findall(r"modules\['([\w.]+)'\]\.(\w+)", text)
         for other, offer in wanted:
             if offer not in read(folder, other).offers:
-                raise LookupError(f"{module or name} uses {offer}, which {other} does not offer")
+                raise LookupError(f"{module or name} uses {offer}, which {other} does not offer as `{offer} = {offer}`")
             used.setdefault(other, set()).add(offer)
         own = read(folder, module).definitions if module else {}
-        for other, word in [*wanted, *((module, word) for word in re.findall(r"(?<![\w.'])\w+", text) if word in own)]:
+        for other, word in [
+            *wanted,
+            *((module, word) for word in re.findall(r"(?<![\w'])(?<![^.]\.)\w+", text) if word in own),
+        ]:
             if (other, word) not in kept:
                 kept.add((other, word))
                 follow(read(folder, other).definitions[word], other)

@@ -6,7 +6,7 @@
 local space, by = string.sub(KEYS[1], 1, -#'tasks:PENDING' - 1), ARGV[2]
 
 -- Returns the named fields of a hash. A field is a false value if it is missing, or if the key is not a hash.
-local function fields(key, ...)
+local function hmget(key, ...)
   return unpack(redis.pcall('HMGET', key, ...), 1, select('#', ...))
 end
 

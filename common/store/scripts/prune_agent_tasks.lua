@@ -11,7 +11,7 @@ end
 local gone = 0
 for n = 1, count do
   local key, id = request(n)
-  local status, its_agent = fields(key, 'status', 'agent')
+  local status, its_agent = hmget(key, 'status', 'agent')
   local assigned = status == 'SCHEDULED' or status == 'DISPATCHED' or status == 'RUNNING'
   if not assigned or its_agent ~= agent then
     gone = gone + redis.call('ZREM', held, id)

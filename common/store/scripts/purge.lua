@@ -85,7 +85,7 @@ for n = 1, count do
   end
 end
 for workflow, key in pairs(shrunk) do
-  if not any_member(workflow, fields(key, 'tasks'), function() return true end) then
+  if not any_member(workflow, hmget(key, 'tasks'), function() return true end) then
     Hooks.removed.workflow(workflow, key)
     redis.call('UNLINK', key)
     redis.call('ZREM', space .. 'workflows:all', workflow)

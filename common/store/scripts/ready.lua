@@ -18,6 +18,6 @@ for _, key in ipairs(among) do
 end
 local answers = {}
 for n, id in ipairs(ids) do
-  answers[n] = { id, fields(prefix .. id, unpack(names)) }
+  answers[n] = { id, hmget(prefix .. id, unpack(names)) }
 end
 return answers

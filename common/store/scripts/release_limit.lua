@@ -14,7 +14,7 @@ end
 local freed = 0
 for n = 1, count do
   local key, id = request(n)
-  local status = fields(key, 'status')
+  local status = hmget(key, 'status')
   if not status or Status.final[status] or status == 'PENDING' then
     freed = freed + redis.call('SREM', limit, id)
   end

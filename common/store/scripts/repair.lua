@@ -52,7 +52,7 @@ local function stays(key)
 end
 
 local function restore_request(task, request_key, id, request_id)
-  local its_request, digest = fields(task, 'requestId', 'digest')
+  local its_request, digest = hmget(task, 'requestId', 'digest')
   if request_id ~= '' and its_request == request_id and digest
     and redis.call('SET', request_key, id .. ' ' .. digest, 'NX') then
     done[#done + 1] = 'written: ' .. request_key
@@ -61,7 +61,7 @@ end
 
 -- Makes each further index agree with the index of which it is a part.
 local function mend_further_indexes(task, id)
-  for place, whole in pairs((Hooks.moved.indexes(task))) do
+  for place, whole in pairs((Hooks.read.indexes(task))) do
     local score = redis.call('ZSCORE', whole, id)
     if not score then
       leaves(place, id)
@@ -84,7 +84,7 @@ end
 
 local function mend(task, history, request_key, id, seen)
   local status, attempt, updated, agent, cancelled, started, expires =
-    fields(task, 'status', 'attempt', 'updatedAt', 'agent', 'cancelRequested', 'startedAt', 'expiresAt')
+    hmget(task, 'status', 'attempt', 'updatedAt', 'agent', 'cancelRequested', 'startedAt', 'expiresAt')
   if seen.status == '' then
     if redis.call('EXISTS', task) == 0 then
       forget(id)

@@ -144,7 +144,7 @@ local function report(task, result)
   if wait > 0 then
     redis.call('ZADD', delayed, Time.now + wait, task.id)
   elseif after == 'PENDING' then
-    Queue.ready(pending, bell, task.id, fields(task.key, 'priority'))
+    Queue.ready(pending, bell, task.id, hmget(task.key, 'priority'))
   elseif after == 'FAILED' and result.budget == 'lost' then
     Attempts.give_up(dead, task.id, task.lost)
   end

@@ -59,7 +59,7 @@ end
 
 -- Returns the time (ms) since which a task has been ready, or nothing if an agent has started it before.
 local function ready_since(key)
-  local made, due, started = fields(key, 'createdAt', 'dueAt', 'startedAt')
+  local made, due, started = hmget(key, 'createdAt', 'dueAt', 'startedAt')
   if (started or '') == '' then
     return math.max(made and Time.instant(made) or 0, due and Time.instant(due) or 0)
   end
@@ -94,7 +94,7 @@ local function requeue(task, seen)
     Status.move(id, key, status, after, 'lost', lost)
     Hooks.moved.back_to_queue(task)
     local keeps_turn = reason == 'MOVED' or reason == 'HANDED_BACK'
-    Queue.ready(pending, bell, id, fields(key, 'priority'), keeps_turn and ready_since(key) or nil)
+    Queue.ready(pending, bell, id, hmget(key, 'priority'), keeps_turn and ready_since(key) or nil)
   elseif after == 'CANCELLED' then
     Status.move(id, key, status, after, 'lost', lost, 'reason', 'CANCELLED', 'finishedAt', Time.stamp)
   else

@@ -52,7 +52,7 @@ local function graph_of(workflow)
     local graph, lists = {}, {}
     for name in string.gmatch(Workflows.step_names(space .. 'workflow:' .. workflow), '%S+') do
       local id = workflow .. '.' .. name
-      local needs = fields(key_of(id), 'needs') or ''
+      local needs = hmget(key_of(id), 'needs') or ''
       if not lists[needs] then
         lists[needs] = {}
         for _, need in ipairs(decoded(needs)) do
@@ -72,18 +72,18 @@ local function dependents_of(id)
   local task, outside = key_of(id), {}
   for _, other in ipairs(redis.pcall('SMEMBERS', task .. ':needed')) do
     -- The id may belong to a new task by now.
-    if string.find(fields(key_of(other), 'needs') or '', '"' .. id .. '"', 1, true) then
+    if string.find(hmget(key_of(other), 'needs') or '', '"' .. id .. '"', 1, true) then
       outside[#outside + 1] = other
     end
   end
-  local workflow = fields(task, 'workflow')
+  local workflow = hmget(task, 'workflow')
   return { outside, Hooks.may_retry.dependents(task), unpack(workflow and graph_of(workflow)[id] or {}) }
 end
 
 -- Returns whether a skipped task will be skipped again, because its cause has not changed.
 local function stays_skipped(id)
-  local cause = string.match(fields(key_of(id), 'cause') or '', ' (%S+)$')
-  local status = cause and fields(key_of(cause), 'status')
+  local cause = string.match(hmget(key_of(id), 'cause') or '', ' (%S+)$')
+  local status = cause and hmget(key_of(cause), 'status')
   return cause and (not status or Status.final[status] and status ~= 'SUCCESS')
 end
 
@@ -106,7 +106,7 @@ local function plan_for(ids)
     for _, list in ipairs(dependents_of(queue[at])) do
       for _, id in ipairs(seen[list] and {} or list) do
         local status, waits, reason, when, deleted, workflow =
-          fields(key_of(id), 'status', 'waitsFor', 'reason', 'when', 'deleted', 'workflow')
+          hmget(key_of(id), 'status', 'waitsFor', 'reason', 'when', 'deleted', 'workflow')
         if when == 'failure' and not Hooks.may_retry.clean_up(id, workflow, plan) then
           return
         end
@@ -145,7 +145,7 @@ local function reopen(id, follows)
   end
   reopened[id] = true
   local task = Status.read(id, key_of(id), key_of(id) .. ':history', FIELDS)
-  local note = Hooks.may_retry.conditions(task, follows, call)
+  local note = Hooks.retried.conditions(task, follows, call)
   local detail = old_result(task) .. (follows and ',"follows":' .. cjson.encode(follows) or '') .. note
   Attempts.forget_result(task.key)
   redis.call('HDEL', task.key, 'cancelRequested', 'startedAt', 'finishedAt', 'waiting', 'waitingIds', 'limitedBy',
@@ -201,7 +201,7 @@ end
 
 -- Returns OK if the task's own status allows a retry.
 local function check(key, history)
-  local status, deleted = fields(key, 'status', 'deleted')
+  local status, deleted = hmget(key, 'status', 'deleted')
   if not status or deleted then
     return 'NOT_FOUND'
   elseif status == 'PENDING' and just_retried(history) then

@@ -13,7 +13,7 @@ local epoch, id, revision, seen, last, following, look, ran = unpack(ARGV, 3, 10
 if Leader.fenced(epoch_key, epoch) then
   return 'FENCED'
 end
-local old_revision, old_last, old_waiting = fields(schedule, 'revision', 'last', 'waiting')
+local old_revision, old_last, old_waiting = hmget(schedule, 'revision', 'last', 'waiting')
 if old_revision ~= revision or old_last ~= seen then
   return 'STALE_STATE'
 end

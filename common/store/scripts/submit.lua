@@ -34,7 +34,7 @@ local function existing(task)
     end
   end
   if redis.call('EXISTS', task.key) == 1 then
-    local digest, request_id = fields(task.key, 'digest', 'requestId')
+    local digest, request_id = hmget(task.key, 'digest', 'requestId')
     -- A task has only one requestId. A second one could not be stored.
     local same = digest == task.digest and (task.request_id == '' or request_id == task.request_id)
     return { same and Hooks.may_see.work(task, task.key) and 'SAME' or 'CONFLICT', task.id }
@@ -45,7 +45,7 @@ end
 local function unknown_need(task)
   for _, need in ipairs(decoded(task.needs)) do
     local key = space .. 'task:' .. need
-    if not fields(key, 'status') or not Hooks.may_see.work(task, key) then
+    if not hmget(key, 'status') or not Hooks.may_see.work(task, key) then
       return { 'NOT_FOUND', need }
     end
   end

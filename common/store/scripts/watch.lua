@@ -7,7 +7,7 @@ local Tools = require 'lib.tools'
 local task, new_watch = KEYS[8], ARGV[3]
 
 local MOST = 32
-local status, updated, attempt, stored = fields(task, 'status', 'updatedAt', 'attempt', 'watches')
+local status, updated, attempt, stored = hmget(task, 'status', 'updatedAt', 'attempt', 'watches')
 if status and not Status.final[status] then
   local watches = {}
   for watch in string.gmatch(stored or '', '%S+') do

@@ -75,3 +75,4 @@ def _print_script(file: str, *, as_json: bool) -> None:
     else:
         syntax = Syntax("", "lua", theme="ansi_dark", background_color="default")
         page_console().print(syntax.highlight(text), soft_wrap=True, end="")
+        click.echo(f"\nHow scripts are written: less {shlex.quote(str(Path(file).with_name('README.md')))}", err=True)

@@ -25,7 +25,7 @@ GUARDS = (
     ),
     *tested_by(
         "stage5/access/trust/test_todays_job.py",
-        ("trust: a waiting step gets the approval", f"{STAGE_5}/tasks.lua", "approvals_used == 1", "false"),
+        ("trust: a waiting step gets the approval", f"{STAGE_5}/used.lua", "approvals_used == 1", "false"),
         ("trust: a removed job keeps its approval", RULES, "if not summary.approval then", "if false then"),
         ("trust: no secret for an old retry", GATE, 'stored.vouched == "0"', "False"),
         ("trust: no secret after a long wait", GATE, "(workflow.trust.trusted or", "(True or"),
@@ -104,7 +104,7 @@ GUARDS = (
         (
             "calendar: a decision by an old one is refused",
             f"{STORE}/fire.lua",
-            "Hooks.may_see.revision(stored) ~= change.revision",
+            "Hooks.read.revision(stored) ~= change.revision",
             "stored.revision ~= string.match(change.revision, '^[^/]*')",
         ),
         (

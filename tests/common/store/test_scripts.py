@@ -45,7 +45,7 @@ def test_nothing_is_read_by_its_number_below_the_top() -> None:
     for file in FILES:
         paragraphs = [re.sub(r"--.*|local \w+ = require .*", "", text) for text in file.read_text().split("\n\n")]
         for text in [text for text in paragraphs if text.strip()][1:]:
-            numbered = r"\{ fields\(|\b(?:KEYS|ARGV)(?:\[|, \w+ [-+]|, \d)|\w\[(?:[2-9]|\d\d+)\]"
+            numbered = r"\{ hmget\(|\b(?:KEYS|ARGV)(?:\[|, \w+ [-+]|, \d)|\w\[(?:[2-9]|\d\d+)\]"
             if not text.lstrip().startswith("local function parse") and file.stem != "former_prelude":
                 lines = re.sub(r"'[^'\n]*'", "''", text).splitlines()
                 wrong += [f"{file.relative_to(ROOT)}: {line.strip()}" for line in lines if re.search(numbered, line)]
@@ -111,6 +111,22 @@ def test_a_module_is_loaded_once_and_only_if_it_is_used(redis: Redis, plugin: Pa
 def test_a_name_that_is_not_offered_is_refused(redis: Redis, plugin: Path) -> None:
     with pytest.raises(LookupError, match=r"own uses rung, which lib\.queue does not offer"):
         call(redis, plugin, "local Queue = require 'lib.queue'\nreturn Queue.rung")
+
+
+def test_linking_changes_no_string(redis: Redis, plugin: Path) -> None:
+    (plugin / "texts.lua").write_text("local a,b = 1, [[\nlocal x\n\n-- y]]\nlocal both = a..b\nreturn {both=both}")
+    text = """local Texts = require("texts") -- Texts.none\nreturn { Texts.both, 'Texts.both', "Hooks.a.b" }"""
+    assert call(redis, plugin, text) == ["1local x\n\n-- y", "Texts.both", "Hooks.a.b"]
+
+
+@pytest.mark.parametrize(
+    ("rest", "said"),
+    [("return { a = b }", "does not offer as `a = a`"), ("b.c = 1\nreturn { a = a }", r"other\.lua:2")],
+)
+def test_a_module_that_would_change_its_meaning_is_refused(redis: Redis, plugin: Path, rest: str, said: str) -> None:
+    (plugin / "other.lua").write_text(f"local a, b = 1, {{}}\n{rest}\n")
+    with pytest.raises(LookupError, match=said):
+        call(redis, plugin, "local Other = require 'other'\nreturn Other.a")
 
 
 def test_a_script_for_the_former_prelude_still_runs(redis: Redis, plugin: Path) -> None:

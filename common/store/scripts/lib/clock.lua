@@ -8,7 +8,7 @@ local clock_key, DAY, SMALL_STEP = space .. 'clock', 86400000, 60000
 -- Compares the clock with its last known time. Returns whether deletion has to wait, and whether timers have to be reset.
 -- Without `first`, it does nothing in a store where no process watches the clock.
 local function note_clock(first)
-  local seen_text, keep_text, back, doubt_until = fields(clock_key, 'seen', 'keepUntil', 'back', 'doubtUntil')
+  local seen_text, keep_text, back, doubt_until = hmget(clock_key, 'seen', 'keepUntil', 'back', 'doubtUntil')
   local seen, keep_until = tonumber(seen_text), tonumber(keep_text) or 0
   local step = seen and Time.now - seen or 0
   if step > DAY or step < -SMALL_STEP then
@@ -31,12 +31,12 @@ end
 -- Returns whether a jump ahead may have ended leases on which their agents still count.
 local function leases_in_doubt()
   note_clock()
-  return (tonumber(fields(clock_key, 'doubtUntil')) or 0) > Time.now
+  return (tonumber(hmget(clock_key, 'doubtUntil')) or 0) > Time.now
 end
 
 -- Returns by how many ms the clock is known to have jumped ahead since this time (ms).
 local function jumped_since(time)
-  local jump, from, to = fields(clock_key, 'jump', 'from', 'to')
+  local jump, from, to = hmget(clock_key, 'jump', 'from', 'to')
   return jump == 'ahead' and time < tonumber(to) and to - from or 0
 end
 

@@ -5,7 +5,7 @@ local Time = require 'lib.time'
 -- Stores the start deadline of a task, if its request has one: `startBy` is a time, `startWithin` counts seconds from
 -- when the task is due. With `again`, for a retried task, a `startBy` in the past no longer applies.
 local function set_deadline(expiring, task, id, again)
-  local start_by, within, due, is_paused = fields(task, 'startBy', 'startWithin', 'dueAt', Hooks.fields.pauses_deadline)
+  local start_by, within, due, is_paused = hmget(task, 'startBy', 'startWithin', 'dueAt', Hooks.fields.pauses_deadline)
   local at = start_by and Time.instant(start_by)
   if tonumber(within) and not is_paused then
     at = math.max(Time.now, due and Time.instant(due) or 0) + math.floor(within * 1000)
@@ -20,7 +20,7 @@ end
 
 -- Lets `startWithin` count from now. `startBy` is left as it is, because a retry may have lifted it.
 local function restart_deadline(expiring, task, id)
-  if fields(task, 'startWithin') then
+  if hmget(task, 'startWithin') then
     set_deadline(expiring, task, id)
   end
 end

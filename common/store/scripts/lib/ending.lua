@@ -34,7 +34,7 @@ local function expire(id, task, history, before, attempt, expires_at, why)
   Status.move(id, task, before, 'FAILED', 'reason', 'EXPIRED', 'finishedAt', Time.stamp,
     'error', (why or 'it had not started by ') .. expires_at)
   redis.call('RPUSH', history, History.entry('expire', before, 'FAILED', attempt, ',"reason":"EXPIRED"'))
-  local linked, watches = fields(task, 'linked', 'watches')
+  local linked, watches = hmget(task, 'linked', 'watches')
   if linked then
     settle(task, id, 'FAILED')
   end

@@ -25,7 +25,7 @@ local clock, now, now_text, stamp = Time.clock, Time.now, Time.now_text, Time.st
 local iso, instant, began = Time.iso, Time.instant, Time.began
 local set_lock, skip_disk, cut_tail = Tools.set_lock, Tools.skip_disk, Tools.cut_tail
 
--- It returned a list.
+-- Unlike `hmget`, it returns a list.
 local function fields(key, ...)
   local found = redis.pcall('HMGET', key, ...)
   return found.err and {} or found

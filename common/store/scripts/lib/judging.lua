@@ -146,7 +146,7 @@ local function decide(task, verdict)
     if not RUNS[task.when or 'success'](verdict.causes) then
       return false, verdict.causes
     end
-    goes_on, again = Hooks.may_queue.missing_need(task, verdict.needs), Queue.LOOK_AGAIN
+    goes_on, again = Hooks.read.missing_need(task, verdict.needs), Queue.LOOK_AGAIN
     needs_read = needs_read + ((goes_on or not task.workflow) and #verdict.needs or 0)
   end
   if not goes_on then

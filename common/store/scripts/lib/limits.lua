@@ -36,7 +36,7 @@ local function next_in_limit(limit)
       return
     end
     local task = space .. 'task:' .. id
-    local status, key = fields(task, 'status', 'limitedBy')
+    local status, key = hmget(task, 'status', 'limitedBy')
     if status == 'PENDING' and key and limit == space .. 'limit:' .. key then
       return stop_waiting(task, id, its_turn)
     end
@@ -46,7 +46,7 @@ end
 -- Checks a task that waits for a place under a limit. Normally the task before it wakes it. But that task may not have
 -- found an agent, so this task becomes ready if there is a free place.
 local function look_for_place(task, id, key)
-  local limit, most = space .. 'limit:' .. key, tonumber(decoded(fields(task, 'limits'))[key]) or 1
+  local limit, most = space .. 'limit:' .. key, tonumber(decoded(hmget(task, 'limits'))[key]) or 1
   if redis.call('SCARD', limit) >= most then
     return Queue.check_later(id, Queue.LOOK_AGAIN)
   end

@@ -7,7 +7,7 @@ local Time = require 'lib.time'
 -- Adds a task to those that are judged when `need` has ended. Returns the status of `need`, if it exists.
 local function join(id, need)
   local needed = space .. 'task:' .. need
-  local status = fields(needed, 'status')
+  local status = hmget(needed, 'status')
   if status then
     redis.call('HSET', needed, 'linked', 1)
     if redis.call('SADD', needed .. ':needed', id) == 1 and Status.final[status] then

@@ -70,7 +70,7 @@ end
 
 -- Returns when a task is due, and its priority, as arguments for `wait_in_turn`.
 local function turn(task)
-  return unless_waiting(fields(task, 'dueAt', 'priority', 'waitsFor', 'limitedBy', unpack(Hooks.fields.waiting)))
+  return unless_waiting(hmget(task, 'dueAt', 'priority', 'waitsFor', 'limitedBy', unpack(Hooks.fields.waiting)))
 end
 
 return {

@@ -5,7 +5,7 @@ local Status = require 'lib.status'
 -- Returns whether a task that needs this one has not ended.
 local function awaited(task)
   for _, id in ipairs(redis.pcall('SMEMBERS', task .. ':needed')) do
-    local status = fields(space .. 'task:' .. id, 'status')
+    local status = hmget(space .. 'task:' .. id, 'status')
     if status and not Status.final[status] then
       return true
     end
@@ -14,11 +14,11 @@ end
 
 -- Notes the status of the newest deleted run in its owner's hash, so that a monthly schedule keeps its last result.
 local function remember(owner, run, task)
-  local exists, kept_run, kept_status, kept_end = fields(owner, 'revision', 'purgedRun', 'purgedStatus', 'purgedFinishedAt')
+  local exists, kept_run, kept_status, kept_end = hmget(owner, 'revision', 'purgedRun', 'purgedStatus', 'purgedFinishedAt')
   if not exists then
     return
   end
-  local status, finished, cause = fields(task, 'status', 'finishedAt', 'cause')
+  local status, finished, cause = hmget(task, 'status', 'finishedAt', 'cause')
   if not (status and finished) then
     return
   elseif string.match(cause or '', '^ok') and not (status == 'FAILED' and task == space .. run) then

@@ -2,7 +2,7 @@
 
 -- Returns how long a task waits for its next attempt after this many failures.
 local function backoff(key, failures, jitter, longest_wait)
-  local delay, longest, kind = fields(key, 'retryDelay', 'maxRetryDelay', 'backoff')
+  local delay, longest, kind = hmget(key, 'retryDelay', 'maxRetryDelay', 'backoff')
   delay, longest = tonumber(delay) or 0, tonumber(longest)
   if kind == 'fixed' then
     return math.min(longest or delay, delay) * 1000
@@ -17,14 +17,14 @@ local function decide(task, result, most_lost, longest_wait)
   local wait = 0
   if result.budget == 'retries' then
     local failures = tonumber(task.failures) or 0
-    if failures >= (tonumber(fields(task.key, 'retries')) or 0) then
+    if failures >= (tonumber(hmget(task.key, 'retries')) or 0) then
       return result.status, 0
     end
     task.failures, wait = failures + 1, backoff(task.key, failures, tonumber(result.jitter), longest_wait)
   elseif result.budget == 'lost' then
     task.lost = (tonumber(task.lost) or 0) + 1
     -- An agent that has outlived its lease reports AGENT_LOST. That has the same effect as in `requeue`.
-    local last = task.lost >= most_lost or result.reason == 'AGENT_LOST' and fields(task.key, 'onAgentLost') == 'fail'
+    local last = task.lost >= most_lost or result.reason == 'AGENT_LOST' and hmget(task.key, 'onAgentLost') == 'fail'
     if last and task.cancelRequested ~= '1' then
       return result.status, 0
     end

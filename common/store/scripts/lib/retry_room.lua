@@ -32,9 +32,9 @@ end
 -- Returns how many tasks a retry of a workflow can run again. It stops counting above `most`.
 local function count_retryable(workflow, most)
   local count = 0
-  for name in string.gmatch(fields(space .. 'workflow:' .. workflow, 'tasks') or '', '%S+') do
+  for name in string.gmatch(hmget(space .. 'workflow:' .. workflow, 'tasks') or '', '%S+') do
     local task = space .. 'task:' .. workflow .. '.' .. name
-    local status, when = fields(task, 'status', 'when')
+    local status, when = hmget(task, 'status', 'when')
     if count > most then
       break
     elseif Status.final[status] and (status ~= 'SUCCESS' or when == 'always' or when == 'failure') then
@@ -54,11 +54,11 @@ local function retry_room(bound, ids)
     room = room - reserved
   end
   for _, id in ipairs(ids) do
-    workflows[id] = fields(space .. 'task:' .. id, 'workflow')
+    workflows[id] = hmget(space .. 'task:' .. id, 'workflow')
   end
   for _, workflow in pairs(workflows) do
     if workflow and not decisions[workflow] then
-      local earlier = decoded(fields(space .. 'workflow:' .. workflow, 'bulkRetry'))
+      local earlier = decoded(hmget(space .. 'workflow:' .. workflow, 'bulkRetry'))
       -- A call that names the refused task again belongs to a new bulk retry.
       decisions[workflow] = (earlier.ends or 0) > Time.now and not workflows[earlier.refused or ''] and earlier or {}
       room = room + (redis.call('HGET', RESERVED, workflow) or 0) - (decisions[workflow].reserved or 0)

@@ -68,7 +68,7 @@ local function write(new)
   if same then
     return { 'SAME', old.revision }
   end
-  if (old.next or '') ~= '' and old.next <= new.since and times_of(fields(new.key, 'spec')) == times_of(new.spec) then
+  if (old.next or '') ~= '' and old.next <= new.since and times_of(hmget(new.key, 'spec')) == times_of(new.spec) then
     -- A time has passed without an outcome, because of jitter or an outage. It still counts.
     new.since, new.next, new.looks_at = old.last, old.next, Time.now_text
   end

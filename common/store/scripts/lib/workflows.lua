@@ -2,7 +2,7 @@
 
 -- Returns the names of a workflow's tasks without its items, separated by blanks. `key` is its hash.
 local function step_names(key)
-  return fields(key, 'steps') or fields(key, 'tasks') or ''
+  return hmget(key, 'steps') or hmget(key, 'tasks') or ''
 end
 
 return { step_names = step_names }

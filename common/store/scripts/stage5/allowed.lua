@@ -6,7 +6,7 @@ local Workflows = require 'lib.workflows'
 -- Returns whether an ended task, or anything inside it, was cancelled or has ended without its approval.
 local function was_called_off(id)
   local status, cause, cancelled, approval, in_child, made =
-    fields(space .. 'task:' .. id, 'status', 'cause', 'cancelRequested', 'approval', 'calledOff', 'itemsMade')
+    hmget(space .. 'task:' .. id, 'status', 'cause', 'cancelRequested', 'approval', 'calledOff', 'itemsMade')
   if status ~= 'FAILED' or cause then
     return status == 'CANCELLED' and string.match(cause or 'cancel', '^%l*') == 'cancel'
   elseif in_child or cancelled == '1' or approval and decoded(approval).state ~= 'approved' then
@@ -21,11 +21,11 @@ end
 
 -- Called when a child run has failed. Notes `was_called_off` in its step, because the run may leave Redis before that ends.
 local function note_called_off(run, step)
-  if fields(step, 'unresolved') ~= 'open' then
+  if hmget(step, 'unresolved') ~= 'open' then
     return
   end
   redis.call('HDEL', step, 'calledOff')
-  local workflow = fields(run, 'workflowId')
+  local workflow = hmget(run, 'workflowId')
   for name in string.gmatch(Workflows.step_names(run), '%S+') do
     if was_called_off(workflow .. '.' .. name) then
       return redis.call('HSET', step, 'calledOff', 1)
@@ -39,7 +39,7 @@ local function allow_failure(task, id)
     return
   end
   redis.call('HSET', task, 'cause', 'ok')
-  local workflow, title, step = fields(task, 'workflow', 'title', 'itemOf')
+  local workflow, title, step = hmget(task, 'workflow', 'title', 'itemOf')
   if not step then
     local name = string.sub(id, #workflow + 2)
     name = title and string.match(name, '^[^.]*') .. ' (' .. title .. ')' or name

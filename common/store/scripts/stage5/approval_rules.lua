@@ -12,10 +12,10 @@ local Watches = require 'lib.watches'
 
 -- Records in a task's approval who has scheduled its run, and who wrote its jobs and workflow. They can't approve it.
 local function note_people(task)
-  local text, workflow, scheduled_by = fields(task, 'approval', 'workflow', 'scheduledBy')
+  local text, workflow, scheduled_by = hmget(task, 'approval', 'workflow', 'scheduledBy')
   local approval, whole = decoded(text), workflow and space .. 'workflow:' .. workflow
-  local lineage = decoded(fields(whole or task, 'lineage'))
-  approval.writtenBy = People.union(approval.writtenBy or {}, decoded(whole and fields(whole, 'writtenBy')),
+  local lineage = decoded(hmget(whole or task, 'lineage'))
+  approval.writtenBy = People.union(approval.writtenBy or {}, decoded(whole and hmget(whole, 'writtenBy')),
     { People.author_of(task) }, { whole and People.author_of(whole) or nil }, lineage.authors or {})
   -- Runs of 0.5.0 have no field `scheduledBy`.
   local schedulers = approval.scheduledBy or scheduled_by and decoded(scheduled_by) or People.schedulers_of(task)
@@ -29,7 +29,7 @@ local function rule_since(job, revision, created, step)
   if not job then
     return
   end
-  local current, text, updated = fields(space .. 'job:' .. job, 'revision', 'summary', 'updatedAt')
+  local current, text, updated = hmget(space .. 'job:' .. job, 'revision', 'summary', 'updatedAt')
   -- After a restore, a number can be used again while the archive has runs of it.
   if current == revision and (updated or '') <= (created or '') then
     return
@@ -37,7 +37,7 @@ local function rule_since(job, revision, created, step)
   local summary = decoded(text)
   if not summary.approval then
     -- A removed job keeps its last rule, also if an operator has taken its id since.
-    local removed = decoded(fields(space .. 'jobs:approvals', job))
+    local removed = decoded(hmget(space .. 'jobs:approvals', job))
     summary = (tonumber(revision) or 0) < (removed.revision or 0) and removed or summary
   end
   return not (step and (summary.freeSteps or {})[step]) and summary.approval or nil
@@ -45,7 +45,7 @@ end
 
 -- Like rule_since, for the task or workflow with the key `run`.
 local function newer_rule(run, step)
-  local job, revision, created = fields(run, 'job', 'jobRevision', 'createdAt')
+  local job, revision, created = hmget(run, 'job', 'jobRevision', 'createdAt')
   return rule_since(job, revision, created, step)
 end
 
@@ -64,9 +64,9 @@ end
 -- that was approved for the nearest step.
 local function inherited_rule(workflow)
   local rule, given, lacking, seen, work = nil, 0, false, {}, nil
-  local step = workflow and fields(space .. 'workflow:' .. workflow, 'parent')
+  local step = workflow and hmget(space .. 'workflow:' .. workflow, 'parent')
   while step and not seen[step] do
-    local text, outer = fields(space .. 'task:' .. step, 'approval', 'workflow')
+    local text, outer = hmget(space .. 'task:' .. step, 'approval', 'workflow')
     local had, newer = decoded(text), outer and newer_rule(space .. 'workflow:' .. outer, step_name(step, outer))
     given = math.max(given, had.state == 'approved' and strictness(had) or 0)
     work = work or had.state == 'approved' and had.work or nil
@@ -77,7 +77,7 @@ local function inherited_rule(workflow)
       end
     end
     seen[step] = true
-    step = outer and fields(space .. 'workflow:' .. outer, 'parent')
+    step = outer and hmget(space .. 'workflow:' .. outer, 'parent')
   end
   return rule, lacking, work
 end
@@ -85,7 +85,7 @@ end
 -- Called with a new task that has its own approval. In a child run, that can't lower the role of the runs around it.
 local function inherit_role(task, workflow)
   if strictness((inherited_rule(workflow))) == 2 then
-    local approval = decoded(fields(task, 'approval'))
+    local approval = decoded(hmget(task, 'approval'))
     approval.role = 'admin'
     redis.call('HSET', task, 'approval', cjson.encode(approval))
   end
@@ -104,18 +104,18 @@ local function present_rule(task, workflow, text, step, retried_alone)
     return
   end
   -- Not from `text`, which can be the rule of the task for another machine.
-  local before = text and decoded(fields(task, 'approval')) or {}
+  local before = text and decoded(hmget(task, 'approval')) or {}
   local admin = math.max(strictness(own), strictness(whole), strictness(inherited)) == 2
   return { within = rule.within, role = admin and 'admin' or rule.role,
-    scope = not text and (whole and 'workflow' or fields(task, 'itemOf') and 'shards') or rule.scope,
+    scope = not text and (whole and 'workflow' or hmget(task, 'itemOf') and 'shards') or rule.scope,
     work = covered and work or before.state ~= 'rejected' and before.work or nil,
-    scheduledBy = rule.scheduledBy, writtenBy = rule.writtenBy, retriedBy = fields(task, 'retriedBy') or rule.retriedBy }
+    scheduledBy = rule.scheduledBy, writtenBy = rule.writtenBy, retriedBy = hmget(task, 'retriedBy') or rule.retriedBy }
 end
 
 -- Returns the present rule of a task that has not started, if that is stricter than the one that the task has.
 local function stricter_rule(id)
   local task = space .. 'task:' .. id
-  local started, text, job, workflow = fields(task, 'startedAt', 'approval', 'job', 'workflow')
+  local started, text, job, workflow = hmget(task, 'startedAt', 'approval', 'job', 'workflow')
   local rule = job and not started and present_rule(task, workflow, text, step_name(id, workflow))
   return strictness(rule) > strictness(decoded(text)) and rule
 end
@@ -129,10 +129,10 @@ end
 -- Gives a task that has not started the approval that its job has got meanwhile. Returns whether it needs that. The
 -- other steps of its workflow get it too, so that one decision is for all.
 local function follow_present_rule(id)
-  local workflow = fields(space .. 'task:' .. id, 'workflow')
+  local workflow = hmget(space .. 'task:' .. id, 'workflow')
   local function follow(task_id)
     local task = space .. 'task:' .. task_id
-    local status, text, job, attempt = fields(task, 'status', 'approval', 'job', 'attempt')
+    local status, text, job, attempt = hmget(task, 'status', 'approval', 'job', 'attempt')
     local rule = status == 'PENDING' and stricter_rule(task_id)
     if rule then
       require_approval(task, rule)
@@ -145,7 +145,7 @@ local function follow_present_rule(id)
     return rule
   end
   local needed = follow(id)
-  for name in string.gmatch(needed and workflow and fields(space .. 'workflow:' .. workflow, 'tasks') or '', '%S+') do
+  for name in string.gmatch(needed and workflow and hmget(space .. 'workflow:' .. workflow, 'tasks') or '', '%S+') do
     follow(workflow .. '.' .. name)
   end
   return needed
@@ -159,7 +159,7 @@ local function take_back_for_approval(id, held)
   end
   local task = space .. 'task:' .. id
   local status, attempt, agent, boot, watches, cancelled =
-    fields(task, 'status', 'attempt', 'agent', 'boot', 'watches', 'cancelRequested')
+    hmget(task, 'status', 'attempt', 'agent', 'boot', 'watches', 'cancelRequested')
   if cancelled == '1' then
     -- `requeue` ends it.
     return true

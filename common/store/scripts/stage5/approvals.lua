@@ -21,9 +21,9 @@ end
 -- Returns the unapproved PENDING tasks that share a request with this one, each with its `id`, its key as `task`, its
 -- `approval`, and `needs` if it still waits for other tasks.
 local function approval_members(id, scope)
-  local workflow = fields(space .. 'task:' .. id, 'workflow')
+  local workflow = hmget(space .. 'task:' .. id, 'workflow')
   local prefix, ids, members = approval_prefix(id, workflow, scope), { id }, {}
-  for name in string.gmatch(prefix and fields(space .. 'workflow:' .. workflow, 'tasks') or '', '%S+') do
+  for name in string.gmatch(prefix and hmget(space .. 'workflow:' .. workflow, 'tasks') or '', '%S+') do
     local other = workflow .. '.' .. name
     if other ~= id and string.sub(other, 1, #prefix) == prefix then
       ids[#ids + 1] = other
@@ -31,7 +31,7 @@ local function approval_members(id, scope)
   end
   for _, one in ipairs(ids) do
     local task = space .. 'task:' .. one
-    local status, unapproved, text, waits = fields(task, 'status', 'unapproved', 'approval', 'waitsFor')
+    local status, unapproved, text, waits = hmget(task, 'status', 'unapproved', 'approval', 'waitsFor')
     local approval = decoded(text)
     if status == 'PENDING' and unapproved and approval.scope == scope then
       members[#members + 1] = { id = one, task = task, approval = approval, needs = waits }
@@ -42,7 +42,7 @@ end
 
 -- Stores a task's approval with a history entry, and wakes those who watch the task.
 local function note_approval(id, task, approval, verb, detail)
-  local attempt, watches = fields(task, 'attempt', 'watches')
+  local attempt, watches = hmget(task, 'attempt', 'watches')
   redis.call('HSET', task, 'approval', cjson.encode(approval), 'updatedAt', Time.stamp)
   redis.call('RPUSH', task .. ':history', History.entry(verb, 'PENDING', 'PENDING', attempt, detail))
   if watches then
@@ -52,7 +52,7 @@ end
 
 -- Ends a PENDING task whose request was rejected or has expired.
 local function end_unapproved(id, task, approval)
-  local status, attempt, watches = fields(task, 'status', 'attempt', 'watches')
+  local status, attempt, watches = hmget(task, 'status', 'attempt', 'watches')
   if status ~= 'PENDING' then
     -- The end of an earlier task of its request has stopped its group.
     return
@@ -92,13 +92,13 @@ end
 -- Returns the approval of a task that waits in the open request of this one's workflow or shards, or nil. The workflow
 -- remembers such a task, so that 1,000 shards need not each look through all.
 local function open_request(id, scope)
-  local workflow = fields(space .. 'task:' .. id, 'workflow')
+  local workflow = hmget(space .. 'task:' .. id, 'workflow')
   local prefix = approval_prefix(id, workflow, scope)
   if not prefix then
     return
   end
   local key, field = space .. 'workflow:' .. workflow, 'approval:' .. prefix
-  local status, text = fields(space .. 'task:' .. (fields(key, field) or id), 'status', 'approval')
+  local status, text = hmget(space .. 'task:' .. (hmget(key, field) or id), 'status', 'approval')
   if status == 'PENDING' and decoded(text).state == 'waiting' then
     return decoded(text)
   end
@@ -121,9 +121,9 @@ local function ask_approval(id, task, approval)
   approval.state, approval.askedAt, approval['until'] = 'waiting', open.askedAt, open['until']
   approval.decidedBy, approval.decidedAt, approval.comment = nil, nil, nil
   -- Child runs may have added authors since the task was created.
-  local workflow = fields(task, 'workflow')
+  local workflow = hmget(task, 'workflow')
   approval.writtenBy = People.union(approval.writtenBy or {},
-    decoded(workflow and fields(space .. 'workflow:' .. workflow, 'writtenBy')))
+    decoded(workflow and hmget(space .. 'workflow:' .. workflow, 'writtenBy')))
   note_approval(id, task, approval, 'ask', ',"role":' .. cjson.encode(approval.role or 'admin')
     .. ',"until":' .. cjson.encode(open['until']))
 end
@@ -131,7 +131,7 @@ end
 -- Takes the place of the queue for an unapproved PENDING task whose needs are met: asks for the approval once, and lets
 -- the task wait among the delayed ones for up to a minute. So a lost entry of approvals:waiting comes back.
 local function wait_for_approval(id, task)
-  local approval = decoded(fields(task, 'approval'))
+  local approval = decoded(hmget(task, 'approval'))
   if approval.state ~= 'waiting' then
     ask_approval(id, task, approval)
   end
@@ -143,7 +143,7 @@ end
 
 -- Like wait_for_approval, for a task whose request may have been closed, or may have expired by now.
 local function await_approval(id, task)
-  local status, text = fields(task, 'status', 'approval')
+  local status, text = hmget(task, 'status', 'approval')
   local approval = decoded(text)
   local ends = approval.state == 'waiting' and (Time.instant(approval['until'] or '') or Time.now)
   if status ~= 'PENDING' then
@@ -161,14 +161,14 @@ end
 -- For a task in the child run of a machine, returns the key and field where the rollout keeps its approved work. All
 -- machines with the same values and starter share that field. Also returns who has retried the nearest step around it.
 local function rollout_work(id)
-  local workflow, starter = fields(space .. 'task:' .. id, 'workflow', 'jobStartedBy')
+  local workflow, starter = hmget(space .. 'task:' .. id, 'workflow', 'jobStartedBy')
   if not workflow then
     return
   end
-  local step, values = fields(space .. 'workflow:' .. workflow, 'parent', 'jobRequest')
+  local step, values = hmget(space .. 'workflow:' .. workflow, 'parent', 'jobRequest')
   local path, retrier, seen = ApprovalRules.step_name(id, workflow), nil, {}
   while step and values and not seen[step] do
-    local outer, machine, retried = fields(space .. 'task:' .. step, 'workflow', 'machineLabels', 'retriedBy')
+    local outer, machine, retried = hmget(space .. 'task:' .. step, 'workflow', 'machineLabels', 'retriedBy')
     if not outer then
       return
     end
@@ -177,7 +177,7 @@ local function rollout_work(id)
       local field = 'work:' .. path .. ' ' .. values .. ' ' .. (People.identity(starter or '') or '')
       return space .. 'workflow:' .. outer, field, retrier
     end
-    step = fields(space .. 'workflow:' .. outer, 'parent')
+    step = hmget(space .. 'workflow:' .. outer, 'parent')
   end
 end
 
@@ -185,9 +185,9 @@ end
 -- as a retry of the work that was approved in that rollout. Its first entry says so, for the history checker.
 local function inherit_work(task, id)
   local rollout, field, retrier = rollout_work(id)
-  local work = decoded(retrier and not fields(task, 'itemOf') and fields(rollout, field))
+  local work = decoded(retrier and not hmget(task, 'itemOf') and hmget(rollout, field))
   if work.parts then
-    local approval = decoded(fields(task, 'approval'))
+    local approval = decoded(hmget(task, 'approval'))
     approval.work, approval.retriedBy = work, retrier
     redis.call('HSET', task, 'approval', cjson.encode(approval))
     redis.call('DEL', task .. ':history')
@@ -202,25 +202,25 @@ end
 local function on_retry(task, workflow, text, job, named, follows, with_step)
   Ends.note_retry(task, workflow)
   if not job then
-    if fields(task, 'jobOrigin') then
+    if hmget(task, 'jobOrigin') then
       -- It has inherited the secrets of a job.
       redis.call('HSET', task, 'vouched', named)
     end
     return
   end
-  if follows and not (workflow and fields(space .. 'workflow:' .. workflow, 'job') == job) then
+  if follows and not (workflow and hmget(space .. 'workflow:' .. workflow, 'job') == job) then
     -- It is the run of another job than the task that was named.
     named = '0'
   end
   -- The start gate gives the secrets of a changed job only if `vouched` is '1' (stage5_ops/access/secrets/gate.py).
-  local revision = fields(space .. 'job:' .. job, 'revision') or ''
+  local revision = hmget(space .. 'job:' .. job, 'revision') or ''
   redis.call('HSET', task, 'vouched', named, 'vouchedRevision', revision, 'retriedBy', by)
   Trust.guard_input(task, workflow, job)
   local rule = ApprovalRules.present_rule(task, workflow, text, nil, not with_step)
   if rule then
     ApprovalRules.require_approval(task, rule)
   end
-  local alone = workflow and not with_step and fields(space .. 'workflow:' .. workflow, 'parent')
+  local alone = workflow and not with_step and hmget(space .. 'workflow:' .. workflow, 'parent')
   return rule, (rule and not text and ',"approvalAdded":true' or '') .. (alone and ',"alone":true' or '')
     .. (rule and not text and rule.work and ',"work":' .. cjson.encode(rule.work.parts) or '')
 end

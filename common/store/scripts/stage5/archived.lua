@@ -14,7 +14,7 @@ end
 
 -- Returns whether a part of the task that a retry needs is only in the archive.
 local function is_archived(id)
-  local stub, result_left = fields(space .. 'task:' .. id, 'stub', 'resultLeft')
+  local stub, result_left = hmget(space .. 'task:' .. id, 'stub', 'resultLeft')
   return stub or result_left and Used.has_archive()
 end
 

@@ -7,7 +7,7 @@ end
 
 -- Returns whether an agent has ever started this task, or a task of one of its child runs.
 local function ever_began(task)
-  return has_begun(fields(task, 'began', 'startedAt', 'step'))
+  return has_begun(hmget(task, 'began', 'startedAt', 'step'))
 end
 
 -- Called when a retry has deleted the `startedAt` of a workflow's task. `task` has the fields from before.
@@ -19,8 +19,8 @@ end
 
 -- Called when a child run ends, because it may leave Redis before a rollback is judged.
 local function pass_beginning_up(run, step)
-  local id, names = fields(run, 'workflowId', 'tasks')
-  for name in string.gmatch(fields(step, 'unresolved') and names or '', '%S+') do
+  local id, names = hmget(run, 'workflowId', 'tasks')
+  for name in string.gmatch(hmget(step, 'unresolved') and names or '', '%S+') do
     if ever_began(space .. 'task:' .. id .. '.' .. name) then
       return redis.call('HSET', step, 'began', 1)
     end

@@ -16,7 +16,7 @@ end
 -- Returns the project whose id a name begins with, before this separator. The usual one is '-'.
 local function project_by_prefix(name, separator)
   local prefix = string.match(name, '^(%l[%l%d]*)' .. (separator or '%-'))
-  return prefix and fields(space .. 'projects:all', prefix) and prefix or 'default'
+  return prefix and hmget(space .. 'projects:all', prefix) and prefix or 'default'
 end
 
 -- Returns whether a job or schedule has come to another project since its new run was built.
@@ -68,7 +68,7 @@ local function is_left_behind(task)
   if not Used.has_project_indexes() then
     return false
   end
-  local project, job, needs, workflow = project_of_run(task), fields(task, 'job', 'needs', 'workflow')
+  local project, job, needs, workflow = project_of_run(task), hmget(task, 'job', 'needs', 'workflow')
   for _, need in ipairs(not workflow and decoded(needs) or {}) do
     if redis.call('EXISTS', space .. 'task:' .. need) == 1 and project_of_run(space .. 'task:' .. need) ~= project then
       return true

@@ -12,7 +12,7 @@ local Steps = require 'stage5.steps'
 
 -- Stores the number of tasks of a run or a family, and the limit that it was checked against.
 local function store_count(counter, total, limit)
-  local highest, created = fields(counter, 'taskLimit', 'createdAt')
+  local highest, created = hmget(counter, 'taskLimit', 'createdAt')
   limit = math.max(limit, tonumber(highest or 0))
   redis.call('HSET', counter, 'taskCount', string.format('%d', total), 'taskLimit', string.format('%d', limit))
   if not created then
@@ -27,7 +27,7 @@ local function limit_for(id, budget)
   local steps, limit = {}, budget
   while id do
     steps[#steps + 1] = space .. 'task:' .. id
-    if fields(steps[#steps], 'when') == 'always' then
+    if hmget(steps[#steps], 'when') == 'always' then
       limit = budget + math.min(budget, CLEAN_UP_RESERVE)
     end
     id = (Nesting.nesting_of(id) or {}).parent
@@ -38,7 +38,7 @@ end
 -- Records that a step adds `count` tasks to its outermost run. They replace those that it has added before, so repeated
 -- calls and retries cost nothing. Returns false, and changes nothing, if the run would exceed its budget.
 local function spend_budget(id, count, budget)
-  local nesting, more = Nesting.nesting_of(id), count - (fields(space .. 'task:' .. id, 'tasksBelow') or 0)
+  local nesting, more = Nesting.nesting_of(id), count - (hmget(space .. 'task:' .. id, 'tasksBelow') or 0)
   if not nesting or more == 0 then
     return true
   end
@@ -86,9 +86,9 @@ local function has_room_for_child(id, count, bound)
   end
   local waiting, field = space .. 'run:' .. nesting.run .. ':full', 'extraChild:' .. nesting.depth
   if count > room_for(id, bound, true) then
-    local other, project = fields(nesting.key, field) or id, Quotas.project_of_task(id)
+    local other, project = hmget(nesting.key, field) or id, Quotas.project_of_task(id)
     local most = Quotas.quota_of(project, 'maxWaiting')
-    if other ~= id and fields(space .. 'task:' .. other, 'unresolved') == 'open'
+    if other ~= id and hmget(space .. 'task:' .. other, 'unresolved') == 'open'
       or most and ProjectIndexes.count_in_project(project, 'PENDING') + count > most * (2 + nesting.depth)
       or redis.call('ZCARD', Status.index.PENDING) + count > bound * (2 + nesting.depth) then
       redis.call('ZADD', waiting, nesting.depth, id)

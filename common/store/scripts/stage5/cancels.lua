@@ -18,7 +18,7 @@ end
 -- Returns whether a running task of a family is being cancelled. It can submit nothing, so it often fails
 -- before it is stopped.
 local function cancelled_in_family(task)
-  local path, cancelled, workflow, when = fields(task, 'ancestry', 'cancelRequested', 'workflow', 'when')
+  local path, cancelled, workflow, when = hmget(task, 'ancestry', 'cancelRequested', 'workflow', 'when')
   return path and (cancelled == '1' or not (workflow and when == 'always') and family_cancel_comes(path))
 end
 
@@ -30,11 +30,11 @@ local function cancel_comes(id, known)
   if not nesting then
     return false
   end
-  local step, when = fields(space .. 'task:' .. id, 'itemOf', 'when')
+  local step, when = hmget(space .. 'task:' .. id, 'itemOf', 'when')
   local outer = step or when ~= 'always' and nesting.parent
   known = known or {}
   if outer and known[outer] == nil then
-    local phase, cancelled = fields(space .. 'task:' .. outer, 'unresolved', 'cancelRequested')
+    local phase, cancelled = hmget(space .. 'task:' .. outer, 'unresolved', 'cancelRequested')
     known[outer] = phase == 'open' and (cancelled == '1' or cancel_comes(outer, known))
   end
   return outer and known[outer] or false

@@ -16,7 +16,7 @@ local Used = require 'stage5.used'
 -- Returns the path of a task or workflow. If it has none, it gets one, and so do the steps and runs around it.
 local function path_of(name)
   local key = space .. name
-  local path, step, workflow, parent = fields(key, 'ancestry', 'itemOf', 'workflow', 'parent')
+  local path, step, workflow, parent = hmget(key, 'ancestry', 'itemOf', 'workflow', 'parent')
   if not path then
     local outer = (step or parent) and 'task:' .. (step or parent) or workflow and 'workflow:' .. workflow
     if outer and redis.call('EXISTS', space .. outer) == 1 then
@@ -39,7 +39,7 @@ local function has_open_descendants(path)
   local members = open_below(path, 20)
   for _, member in ipairs(members) do
     local own, id = string.match(member, '^(%S+) (%S+)$')
-    local status, found = fields(space .. 'task:' .. id, 'status', 'ancestry')
+    local status, found = hmget(space .. 'task:' .. id, 'status', 'ancestry')
     if found == own and not Status.final[status] then
       return true
     end
@@ -50,16 +50,16 @@ end
 
 -- Returns whether the task or workflow with this key descends from the task `parent`.
 local function descends(key, parent)
-  local path, workflow = fields(key, 'ancestry', 'workflow')
-  local above = fields(space .. 'task:' .. parent, 'ancestry')
-  path = path or workflow and fields(space .. 'workflow:' .. workflow, 'ancestry')
+  local path, workflow = hmget(key, 'ancestry', 'workflow')
+  local above = hmget(space .. 'task:' .. parent, 'ancestry')
+  path = path or workflow and hmget(space .. 'workflow:' .. workflow, 'ancestry')
   return path and above and #path > #above and string.sub(path, 1, #above) == above
 end
 
 -- Returns the hash with the `taskCount` of a task's family, and that count.
 local function family_count(id)
   local key, nesting = Nesting.family_key(path_of('task:' .. id)), Nesting.nesting_of(id)
-  return key, tonumber(fields(key, 'taskCount') or nesting and Nesting.task_count(nesting) or 1)
+  return key, tonumber(hmget(key, 'taskCount') or nesting and Nesting.task_count(nesting) or 1)
 end
 
 -- Returns the answer FULL with its reason, unless the submitting attempt may add `count` more tasks. Like a run, a
@@ -71,10 +71,10 @@ local function refuse_descendant(new, count, bound, budget)
     return { 'FULL', new.id, cjson.encode({ { string.format(english, value), phrase, value } }) }
   end
   local status, current, cancelled, workflow =
-    fields(space .. 'task:' .. parent, 'status', 'attempt', 'cancelRequested', 'workflow')
+    hmget(space .. 'task:' .. parent, 'status', 'attempt', 'cancelRequested', 'workflow')
   local path = status == 'RUNNING' and current == attempt and cancelled ~= '1' and path_of('task:' .. parent)
   if not path or Cancels.family_cancel_comes(path) or Cancels.cancel_comes(parent)
-    or workflow and fields(space .. 'workflow:' .. workflow, 'ancestorCancelled') then
+    or workflow and hmget(space .. 'workflow:' .. workflow, 'ancestorCancelled') then
     return refusal('the task %s can submit no more tasks, because its attempt has ended or was cancelled',
       'family.ended', parent)
   elseif select(2, string.gsub(path, '/', '')) >= GENERATIONS then
@@ -117,7 +117,7 @@ local function admit_descendant(new, count, bounds)
   Budget.store_count(counter, size + count, Budget.limit_for(parent, bounds.budget))
   local number = redis.call('HINCRBY', task, 'submittedCount', 1)
   if number <= LISTED then
-    redis.call('HSET', task, 'submittedFirst', (fields(task, 'submittedFirst') or '') .. name .. ' ')
+    redis.call('HSET', task, 'submittedFirst', (hmget(task, 'submittedFirst') or '') .. name .. ' ')
   end
   redis.call('HSET', space .. name, 'ancestry', path_of('task:' .. parent) .. string.format('%d/', number))
   if kind == 'task' then
@@ -141,7 +141,7 @@ local function pass_cancels_on(cancel, path)
     for _, member in ipairs(members) do
       local its_path, id = string.match(member, '^(%S+) (%S+)$')
       local task = space .. 'task:' .. id
-      local found, workflow, when = fields(task, 'ancestry', 'workflow', 'when')
+      local found, workflow, when = hmget(task, 'ancestry', 'workflow', 'when')
       if found == its_path and workflow then
         redis.call('HSET', space .. 'workflow:' .. workflow, 'cancelled', 1, 'ancestorCancelled', 1)
       end

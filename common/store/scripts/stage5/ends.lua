@@ -14,8 +14,8 @@ local Workflows = require 'lib.workflows'
 -- random task that has not, so that the ends of 1,000 tasks look through them about seven times.
 local function workflow_end(workflow)
   local key, prefix = space .. 'workflow:' .. workflow, space .. 'task:' .. workflow .. '.'
-  local known = fields(key, 'unended')
-  if known and not Status.final[fields(prefix .. known, 'status') or 'SUCCESS'] then
+  local known = hmget(key, 'unended')
+  if known and not Status.final[hmget(prefix .. known, 'status') or 'SUCCESS'] then
     return
   end
   local names, worst = {}, 'SUCCESS'
@@ -25,7 +25,7 @@ local function workflow_end(workflow)
   local _, micros = unpack(Time.clock)
   for i = 1, #names do
     local name = names[(micros - i) % #names + 1]
-    local status, cause = fields(prefix .. name, 'status', 'cause')
+    local status, cause = hmget(prefix .. name, 'status', 'cause')
     local how = status == 'CANCELLED' and string.match(cause or '', '^%l*')
     if status and not Status.final[status] then
       redis.call('HSET', key, 'unended', name)
@@ -44,9 +44,9 @@ end
 -- If the starter has retried the `step` of a child run, earlier retries don't count for that child run.
 local function lineage_after(run, step)
   local lineage, job, scheduled_by, retried_by, written_by, started_by =
-    fields(run, 'lineage', 'job', 'scheduledBy', 'retriers', 'writtenBy', 'jobStartedBy')
-  local retrier = step and People.identity(fields(step, 'retriedBy') or '')
-  local starter = step and fields(step, 'jobStartedBy') or started_by
+    hmget(run, 'lineage', 'job', 'scheduledBy', 'retriers', 'writtenBy', 'jobStartedBy')
+  local retrier = step and People.identity(hmget(step, 'retriedBy') or '')
+  local starter = step and hmget(step, 'jobStartedBy') or started_by
   local retriers = retrier and retrier == People.identity(starter or '') and {} or decoded(retried_by)
   local before = decoded(lineage)
   return cjson.encode({ jobs = People.union(before.jobs or {}, { job or nil }),
@@ -56,9 +56,9 @@ end
 
 -- Adds those who wrote or retried a child run to the run of its `step`, which passes them on at its own end.
 local function pass_people_up(run, step)
-  local outer = space .. 'workflow:' .. (fields(step, 'workflow') or '')
+  local outer = space .. 'workflow:' .. (hmget(step, 'workflow') or '')
   for _, name in ipairs(redis.call('HEXISTS', outer, 'spec') == 1 and { 'writtenBy', 'retriers' } or {}) do
-    local people = People.union(decoded(fields(outer, name)), decoded(fields(run, name)))
+    local people = People.union(decoded(hmget(outer, name)), decoded(hmget(run, name)))
     if people then
       redis.call('HSET', outer, name, cjson.encode(people))
     end
@@ -67,14 +67,14 @@ end
 
 -- Gives the step of a child run the warnings of that run, and ten of each kind from its tasks.
 local function pass_warnings_up(run, step)
-  local id, own, of_tasks = fields(run, 'workflowId', 'warnings', 'hadWarnings')
-  if fields(step, 'unresolved') ~= 'open' then
+  local id, own, of_tasks = hmget(run, 'workflowId', 'warnings', 'hadWarnings')
+  if hmget(step, 'unresolved') ~= 'open' then
     return
   end
   Warnings.add_warnings(step, own or '')
   local counts = {}
-  for name in string.gmatch(of_tasks and fields(run, 'tasks') or '', '%S+') do
-    local status, lines = fields(space .. 'task:' .. id .. '.' .. name, 'status', 'warnings')
+  for name in string.gmatch(of_tasks and hmget(run, 'tasks') or '', '%S+') do
+    local status, lines = hmget(space .. 'task:' .. id .. '.' .. name, 'status', 'warnings')
     for line in string.gmatch(status == 'SUCCESS' and lines or '', '[^\n]+\n') do
       local named, kind = Warnings.as_inner_warning(line, name)
       counts[kind] = (counts[kind] or 0) + 1
@@ -86,7 +86,7 @@ end
 -- Returns the names of a run's parameters that come from untrusted tasks, or '*' for all. Followers that 0.9.0 has
 -- started don't list them.
 local function untrusted_params(run)
-  local names, follows, trusted = fields(run, 'untrustedParams', 'follows', 'trusted')
+  local names, follows, trusted = hmget(run, 'untrustedParams', 'follows', 'trusted')
   return names or follows and trusted ~= '1' and '*' or ''
 end
 
@@ -95,7 +95,7 @@ end
 local function on_run_end(name, status)
   local run, left = space .. name, {}
   local parent, followers, job, params, started_by, created, number =
-    fields(run, 'parent', 'followers', 'job', 'jobParams', 'jobStartedBy', 'createdAt', 'jobNumber')
+    hmget(run, 'parent', 'followers', 'job', 'jobParams', 'jobStartedBy', 'createdAt', 'jobNumber')
   if parent then
     local step = space .. 'task:' .. parent
     if status == 'SUCCESS' then
@@ -108,7 +108,7 @@ local function on_run_end(name, status)
     return Steps.wake_step(parent)
   end
   for follower in string.gmatch(followers or '', '%S+') do
-    local after = decoded(fields(space .. 'job:' .. follower, 'summary')).after or {}
+    local after = decoded(hmget(space .. 'job:' .. follower, 'summary')).after or {}
     if after.job == job and ({ success = 'SUCCESS', failure = 'FAILED', always = status })[after.when] == status then
       local cause = follower .. ' ' .. name .. ' ' .. created
       redis.call('HSET', space .. 'after:ends', cause,
@@ -127,13 +127,13 @@ end
 -- Returns whether a task belongs to a child run that can't be retried now. People can retry it while its step follows it.
 -- The step itself passes its `round`, and can retry it once in each.
 local function parent_refuses(task, round)
-  local workflow = fields(task, 'workflow')
-  local parent = workflow and fields(space .. 'workflow:' .. workflow, 'parent')
+  local workflow = hmget(task, 'workflow')
+  local parent = workflow and hmget(space .. 'workflow:' .. workflow, 'parent')
   if not parent then
     return false
   end
   local step = space .. 'task:' .. parent
-  local child, served, cancelled = fields(step, 'child', 'childRound', 'cancelRequested')
+  local child, served, cancelled = hmget(step, 'child', 'childRound', 'cancelRequested')
   return child ~= workflow or not Steps.step_is(step, 'open', round or served)
     or round and (served == round or cancelled == '1' or Cancels.cancel_comes(parent))
 end
@@ -141,19 +141,19 @@ end
 -- Called when a task is retried. Records the caller for `lineage_after`; and in the step of a child run, that its own
 -- retry has reached that run.
 local function note_retry(task, workflow)
-  local followed, step = fields(task, 'followed', 'step')
+  local followed, step = hmget(task, 'followed', 'step')
   if not (followed or step) then
     return
   end
   local run = workflow and space .. 'workflow:' .. workflow or task
-  local retriers, parent = fields(run, 'retriers', 'parent')
+  local retriers, parent = hmget(run, 'retriers', 'parent')
   redis.call('HSET', run, 'retriers', cjson.encode(People.union(decoded(retriers), { by })))
   redis.call('HSET', task, 'retriedBy', by)
   if not parent then
     return
   end
   local parent_key = space .. 'task:' .. parent
-  local child, round, outer = fields(parent_key, 'child', 'stepRound', 'workflow')
+  local child, round, outer = hmget(parent_key, 'child', 'stepRound', 'workflow')
   if child and child == workflow and Steps.step_is(parent_key, 'open', round or 0) then
     redis.call('HSET', parent_key, 'childRound', round or 0)
     Steps.wake_step(parent)
@@ -170,7 +170,7 @@ local function on_end(task, id, after, notify, notifies, approval, followed)
   end
   local workflow_status
   if followed or notifies == 'workflow' then
-    local workflow = fields(task, 'workflow')
+    local workflow = hmget(task, 'workflow')
     local status = not workflow and after or workflow_end(workflow)
     if status and followed then
       on_run_end(workflow and 'workflow:' .. workflow or 'task:' .. id, status)

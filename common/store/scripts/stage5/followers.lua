@@ -8,7 +8,7 @@ local Steps = require 'stage5.steps'
 local function cause_is_gone(run)
   if run.parent then
     local step, round = space .. 'task:' .. run.parent, run.parentRound
-    local served, cancelled = fields(step, 'childRound', 'cancelRequested')
+    local served, cancelled = hmget(step, 'childRound', 'cancelRequested')
     return not Steps.step_is(step, 'open', round) or served == round or cancelled == '1' or Cancels.cancel_comes(run.parent)
   end
   return run.follows and not redis.call('ZSCORE', space .. 'after:due', run.follows)
@@ -27,11 +27,11 @@ local function link_run(run)
   if run.parent then
     local step = space .. 'task:' .. run.parent
     redis.call('HSET', step, 'child', run.id, 'childRound', run.parentRound)
-    redis.call('HSET', run.key, 'lineage', Ends.lineage_after(space .. 'workflow:' .. fields(step, 'workflow'), step))
+    redis.call('HSET', run.key, 'lineage', Ends.lineage_after(space .. 'workflow:' .. hmget(step, 'workflow'), step))
     Ends.pass_people_up(run.key, step)
     return Steps.wake_step(run.parent)
   elseif run.follows then
-    local ended = decoded(fields(space .. 'after:ends', run.follows))
+    local ended = decoded(hmget(space .. 'after:ends', run.follows))
     redis.call('HSET', run.key, 'lineage', ended.lineage or '{}', 'followsName', ended.name or '')
     drop_due_follower(run.follows)
   end

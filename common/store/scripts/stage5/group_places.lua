@@ -10,7 +10,7 @@ local function repair_group(group, free)
   local held, placed = Groups.group_keys(group)
   for _, ids in ipairs({ redis.call('SMEMBERS', placed), redis.call('ZRANGE', held, 0, free) }) do
     for _, id in ipairs(ids) do
-      local status = fields(space .. 'task:' .. id, 'status')
+      local status = hmget(space .. 'task:' .. id, 'status')
       if not status or Status.final[status] then
         Groups.leave_group(space .. 'task:' .. id, id, status or 'CANCELLED', group, Ending.settle)
       end
@@ -23,7 +23,7 @@ end
 local repaired = {}
 local function take_group_place(task, id, group)
   local held, placed = Groups.group_keys(group)
-  local at_once, despite_stop, waves = fields(task, 'atOnce', 'despiteStop', 'waves')
+  local at_once, despite_stop, waves = hmget(task, 'atOnce', 'despiteStop', 'waves')
   local cause = not despite_stop and Groups.stopped_by(group)
   local _, earlier, next_wave = Groups.wave_of(id, waves)
   local unproven, causes = Groups.first_unproven(group, earlier)
@@ -53,7 +53,7 @@ local function members_with(group, field, value)
   local ids, number = {}, 0
   while true do
     local id = group .. '.' .. number
-    local status, its_value = fields(space .. 'task:' .. id, 'status', field)
+    local status, its_value = hmget(space .. 'task:' .. id, 'status', field)
     if not status then
       return ids
     end
@@ -65,7 +65,7 @@ end
 local function skipped_by_stop(group)
   local ids = {}
   for _, id in ipairs(members_with(group, 'reason', 'SKIPPED')) do
-    local how, step = string.match(fields(space .. 'task:' .. id, 'cause') or '', '^(%l+) (.*)%.%d+$')
+    local how, step = string.match(hmget(space .. 'task:' .. id, 'cause') or '', '^(%l+) (.*)%.%d+$')
     ids[#ids + 1] = how ~= 'ok' and step == group and id or nil
   end
   return ids
@@ -74,7 +74,7 @@ end
 -- Counts the failures of a group again, after some of its members were retried. `failed` are those that had failed.
 -- They run even if other failures keep the group stopped: somebody has asked for these very machines.
 local function resume_group(group, failed)
-  local stop_after = fields(space .. 'task:' .. group .. '.0', 'stopAfter')
+  local stop_after = hmget(space .. 'task:' .. group .. '.0', 'stopAfter')
   redis.call('HDEL', Groups.group_fields(group))
   for _, id in ipairs(stop_after and members_with(group, 'status', 'FAILED') or {}) do
     Groups.count_failure(group, id, stop_after)

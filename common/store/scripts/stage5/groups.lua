@@ -28,7 +28,7 @@ end
 -- Returns the id of the member whose failure has stopped the group, or a false value.
 local function stopped_by(group)
   local workflow, _, stopped = group_fields(group)
-  return fields(workflow, stopped)
+  return hmget(workflow, stopped)
 end
 
 -- Returns whether a member of the group has not ended.
@@ -42,7 +42,7 @@ local function hold_member(task, id, group)
   redis.call('HSET', task, 'held', 1)
   redis.call('ZADD', held, string.match(id, '%d+$'), id)
   redis.call('SREM', placed, id)
-  if fields(task, 'startWithin') then
+  if hmget(task, 'startWithin') then
     redis.call('HDEL', task, 'expiresAt')
   end
 end
@@ -92,9 +92,9 @@ end
 -- returns the causes for which `judge` skips the later waves.
 local function first_unproven(group, count)
   local workflow, _, _, passed = group_fields(group)
-  for number = tonumber(count > 0 and fields(workflow, passed) or 0), count - 1 do
+  for number = tonumber(count > 0 and hmget(workflow, passed) or 0), count - 1 do
     local id = group .. '.' .. number
-    local status, cause = fields(space .. 'task:' .. id, 'status', 'cause')
+    local status, cause = hmget(space .. 'task:' .. id, 'status', 'cause')
     local how = not status and 'gone' or status == 'FAILED' and 'failure'
       or status == 'CANCELLED' and (string.match(cause or '', '^%l+') or 'cancel')
     if status ~= 'SUCCESS' and how ~= 'ok' then
@@ -113,14 +113,14 @@ end
 
 -- Returns whether a member has begun its work. A stop lets it finish, because half a release is worse than a whole one.
 local function has_begun(task)
-  local status, failures, lost, unresolved = fields(task, 'status', 'failures', 'lost', 'unresolved')
+  local status, failures, lost, unresolved = hmget(task, 'status', 'failures', 'lost', 'unresolved')
   return status == 'RUNNING' or (failures or '0') ~= '0' or (lost or '0') ~= '0' or unresolved == 'open'
 end
 
 -- Skips a member that has a place and has not begun. The start gate then refuses an attempt that an agent has already.
 local function withdraw_member(id, cause, on_ended)
   local task = space .. 'task:' .. id
-  local status, attempt, agent, watches = fields(task, 'status', 'attempt', 'agent', 'watches')
+  local status, attempt, agent, watches = hmget(task, 'status', 'attempt', 'agent', 'watches')
   if not status or Status.final[status] or has_begun(task) then
     return
   end
@@ -164,7 +164,7 @@ local function leave_group(task, id, after, group, on_ended)
   if not group_is_open(group) then
     Steps.wake_step(group)
   end
-  local at_once, stop_after, waves = fields(task, 'atOnce', 'stopAfter', 'waves')
+  local at_once, stop_after, waves = hmget(task, 'atOnce', 'stopAfter', 'waves')
   local free = at_once and tonumber(at_once) - redis.call('SCARD', placed) or 0
   if after == 'FAILED' and stop_after and count_failure(group, id, stop_after) then
     for _, other in ipairs(redis.call('SMEMBERS', placed)) do

@@ -10,7 +10,7 @@ local Watches = require 'lib.watches'
 
 -- Returns whether an item waits: it is not with an agent, and has not started a child run.
 local function item_waits(id)
-  local status, phase = fields(space .. 'task:' .. id, 'status', 'unresolved')
+  local status, phase = hmget(space .. 'task:' .. id, 'status', 'unresolved')
   return status == 'PENDING' and phase ~= 'open'
 end
 
@@ -32,8 +32,8 @@ end
 -- Returns the ids of the items that run again with their step: those that did not succeed, or with `all` every one.
 local function items_to_retry(step, all)
   local ids = {}
-  for number = 0, (fields(space .. 'task:' .. step, 'itemsMade') or 0) - 1 do
-    local status = fields(space .. 'task:' .. step .. '.' .. number, 'status')
+  for number = 0, (hmget(space .. 'task:' .. step, 'itemsMade') or 0) - 1 do
+    local status = hmget(space .. 'task:' .. step .. '.' .. number, 'status')
     ids[#ids + 1] = Status.final[status] and (all or status ~= 'SUCCESS') and step .. '.' .. number or nil
   end
   return ids
@@ -47,9 +47,9 @@ local function with_items_and_steps(ids)
     found[#found + 1], seen[id] = not seen[id] and id or nil, true
   end
   for _, id in ipairs(ids) do
-    local step, made = fields(space .. 'task:' .. id, 'itemOf', 'itemsMade')
+    local step, made = hmget(space .. 'task:' .. id, 'itemOf', 'itemsMade')
     if step then
-      local status, cancelled = fields(space .. 'task:' .. step, 'status', 'cancelRequested')
+      local status, cancelled = hmget(space .. 'task:' .. step, 'status', 'cancelRequested')
       if Status.final[status] then
         add(step)
       elseif cancelled or not status then
@@ -69,7 +69,7 @@ end
 local function add_following_items(followers, afresh)
   for i = 1, #followers do
     local step = followers[i].id
-    local made, when = fields(space .. 'task:' .. step, 'itemsMade', 'when')
+    local made, when = hmget(space .. 'task:' .. step, 'itemsMade', 'when')
     for _, item in ipairs(made and items_to_retry(step, afresh[step] or when == 'always' or when == 'failure') or {}) do
       followers[#followers + 1], afresh[item] = { id = item, follows = step }, afresh[step]
     end
@@ -79,7 +79,7 @@ end
 -- Called when an item is retried. Unless its step is open, the item is `parked`: the step has to check first that its
 -- list is still the same, and may need an approval.
 local function on_item_retry(task, step)
-  local status, phase = fields(space .. 'task:' .. step, 'status', 'unresolved')
+  local status, phase = hmget(space .. 'task:' .. step, 'status', 'unresolved')
   if status == 'PENDING' and phase == 'open' then
     redis.call('HDEL', task, 'parked')
     Steps.wake_step(step)
@@ -91,7 +91,7 @@ end
 -- Skips the waiting items of a step that has ended or is being cancelled, or `most` of them. Returns whether more may be
 -- left. `on_ended` is `Ending.settle`.
 local function skip_waiting_items(step, after, on_ended, most)
-  local cause = fields(space .. 'task:' .. step, 'cause') or (after == 'FAILED' and 'failure ' or 'cancel ') .. step
+  local cause = hmget(space .. 'task:' .. step, 'cause') or (after == 'FAILED' and 'failure ' or 'cancel ') .. step
   local why, skipped = step .. (after == 'FAILED' and ' failed' or ' was cancelled'), 0
   local held, placed = Groups.group_keys(step)
   for _, ids in ipairs({ redis.call('ZREVRANGE', held, 0, most or -1), most and redis.call('SMEMBERS', placed) }) do
@@ -100,7 +100,7 @@ local function skip_waiting_items(step, after, on_ended, most)
         return true
       elseif item_waits(id) then
         local task = space .. 'task:' .. id
-        local attempt, watches, unjudged = fields(task, 'attempt', 'watches', 'held')
+        local attempt, watches, unjudged = hmget(task, 'attempt', 'watches', 'held')
         redis.call('ZREM', space .. 'queue:pending', id)
         redis.call('ZREM', space .. 'queue:delayed', id)
         redis.call('HDEL', task, 'waitsFor', 'parked')

@@ -18,10 +18,10 @@ end
 -- Returns FENCED if a job owns the schedule and somebody else changes more than `paused`, STALE_STATE if its calendar
 -- was changed or deleted, else nil.
 local function refuse_schedule(new)
-  local digest, owned = fields(new.key, 'digest', 'ownedByJob')
+  local digest, owned = hmget(new.key, 'digest', 'ownedByJob')
   if owned and not new.by_owner and (digest ~= new.digest or new.source ~= '') then
     return 'FENCED'
-  elseif new.calendar ~= '' and fields(space .. 'calendar:' .. new.calendar, 'revision') ~= new.calendar_revision then
+  elseif new.calendar ~= '' and hmget(space .. 'calendar:' .. new.calendar, 'revision') ~= new.calendar_revision then
     return 'STALE_STATE'
   end
 end
@@ -37,7 +37,7 @@ end
 -- Called before a schedule is created or changed.
 local function on_write_schedule(new)
   local schedule, id, spec, calendar = new.key, new.id, new.spec, new.calendar
-  local digest, old_calendar = fields(schedule, 'digest', 'calendar')
+  local digest, old_calendar = hmget(schedule, 'digest', 'calendar')
   ProjectLists.index_name(id, true)
   leave_calendar(old_calendar, id)
   if calendar ~= '' then
@@ -59,9 +59,9 @@ end
 
 -- Called before a schedule is deleted. Returns false, and changes nothing, if a job owns it.
 local function release_schedule(schedule, id)
-  local owned, calendar = fields(schedule, 'ownedByJob', 'calendar')
+  local owned, calendar = hmget(schedule, 'ownedByJob', 'calendar')
   leave_calendar(not owned and calendar, id)
-  ProjectLists.index_name(id, fields(space .. 'job:' .. id, 'revision'))
+  ProjectLists.index_name(id, hmget(space .. 'job:' .. id, 'revision'))
   return not owned
 end
 
@@ -89,7 +89,7 @@ local function is_at_work(run)
     ids[#ids + 1] = run .. '.' .. name
   end
   for _, id in ipairs(ids) do
-    local status, started, unresolved = fields(space .. 'task:' .. id, 'status', 'startedAt', 'unresolved')
+    local status, started, unresolved = hmget(space .. 'task:' .. id, 'status', 'startedAt', 'unresolved')
     if status and not Status.final[status] and ((started or '') ~= '' or unresolved == 'open') then
       return true
     end
@@ -98,8 +98,8 @@ end
 
 -- Returns whether the schedule's task has a limit whose key begins with `dts.schedule.`, and that has no free place.
 local function at_own_limit(schedule)
-  local spec = decoded(fields(schedule.key, 'spec'))
-  local task = type(spec.job) == 'string' and decoded(fields(space .. 'job:' .. spec.job, 'spec')).task or spec.task
+  local spec = decoded(hmget(schedule.key, 'spec'))
+  local task = type(spec.job) == 'string' and decoded(hmget(space .. 'job:' .. spec.job, 'spec')).task or spec.task
   for key, most in pairs(type(task) == 'table' and task.limits or {}) do
     if string.find(key, '^dts%.schedule%.')
       and redis.call('SCARD', space .. 'limit:' .. Borders.limit_of_schedule(schedule.id, key)) >= most then

@@ -13,7 +13,7 @@ local LARGE, LANE, LANES = 100, tonumber(Used.FIRST_LANE), 887
 -- Stage 1 has no lanes, so a run gets one only with a sign of stage 5: steps have added tasks to it, it has a job, or the
 -- store has an archive.
 local function gets_lane(nesting)
-  local has_grown, shares_values, job = fields(nesting.counter, 'taskCount', 'sharesValues', 'job')
+  local has_grown, shares_values, job = hmget(nesting.counter, 'taskCount', 'sharesValues', 'job')
   return shares_values or (has_grown or job or Used.has_archive()) and Nesting.task_count(nesting) > LARGE
 end
 

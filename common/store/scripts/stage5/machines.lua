@@ -20,7 +20,7 @@ end
 
 -- Returns 'owner' or 'guest' if the agent with this lease may run the tasks of a project, and otherwise a false value.
 local function machine_role(stored, lease, project)
-  local joined, known = fields(lease, 'joined', 'fields')
+  local joined, known = hmget(lease, 'joined', 'fields')
   project = project or 'default'
   if project == owner_in(stored) then
     -- A very old direct agent can take a lease under the name of a joined one.
@@ -37,7 +37,7 @@ end
 local function take_back_from_lender(id, held)
   local task = space .. 'task:' .. id
   local status, attempt, agent, boot, watches, cancelled, priority =
-    fields(task, 'status', 'attempt', 'agent', 'boot', 'watches', 'cancelRequested', 'priority')
+    hmget(task, 'status', 'attempt', 'agent', 'boot', 'watches', 'cancelRequested', 'priority')
   if cancelled == '1' then
     -- `requeue` ends it.
     return

@@ -3,7 +3,7 @@
 -- Returns the task's own `maxLost`, or nil. Unlike DTS_MAX_LOST, it counts every attempt that was granted and then
 -- interrupted, because its command may have started.
 local function max_lost(task)
-  return tonumber(fields(task, 'maxLost') or '')
+  return tonumber(hmget(task, 'maxLost') or '')
 end
 
 -- Returns the error of a task that has failed after `lost` interrupted attempts, with advice if `maxLost` is the cause.

@@ -6,7 +6,7 @@ local Workflows = require 'lib.workflows'
 local function family_key(path)
   local first, kind, id, since = string.match(path, '^((%l+):([^@]+)@(%d+),)')
   local head = space .. kind .. ':' .. id
-  return fields(head, 'ancestry') == first and head or space .. 'family:' .. id .. '.' .. since
+  return hmget(head, 'ancestry') == first and head or space .. 'family:' .. id .. '.' .. since
 end
 
 -- Returns where a task is, or false if it is in no workflow: `run` is the id of its outermost run and `key` its hash,
@@ -14,10 +14,10 @@ end
 -- `counter` is the hash with its `taskCount`.
 local nestings = {}
 local function nesting_of(id)
-  local workflow = string.find(id, '.', 1, true) and fields(space .. 'task:' .. id, 'workflow')
+  local workflow = string.find(id, '.', 1, true) and hmget(space .. 'task:' .. id, 'workflow')
   if workflow and nestings[workflow] == nil then
     local key = space .. 'workflow:' .. workflow
-    local exists, parent, path = fields(key, 'workflowId', 'parent', 'ancestry')
+    local exists, parent, path = hmget(key, 'workflowId', 'parent', 'ancestry')
     nestings[workflow] = false -- This ends the recursion if damaged data has a circle.
     local outer = parent and nesting_of(parent)
     nestings[workflow] = outer
@@ -29,7 +29,7 @@ end
 
 -- Returns how many tasks an outermost run has, with the items that its steps are about to create.
 local function task_count(nesting)
-  local counted = tonumber(fields(nesting.counter, 'taskCount') or '')
+  local counted = tonumber(hmget(nesting.counter, 'taskCount') or '')
   if not (counted or nesting.steps) then
     nesting.steps = select(2, string.gsub(Workflows.step_names(nesting.key), '%S+', ''))
   end

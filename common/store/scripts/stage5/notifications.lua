@@ -18,7 +18,7 @@ local function add_notification(prefix, due, all, kept, id, ...)
   if redis.call('EXISTS', prefix .. id) == 0 then
     redis.call('HSET', prefix .. id, 'id', id, 'state', 'waiting', 'tries', 0, 'createdAt', Time.stamp, ...)
     Clock.delete_after(prefix .. id, kept)
-    local project = fields(prefix .. id, 'project')
+    local project = hmget(prefix .. id, 'project')
     local own = project and space .. 'notifications:of:' .. project or nil
     if project then
       due = space .. 'notifications:due:of:' .. project

@@ -3,7 +3,7 @@ local Retention = require 'lib.retention'
 
 -- Updates the jobs of a task that is about to leave Redis.
 local function on_remove(task, id, workflow, job)
-  local workflow_job = workflow and fields(space .. 'workflow:' .. workflow, 'job')
+  local workflow_job = workflow and hmget(space .. 'workflow:' .. workflow, 'job')
   if job and job ~= workflow_job then
     Retention.remember(space .. 'job:' .. job, 'task:' .. id, task)
     redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', 'task:' .. id)
@@ -17,7 +17,7 @@ end
 -- The same for a workflow.
 local function on_remove_workflow(id)
   redis.call('UNLINK', space .. 'values:' .. id)
-  local job = fields(space .. 'workflow:' .. id, 'job')
+  local job = hmget(space .. 'workflow:' .. id, 'job')
   if job then
     redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', 'workflow:' .. id)
     redis.pcall('ZREM', space .. 'job:' .. job .. ':numbers', 'workflow:' .. id)

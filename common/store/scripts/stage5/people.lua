@@ -19,26 +19,26 @@ end
 -- Returns who wrote the revision that a task or workflow is a run of, if that is still kept; or who
 -- submitted a workflow without a job.
 local function author_of(run)
-  local job, revision, submitter = fields(run, 'job', 'jobRevision', 'createdBy')
+  local job, revision, submitter = hmget(run, 'job', 'jobRevision', 'createdBy')
   if not job then
     return identity(submitter or '') and submitter
   end
-  return decoded(fields(space .. 'job:' .. job .. ':revisions', revision .. ':about')).updatedBy
+  return decoded(hmget(space .. 'job:' .. job .. ':revisions', revision .. ':about')).updatedBy
 end
 
 -- Returns who has written the schedule of a job's task, or has asked it for runs; nil if nobody has.
 local function schedulers_of(task)
-  local started_by, job = fields(task, 'jobStartedBy', 'job')
+  local started_by, job = hmget(task, 'jobStartedBy', 'job')
   local schedule = string.match(started_by, '^schedule:(.+)$')
   if not schedule then
     return nil
   end
   local of_job, writer, updater, askers =
-    fields(space .. 'schedule:' .. schedule, 'ownedByJob', 'writtenBy', 'updatedBy', 'askedBy')
+    hmget(space .. 'schedule:' .. schedule, 'ownedByJob', 'writtenBy', 'updatedBy', 'askedBy')
   local people = decoded(askers)
   -- The job's own schedule is a part of what admins have written. That of another job, which names this one, is not.
   if not (of_job and schedule == job) then
-    people[#people + 1] = of_job and fields(space .. 'job:' .. schedule, 'updatedBy') or writer or updater or nil
+    people[#people + 1] = of_job and hmget(space .. 'job:' .. schedule, 'updatedBy') or writer or updater or nil
   end
   return people[1] and people or nil
 end

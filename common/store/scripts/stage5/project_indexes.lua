@@ -24,7 +24,7 @@ local function indexed_under(hash)
   if not Used.has_project_indexes() then
     return nil
   end
-  local project, created = fields(hash, 'project', 'createdAt')
+  local project, created = hmget(hash, 'project', 'createdAt')
   if not project then
     return nil
   elseif project_since[project] == nil then
@@ -48,7 +48,7 @@ end
 -- Called when a task or workflow is removed from these indexes. If its hash is gone, any project can have the id.
 local function unindex_by_project(hash, id, ...)
   if Used.has_project_indexes() then
-    for _, project in ipairs(fields(hash, 'createdAt') and { indexed_under(hash) } or indexed_projects()) do
+    for _, project in ipairs(hmget(hash, 'createdAt') and { indexed_under(hash) } or indexed_projects()) do
       for _, key in ipairs({ ... }) do
         redis.call('ZREM', project_index(project, key), id)
       end

@@ -8,7 +8,7 @@ local Used = require 'stage5.used'
 
 -- Returns the project of a task.
 local function project_of_task(id)
-  return Used.has_project_indexes() and (fields(space .. 'task:' .. id, 'project') or 'default')
+  return Used.has_project_indexes() and (hmget(space .. 'task:' .. id, 'project') or 'default')
 end
 
 -- Returns the quota 'maxRunning' or 'maxWaiting' of a project, or nil if it has none.
@@ -64,7 +64,7 @@ local function retry_fits_quota(id, count, reserved, own)
   local project = project_of_task(id)
   local most = quota_of(project, 'maxWaiting')
   for _, workflow in ipairs(most and redis.call('HKEYS', reserved) or {}) do
-    if workflow ~= own and (fields(space .. 'workflow:' .. workflow, 'project') or 'default') == project then
+    if workflow ~= own and (hmget(space .. 'workflow:' .. workflow, 'project') or 'default') == project then
       count = count + redis.call('HGET', reserved, workflow)
     end
   end

@@ -52,7 +52,7 @@ end
 
 -- Returns how many tasks a retry can run again in the child run of a step. It stops counting above `most`.
 local function count_in_child(step, most)
-  local child, below = fields(step, 'child', 'tasksBelow')
+  local child, below = hmget(step, 'child', 'tasksBelow')
   -- Of a child run in the archive, only the number of all its tasks is known.
   return redis.call('HEXISTS', space .. 'workflow:' .. child, 'tasks') == 1 and RetryRoom.count_retryable(child, most)
     or tonumber(below or 0)
@@ -62,7 +62,7 @@ end
 -- task-manager reaches their steps, so a bulk retry has kept their room reserved until now.
 local function use_reserved_room(id, count)
   local nesting = Nesting.nesting_of(id)
-  local decision = decoded(nesting and fields(nesting.key, 'bulkRetry'))
+  local decision = decoded(nesting and hmget(nesting.key, 'bulkRetry'))
   if decision.reserved and decision.ends > Time.now then
     RetryRoom.keep_decision(nesting.run, decision, count)
   end

@@ -6,7 +6,7 @@ local Warnings = require 'stage5.warnings'
 
 -- Returns the id of the task that this one has rolled back, wholly or in part; or a false value.
 local function undone_by(task)
-  local reached, when = fields(task, 'reached', 'when')
+  local reached, when = hmget(task, 'reached', 'when')
   return reached and when == 'failure' and Beginnings.ever_began(task) and reached
 end
 
@@ -21,7 +21,7 @@ end
 
 -- Adds a task and all steps after it to the plan of a retry (retry.lua), and to its set `afresh`.
 local function redo(plan, id, follows)
-  local status, deleted, workflow = fields(space .. 'task:' .. id, 'status', 'deleted', 'workflow')
+  local status, deleted, workflow = hmget(space .. 'task:' .. id, 'status', 'deleted', 'workflow')
   if plan.afresh[id] or deleted or not workflow then
     return
   end
@@ -47,7 +47,7 @@ local function redo_undone(id, workflow, plan)
     redo(plan, undone, id)
     return true
   end
-  return not (workflow and fields(space .. 'workflow:' .. workflow, 'machine') and Beginnings.ever_began(task))
+  return not (workflow and hmget(space .. 'workflow:' .. workflow, 'machine') and Beginnings.ever_began(task))
 end
 
 -- Removes the tasks that start afresh from those that a plan keeps.
@@ -62,7 +62,7 @@ end
 -- Returns the machine of a task of an `onEach` step, and that step's name; or nothing.
 local each_by_run = {}
 local function machine_and_step(id, workflow)
-  each_by_run[workflow] = each_by_run[workflow] or decoded(fields(space .. 'workflow:' .. workflow, 'each'))
+  each_by_run[workflow] = each_by_run[workflow] or decoded(hmget(space .. 'workflow:' .. workflow, 'each'))
   local step, number = string.match(string.sub(id, #workflow + 2), '^(.*)%.(%d+)$')
   local chosen = step and each_by_run[workflow][step]
   return chosen and chosen.agents[tonumber(number) + 1], step
@@ -72,7 +72,7 @@ end
 local function with_all_needs(ids)
   local found, seen, at = { unpack(ids) }, {}, 1
   while found[at] do
-    local needs = fields(space .. 'task:' .. found[at], 'needs') or ''
+    local needs = hmget(space .. 'task:' .. found[at], 'needs') or ''
     for _, need in ipairs(seen[needs] and {} or decoded(needs)) do
       found[#found + 1], seen[need] = not seen[need] and need or nil, true
     end
@@ -87,7 +87,7 @@ local function check_plain_rollbacks(followers)
   local rollbacks, by_step = {}, {}
   for _, follower in ipairs(followers) do
     local id = follower.id
-    local when, reached, began, workflow = fields(space .. 'task:' .. id, 'when', 'reached', 'began', 'workflow')
+    local when, reached, began, workflow = hmget(space .. 'task:' .. id, 'when', 'reached', 'began', 'workflow')
     if when == 'failure' and began and not reached and machine_and_step(id, workflow) then
       local machine, step = machine_and_step(id, workflow)
       local name = workflow .. '.' .. step
@@ -105,7 +105,7 @@ local function check_plain_rollbacks(followers)
       local machine = machine_and_step(id, rollback.workflow)
       local status, phase
       if rollback.on[machine or ''] then
-        status, phase = fields(space .. 'task:' .. id, 'status', 'unresolved')
+        status, phase = hmget(space .. 'task:' .. id, 'status', 'unresolved')
       end
       if status == 'SUCCESS' and not named[machine] then
         kept[#kept + 1], named[machine] = machine, true

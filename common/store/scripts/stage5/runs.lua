@@ -13,9 +13,9 @@ local function add_run(job, name)
   local key = space .. 'job:' .. job
   local later = redis.call('ZRANGEBYSCORE', key .. ':runs', '(' .. Time.now_text, '+inf', 'LIMIT', 0, MOST_MOVED)
   if later[1] and #later < MOST_MOVED then
-    local moved = decoded(fields(key, 'movedRuns'))
+    local moved = decoded(hmget(key, 'movedRuns'))
     for i, run in ipairs(later) do
-      moved[run] = { Time.now - 1 - #later + i, Time.instant(fields(space .. run, 'createdAt') or '') or 0 }
+      moved[run] = { Time.now - 1 - #later + i, Time.instant(hmget(space .. run, 'createdAt') or '') or 0 }
       redis.call('ZADD', key .. ':runs', moved[run][1], run)
     end
     redis.call('HSET', key, 'movedRuns', cjson.encode(moved))
@@ -30,7 +30,7 @@ end
 
 -- Returns whether this is a job's run, and the job was changed, deleted or adopted since the caller read it.
 local function is_outdated(new)
-  return new.job and (fields(space .. 'job:' .. new.job, 'revision') ~= new.jobRevision or Borders.has_moved(new.job, new))
+  return new.job and (hmget(space .. 'job:' .. new.job, 'revision') ~= new.jobRevision or Borders.has_moved(new.job, new))
 end
 
 -- Returns the answer for a task that must not be created, else a false value.
@@ -83,7 +83,7 @@ end
 
 -- Gives a new run the next number of its job and the commit of its revision, and adds it to the job's runs.
 local function number_run(job, revision, name)
-  local commit = decoded(fields(space .. 'job:' .. job .. ':revisions', revision .. ':about')).commit
+  local commit = decoded(hmget(space .. 'job:' .. job .. ':revisions', revision .. ':about')).commit
   if commit then
     redis.call('HSET', space .. name, 'jobCommit', commit)
   end
@@ -98,7 +98,7 @@ local function on_create(task)
   local outer_job, followers, parent, number, commit
   if task.workflow then
     outer_job, followers, parent, number, commit =
-      fields(space .. 'workflow:' .. task.workflow, 'job', 'followers', 'parent', 'jobNumber', 'jobCommit')
+      hmget(space .. 'workflow:' .. task.workflow, 'job', 'followers', 'parent', 'jobNumber', 'jobCommit')
   end
   if followers or parent or not task.workflow and Followers.link_run(task) then
     redis.call('HSET', task.key, 'linked', 1, 'followed', 1)
@@ -133,7 +133,7 @@ local function on_create_workflow(run)
   if run.job then
     number_run(run.job, run.jobRevision, 'workflow:' .. run.id)
     Followers.link_run(run)
-    if fields(run.key, 'warnings') then
+    if hmget(run.key, 'warnings') then
       Warnings.mark_job_of(run.key)
     end
   end
@@ -142,7 +142,7 @@ end
 -- Called when a task is retried. If it or its workflow is listed as late, the list follows its status again.
 local function follow_late_run(id, workflow)
   for _, name in ipairs({ 'task:' .. id, workflow and 'workflow:' .. workflow or nil }) do
-    if fields(space .. name, 'late') then
+    if hmget(space .. name, 'late') then
       redis.call('ZADD', space .. 'late:watched', Time.now, name)
     end
   end

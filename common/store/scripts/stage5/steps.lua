@@ -22,7 +22,7 @@ local Watches = require 'lib.watches'
 -- project join, so that its many small runs delay no other project.
 local function turn_of_step(id)
   local due, nesting = space .. 'steps:due', Nesting.nesting_of(id)
-  local last = nesting and fields(nesting.key, 'lastDue')
+  local last = nesting and hmget(nesting.key, 'lastDue')
   local own = last and redis.call('ZSCORE', due, last)
   if nesting then
     redis.call('HSET', nesting.key, 'lastDue', id)
@@ -33,7 +33,7 @@ local function turn_of_step(id)
   local _, first_turn = unpack(redis.call('ZRANGE', due, 0, 0, 'WITHSCORES'))
   local turn, project = (first_turn or Time.now) + 1, Quotas.project_of_task(id)
   if project then
-    local before, at = string.match(fields(space .. 'steps:turns', project) or '', '^(%S+) (%d+%.%d+)$')
+    local before, at = string.match(hmget(space .. 'steps:turns', project) or '', '^(%S+) (%d+%.%d+)$')
     if before and tonumber(redis.call('ZSCORE', due, before) or -1) == tonumber(at) then
       turn = math.max(turn, at + 2 / 16)
     end
@@ -52,7 +52,7 @@ end
 
 -- Reports that the work of a step has changed. An end that a task-manager has decided before is refused.
 local function wake_step(id)
-  local status, unresolved = fields(space .. 'task:' .. id, 'status', 'unresolved')
+  local status, unresolved = hmget(space .. 'task:' .. id, 'status', 'unresolved')
   if status == 'PENDING' and unresolved then
     redis.call('HINCRBY', space .. 'task:' .. id, 'stepWakes', 1)
     queue_step(id)
@@ -67,7 +67,7 @@ end
 
 -- Moves a PENDING task whose needs are met to what it waits for next: its values, its approval, or its start.
 local function go_on(id, task)
-  local unresolved, unapproved = fields(task, 'unresolved', 'unapproved')
+  local unresolved, unapproved = hmget(task, 'unresolved', 'unapproved')
   if unapproved and unresolved ~= 'values' then
     Approvals.await_approval(id, task)
   elseif unresolved then
@@ -81,13 +81,13 @@ end
 
 -- Returns whether a step is in this phase, and was not retried since the caller read its `stepRound`.
 local function step_is(task, phase, round)
-  local status, waits, its_phase, its_round = fields(task, 'status', 'waitsFor', 'unresolved', 'stepRound')
+  local status, waits, its_phase, its_round = hmget(task, 'status', 'waitsFor', 'unresolved', 'stepRound')
   return status == 'PENDING' and not waits and its_phase == phase and tonumber(its_round or 0) == tonumber(round)
 end
 
 -- Ends an unresolved PENDING task. `reason` and `error_text` may be ''; more fields and values may follow.
 local function end_step(id, task, status, reason, error_text, ...)
-  local attempt, watches = fields(task, 'attempt', 'watches')
+  local attempt, watches = hmget(task, 'attempt', 'watches')
   redis.call('ZREM', space .. 'queue:pending', id)
   redis.call('ZREM', space .. 'queue:delayed', id)
   redis.call('HDEL', task, 'unresolved', 'waiting', 'waitingIds')
@@ -113,7 +113,7 @@ end
 
 -- Requests the end of an open step, and returns the answer of `cancel`. The step ends when its work has stopped.
 local function cancel_step(id, task)
-  local attempt, requested, watches = fields(task, 'attempt', 'cancelRequested', 'watches')
+  local attempt, requested, watches = hmget(task, 'attempt', 'cancelRequested', 'watches')
   wake_step(id)
   if requested == '1' then
     return 'SAME'

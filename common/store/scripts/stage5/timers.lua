@@ -4,7 +4,7 @@ local Time = require 'lib.time'
 
 -- Lets the lease of a joined agent end after its length at the latest. Returns false for another lease.
 local function reset_joined_lease(lease, agent)
-  local length = tonumber(fields(lease, 'leaseMs'))
+  local length = tonumber(hmget(lease, 'leaseMs'))
   if tonumber(redis.call('ZSCORE', space .. 'joined:leases', agent) or 0) > Time.now + (length or 0) then
     redis.call('ZADD', space .. 'joined:leases', Time.now + (length or 0), agent)
   end
@@ -36,7 +36,7 @@ end
 
 -- Called when the times of a schedule count from the time `last` again, so that they can be late again.
 local function on_rewind(schedule, id, last)
-  if fields(schedule, 'lateChecked') then
+  if hmget(schedule, 'lateChecked') then
     local since = string.format('%.0f', Time.instant((string.gsub(last, 'Z$', '.000Z'))) / 1000)
     redis.call('HSET', schedule, 'lateChecked', since, 'lateNext', '', 'lateEntry', '')
     redis.call('ZADD', space .. 'late:watched', Time.now_text, 'schedule:' .. id)

@@ -4,7 +4,7 @@
 local untrusted_needs = {}
 local function needs_untrusted(needs)
   for _, need in ipairs(untrusted_needs[needs] == nil and decoded(needs) or {}) do
-    untrusted_needs[needs] = untrusted_needs[needs] or not fields(space .. 'task:' .. need, 'trusted')
+    untrusted_needs[needs] = untrusted_needs[needs] or not hmget(space .. 'task:' .. need, 'trusted')
   end
   return untrusted_needs[needs]
 end
@@ -19,13 +19,13 @@ end
 -- Called when a step of a job is retried, or gets an approval while it waits. If it was created before its job was
 -- protected, or by an earlier release, it would get results that a new step does not get.
 local function guard_input(task, workflow, job)
-  local needs, input = fields(task, 'needs', 'input')
-  local protected, summary = fields(space .. 'job:' .. job, 'secrets', 'summary')
+  local needs, input = hmget(task, 'needs', 'input')
+  local protected, summary = hmget(space .. 'job:' .. job, 'secrets', 'summary')
   if not (needs and workflow) or protected ~= '1' or decoded(summary).anyInput or input == 'none' then
     return
   end
-  local trusted, outer = fields(space .. 'workflow:' .. workflow, 'trusted', 'job')
-  if not trusted and not (outer and fields(space .. 'job:' .. outer, 'secrets') == '1') then
+  local trusted, outer = hmget(space .. 'workflow:' .. workflow, 'trusted', 'job')
+  if not trusted and not (outer and hmget(space .. 'job:' .. outer, 'secrets') == '1') then
     redis.call('HSET', task, 'input', 'none', 'withheld', 'the tasks that it needs')
   elseif trusted and not input and needs_untrusted(needs) then
     redis.call('HSET', task, 'input', 'trusted', 'withheld', 'some tasks that it needs')
@@ -34,7 +34,7 @@ end
 
 -- Returns the error of a failed attempt, with the results that it did not get.
 local function with_withheld(task, error_text)
-  local withheld, input = fields(task, 'withheld', 'input')
+  local withheld, input = hmget(task, 'withheld', 'input')
   if not withheld then
     return error_text
   end

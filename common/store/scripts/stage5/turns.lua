@@ -84,7 +84,7 @@ end
 -- Returns whether one of the next due steps is in a large run, and is being cancelled.
 local function large_cancel_goes_on()
   for _, id in ipairs(redis.call('ZRANGE', space .. 'steps:due', 0, 9)) do
-    if Lanes.lane_of(id) > 0 and fields(space .. 'task:' .. id, 'cancelRequested') then
+    if Lanes.lane_of(id) > 0 and hmget(space .. 'task:' .. id, 'cancelRequested') then
       return true
     end
   end

@@ -6,7 +6,7 @@ local Time = require 'lib.time'
 -- Returns the time (ms) at which no process is left of an attempt that is granted at `since` (ms). It is
 -- common.domain.stage5.run_limit, 0.1 % for clocks that run at different speeds, and 15 s. `grace` is the agent's, or nil.
 local function wait_bound(task, since, grace)
-  local timeout, needs = fields(task, 'timeout', 'needs')
+  local timeout, needs = hmget(task, 'timeout', 'needs')
   local LONGEST_GRACE, LONGEST_TIMEOUT = 300, 30 * 86400
   grace = tonumber(grace)
   if not (grace and grace >= 0 and grace <= LONGEST_GRACE) then
@@ -26,7 +26,7 @@ end
 -- Returns how a later boot of the agent knows that the processes of `boot` have ended; nil if it does not. Also nil if
 -- it has found the task's result on disk, and will report it.
 local function proved_end(id, lease, boot)
-  local before, proof, ended, spooled = fields(lease, 'before', 'proof', 'ended', 'spooled')
+  local before, proof, ended, spooled = hmget(lease, 'before', 'proof', 'ended', 'spooled')
   for _, other in ipairs(decoded(spooled)) do
     if other == id then
       return
@@ -54,7 +54,7 @@ end
 
 -- Returns why a RUNNING attempt may be taken back, as members of a history entry; nil if it may still run.
 local function release_of(task, lease, reason)
-  local wait_until, started, admin = fields(task.key, 'waitUntil', 'startedAt', 'declaredLostBy')
+  local wait_until, started, admin = hmget(task.key, 'waitUntil', 'startedAt', 'declaredLostBy')
   local bound = Time.instant(wait_until or '') or wait_bound(task.key, Time.instant(started or '') or 0)
   bound = bound + Clock.jumped_since(Time.instant(started or '') or 0)
   local how = proved_end(task.id, lease, task.boot)

@@ -3,7 +3,7 @@ local Archive = require 'stage5.archive'
 
 -- Marks the job of a task or workflow. From then on, its successes leave notes, which end a row of warnings.
 local function mark_job_of(run)
-  local job = fields(run, 'job')
+  local job = hmget(run, 'job')
   if job and redis.call('EXISTS', space .. 'job:' .. job) == 1 then
     redis.call('HSET', space .. 'job:' .. job, 'hadWarnings', 1)
   end
@@ -11,13 +11,13 @@ end
 
 -- Appends lines to the warnings of a task, unless it has them. Returns whether they were new.
 local function add_warnings(task, lines)
-  local known = lines ~= '' and (fields(task, 'warnings') or '')
+  local known = lines ~= '' and (hmget(task, 'warnings') or '')
   if not known or string.find(known, lines, 1, true) then
     return false
   end
   redis.call('HSET', task, 'warnings', known .. lines)
   mark_job_of(task)
-  local workflow = fields(task, 'workflow')
+  local workflow = hmget(task, 'workflow')
   if workflow and redis.call('EXISTS', space .. 'workflow:' .. workflow) == 1 then
     redis.call('HSET', space .. 'workflow:' .. workflow, 'hadWarnings', 1)
     mark_job_of(space .. 'workflow:' .. workflow)
@@ -27,7 +27,7 @@ end
 
 -- Adds the `runWarning` of a skipped or failed step to the warnings of its workflow. Equal lines are added once.
 local function warn_of_step(task)
-  local line, workflow = fields(task, 'runWarning', 'workflow')
+  local line, workflow = hmget(task, 'runWarning', 'workflow')
   if line then
     add_warnings(space .. 'workflow:' .. workflow, line)
   end
@@ -35,12 +35,12 @@ end
 
 -- Takes that line back when the step is retried.
 local function withdraw_step_warning(task)
-  local line, workflow = fields(task, 'runWarning', 'workflow')
+  local line, workflow = hmget(task, 'runWarning', 'workflow')
   if not line then
     return
   end
   local run = space .. 'workflow:' .. workflow
-  local known = fields(run, 'warnings') or ''
+  local known = hmget(run, 'warnings') or ''
   local first, last = string.find(known, line, 1, true)
   redis.call('HDEL', task, 'runWarning')
   if known == line then
@@ -52,7 +52,7 @@ end
 
 -- Removes the warnings about the machines that were left out and added later.
 local function withdraw_left_out(run)
-  local added, known = fields(run, 'addedMachines', 'warnings')
+  local added, known = hmget(run, 'addedMachines', 'warnings')
   if not (added and known) then
     return
   end
@@ -80,7 +80,7 @@ local function warn_of_stale_values(kept, reopened)
   end
   for _, id in ipairs(kept) do
     local task = space .. 'task:' .. id
-    local step, workflow = fields(task, 'step', 'workflow')
+    local step, workflow = hmget(task, 'step', 'workflow')
     local plan = decoded(step)
     local values = { plan.onlyIf or false, plan.forEach or false }
     for _, value in pairs(plan.params or {}) do
@@ -123,18 +123,18 @@ end
 -- The job's field `warned` can't tell, because the notes before this one may be unread.
 local function concerns_warnings(note)
   if note.workflow then
-    return note.warnings or fields(space .. 'workflow:' .. note.workflow, 'warnings')
+    return note.warnings or hmget(space .. 'workflow:' .. note.workflow, 'warnings')
   end
-  return note.warnings or note.job and fields(space .. 'job:' .. note.job, 'hadWarnings')
+  return note.warnings or note.job and hmget(space .. 'job:' .. note.job, 'hadWarnings')
 end
 
 -- Keeps the warnings of a task that is being deleted, for `remember`. `first`: no task of its run came before it.
 local function remember_warnings(owner, task, first)
-  local status, own, workflow = fields(task, 'status', 'warnings', 'workflow')
+  local status, own, workflow = hmget(task, 'status', 'warnings', 'workflow')
   if first then
     redis.call('HDEL', owner, 'purgedWarnings')
   end
-  local lines = workflow and fields(space .. 'workflow:' .. workflow, 'warnings') or status == 'SUCCESS' and own
+  local lines = workflow and hmget(space .. 'workflow:' .. workflow, 'warnings') or status == 'SUCCESS' and own
   if lines then
     redis.call('HSETNX', owner, 'purgedWarnings', lines)
   end

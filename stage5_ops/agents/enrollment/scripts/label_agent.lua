@@ -48,7 +48,7 @@ redis.call('HSET', credentials, credential, after)
 if gains then
   Machines.ask_guests_again(agent)
 end
-local joined, info = fields(lease, 'joined', 'info')
+local joined, info = hmget(lease, 'joined', 'info')
 if joined then
   redis.call('HSET', lease, 'labels', text, 'info', with_member(info, 'labels', labels))
 end

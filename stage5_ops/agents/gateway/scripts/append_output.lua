@@ -14,7 +14,7 @@ end
 
 local function write(chunk, offset, text)
   local status, attempt, agent, boot, limit, watches =
-    fields(chunk.task, 'status', 'attempt', 'agent', 'boot', 'outputLimit', 'watches')
+    hmget(chunk.task, 'status', 'attempt', 'agent', 'boot', 'outputLimit', 'watches')
   if status ~= 'RUNNING' or attempt ~= chunk.attempt or agent ~= by or boot ~= chunk.boot then
     return { 'FENCED', 0 }
   end

@@ -14,7 +14,7 @@ end
 local assigned, cancel = {}, {}
 for _, id in ipairs(redis.call('ZRANGE', held, 0, -1)) do
   local status, its_attempt, agent, its_boot, cancel_requested =
-    fields(task_prefix .. id, 'status', 'attempt', 'agent', 'boot', 'cancelRequested')
+    hmget(task_prefix .. id, 'status', 'attempt', 'agent', 'boot', 'cancelRequested')
   local attempt = agent == by and its_boot == boot and tonumber(its_attempt)
   if attempt and Status.begin[status] then
     assigned[#assigned + 1] = { id, attempt }

@@ -14,7 +14,7 @@ local answer = { 'SAME' }
 for _, id in ipairs(redis.call('ZRANGE', held_tasks, 0, -1)) do
   local task = task_prefix .. id
   local status, on_lost, its_agent, boot, declared_by =
-    fields(task, 'status', 'onAgentLost', 'agent', 'boot', 'declaredLostBy')
+    hmget(task, 'status', 'onAgentLost', 'agent', 'boot', 'declaredLostBy')
   if status == 'RUNNING' and on_lost == 'wait' and its_agent == agent then
     if not declared_by then
       redis.call('ZADD', evicted, Time.now + tonumber(evicted_ms), boot)

@@ -10,8 +10,8 @@ end
 
 for n = 1, count do
   local id, task = request(n)
-  local status, agent, boot, since = fields(task, 'status', 'agent', 'boot', 'unreachableSince')
-  if status ~= 'RUNNING' or not since or fields(lease_prefix .. (agent or ''), 'boot') == boot then
+  local status, agent, boot, since = hmget(task, 'status', 'agent', 'boot', 'unreachableSince')
+  if status ~= 'RUNNING' or not since or hmget(lease_prefix .. (agent or ''), 'boot') == boot then
     redis.call('ZREM', unreachable, id)
     if since then
       redis.call('HDEL', task, 'unreachableSince')

@@ -37,7 +37,7 @@ end
 -- Returns who has asked for a task. A retry is the request of its caller alone, if a second person has approved the
 -- same work before, or if that caller has also started the run.
 local function requesters(member)
-  local starter, retrier = fields(member.task, 'jobStartedBy') or '', member.approval.retriedBy or ''
+  local starter, retrier = hmget(member.task, 'jobStartedBy') or '', member.approval.retriedBy or ''
   if People.identity(retrier) and (was_approved(member) or People.identity(retrier) == People.identity(starter)) then
     return { retrier }
   end
@@ -46,8 +46,8 @@ end
 
 -- Otherwise, a retry of its step would bring back a rejected item as work that was approved before.
 local function forget_work_of_step(item)
-  local step = space .. 'task:' .. (fields(item.task, 'itemOf') or '')
-  local approval = decoded(fields(step, 'approval'))
+  local step = space .. 'task:' .. (hmget(item.task, 'itemOf') or '')
+  local approval = decoded(hmget(step, 'approval'))
   if approval.work then
     approval.work = nil
     redis.call('HSET', step, 'approval', cjson.encode(approval))
@@ -58,7 +58,7 @@ end
 -- another machine must not bring back the rejected one.
 local function share_work(member, approved)
   local rollout, field = Approvals.rollout_work(member.id)
-  if rollout and fields(rollout, field) ~= '{}' then
+  if rollout and hmget(rollout, field) ~= '{}' then
     redis.call('HSET', rollout, field, approved and cjson.encode(approved) or '{}')
   end
 end
@@ -87,23 +87,23 @@ end
 
 -- Adds the decision to the task's workflow, and to the runs around it. A task without a workflow has it in its history.
 local function note_decision(scope)
-  local workflow = fields(key, 'workflow')
+  local workflow = hmget(key, 'workflow')
   local made = { state = decision, decidedBy = by, decidedAt = Time.stamp, comment = comment ~= '' and comment or nil,
     workflowId = workflow, step = scope ~= 'workflow' and ApprovalRules.step_name(id, workflow) or '' }
   while workflow and redis.call('HEXISTS', space .. 'workflow:' .. workflow, 'spec') == 1 do
-    local lines, step = fields(space .. 'workflow:' .. workflow, 'decisions', 'parent')
+    local lines, step = hmget(space .. 'workflow:' .. workflow, 'decisions', 'parent')
     redis.call('HSET', space .. 'workflow:' .. workflow, 'decisions', (lines or '') .. cjson.encode(made) .. '\n')
     if not step then
       return
     end
-    local outer, title = fields(space .. 'task:' .. step, 'workflow', 'title')
+    local outer, title = hmget(space .. 'task:' .. step, 'workflow', 'title')
     made.step = outer and ApprovalRules.step_name(step, outer) .. (title and ' (' .. title .. ')' or '')
       .. (made.step ~= '' and '/' .. made.step or '')
     workflow = outer
   end
 end
 
-local status, unapproved, text = fields(key, 'status', 'unapproved', 'approval')
+local status, unapproved, text = hmget(key, 'status', 'unapproved', 'approval')
 local approval = decoded(text)
 if not status then
   return 'NOT_FOUND'

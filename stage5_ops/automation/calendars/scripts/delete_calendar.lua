@@ -6,7 +6,7 @@
 local calendar, used_by, calendars, _, schedule_prefix = unpack(KEYS, 8, 12)
 local name, seen = ARGV[3], ARGV[4]
 
-local revision = fields(calendar, 'revision')
+local revision = hmget(calendar, 'revision')
 if not revision then
   return { 'NOT_FOUND', {} }
 elseif seen ~= '' and seen ~= revision then
@@ -14,7 +14,7 @@ elseif seen ~= '' and seen ~= revision then
 end
 local users = {}
 for _, id in ipairs(redis.call('SMEMBERS', used_by)) do
-  if fields(schedule_prefix .. id, 'calendar') == name then
+  if hmget(schedule_prefix .. id, 'calendar') == name then
     users[#users + 1] = id
   end
 end

@@ -13,7 +13,7 @@ local calendar, used_by, calendars, schedules, schedule_prefix = unpack(KEYS, 8,
 local name, seen, spec, score, source = unpack(ARGV, 3, 7)
 
 local KEPT = 1000
-local old, old_spec, old_source = fields(calendar, 'revision', 'spec', 'source')
+local old, old_spec, old_source = hmget(calendar, 'revision', 'spec', 'source')
 
 -- Before the check of the revision, because the first of two equal calls has changed it.
 if old and old_spec == spec and (source == '' or source == old_source) then
@@ -43,7 +43,7 @@ end
 -- run is not lost, and a day that becomes a working day does not make up for its past times.
 local function follow(id)
   local schedule = schedule_prefix .. id
-  local used, following, last, paused = fields(schedule, 'calendar', 'next', 'last', 'paused')
+  local used, following, last, paused = hmget(schedule, 'calendar', 'next', 'last', 'paused')
   if used ~= name then
     -- A command of an earlier release has deleted it.
     redis.call('SREM', used_by, id)

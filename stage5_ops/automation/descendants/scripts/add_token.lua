@@ -6,7 +6,7 @@
 local task = KEYS[8]
 local wanted_attempt, entry, kept_characters = unpack(ARGV, 3, 5)
 
-local status, attempt, tokens = fields(task, 'status', 'attempt', 'tokens')
+local status, attempt, tokens = hmget(task, 'status', 'attempt', 'tokens')
 if status ~= 'RUNNING' or attempt ~= wanted_attempt then
   return 'STALE_ATTEMPT'
 end

@@ -8,7 +8,7 @@ end
 
 for n = 1, count do
   local job, trusted = request(n)
-  if fields(job, 'revision') then
+  if hmget(job, 'revision') then
     redis.call('HSETNX', job, 'trusted', trusted)
   end
 end

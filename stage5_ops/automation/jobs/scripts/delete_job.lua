@@ -9,7 +9,7 @@ local job, revisions, jobs, deleted = unpack(KEYS, 8, 11)
 local schedule, keep_times, approvals = Schedules.parse_keys(12), KEYS[16], KEYS[17]
 local id, seen, admin = unpack(ARGV, 3, 5)
 
-local revision, secrets, summary = fields(job, 'revision', 'secrets', 'summary')
+local revision, secrets, summary = hmget(job, 'revision', 'secrets', 'summary')
 if not revision then
   return 'NOT_FOUND'
 elseif admin ~= '1' and secrets == '1' then
@@ -34,5 +34,5 @@ Shared.index_follower(id, summary)
 redis.call('UNLINK', job, revisions)
 redis.call('SREM', jobs, id)
 Shared.drop_own_schedule(schedule, id)
-ProjectLists.index_name(id, fields(schedule.key, 'revision'))
+ProjectLists.index_name(id, hmget(schedule.key, 'revision'))
 return 'OK'

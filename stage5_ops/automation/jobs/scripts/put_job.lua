@@ -17,7 +17,7 @@ local id, seen, admin, spec, digest, secrets = unpack(ARGV, 3, 8)
 local sets_source, new_source, kept_revisions, summary, git_commit = unpack(ARGV, 9, 13)
 local schedule, approvals = Schedules.parse(12, 14), KEYS[17]
 
-local revision, old_digest, old_secrets, old_source = fields(job, 'revision', 'digest', 'secrets', 'source')
+local revision, old_digest, old_secrets, old_source = hmget(job, 'revision', 'digest', 'secrets', 'source')
 local source = sets_source == '1' and new_source or old_source or ''
 
 -- Before the check of the revision, because the first of two equal calls has changed it.
@@ -33,7 +33,7 @@ end
 
 if old_digest ~= digest and schedule.id then
   schedule.by_owner = true
-  local found, owned = fields(schedule.key, 'revision', 'ownedByJob')
+  local found, owned = hmget(schedule.key, 'revision', 'ownedByJob')
   if found and not owned or (found or '0') ~= schedule.seen or Schedules.write(schedule)[1] == 'STALE_STATE' then
     return { 'STALE_STATE', '' }
   end
@@ -58,7 +58,7 @@ end
 if admin == '1' then
   redis.call('HDEL', approvals, id)
 end
-Shared.index_follower(id, fields(job, 'summary'), summary)
+Shared.index_follower(id, hmget(job, 'summary'), summary)
 local text, dropped = string.format('%d', number), string.format('%d', number - tonumber(kept_revisions))
 redis.call('HSET', job, 'revision', text, 'spec', spec, 'digest', digest, 'secrets', secrets, 'summary', summary,
   'updatedAt', Time.stamp, 'updatedBy', by)

@@ -20,7 +20,7 @@ end
 
 -- Deletes a schedule if its job owns it. `schedule` has its keys (lib/schedules.lua).
 local function drop_own_schedule(schedule, id)
-  local owned, calendar = fields(schedule.key, 'ownedByJob', 'calendar')
+  local owned, calendar = hmget(schedule.key, 'ownedByJob', 'calendar')
   if owned then
     JobSchedules.leave_calendar(calendar, id)
     redis.call('UNLINK', schedule.key, schedule.history)

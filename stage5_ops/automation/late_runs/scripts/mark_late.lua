@@ -13,7 +13,7 @@ local late, run = Shared.parse_keys(), KEYS[13]
 local name, seen, entry, note = unpack(ARGV, 3, 6)
 
 local late_at, marked, created, id, workflow, status, attempt =
-  fields(run, 'lateAt', 'late', 'createdAt', 'taskId', 'workflow', 'status', 'attempt')
+  hmget(run, 'lateAt', 'late', 'createdAt', 'taskId', 'workflow', 'status', 'attempt')
 if Agents.on_hold() then
   return 'SHUT'
 elseif marked or not late_at or not Shared.unchanged(late, name, seen) then

@@ -20,7 +20,7 @@ end
 local REPORTED_KEPT = 10000
 if Agents.on_hold() then
   return 'SHUT'
-elseif not Shared.unchanged(late, name, seen) or fields(schedule, 'revision') ~= revision then
+elseif not Shared.unchanged(late, name, seen) or hmget(schedule, 'revision') ~= revision then
   return 'SAME'
 end
 for _, id in ipairs(run_ids) do

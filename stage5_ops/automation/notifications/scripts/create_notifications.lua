@@ -32,7 +32,7 @@ for _, streak in ipairs(streaks) do
   elseif redis.call('EXISTS', streak.owner) == 1 then
     redis.call('HSET', streak.owner, streak.field, streak.value)
   end
-  local task_id, status = fields(streak.owner, 'taskId', 'status')
+  local task_id, status = hmget(streak.owner, 'taskId', 'status')
   if task_id and Status.final[status] then
     Archive.queue_for_archive(task_id, streak.owner)
   end

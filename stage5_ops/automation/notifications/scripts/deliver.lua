@@ -10,7 +10,7 @@ local due, prefix, due_0_3, due_0_6 = unpack(KEYS, 8, 11)
 local most, taken_ms, project = tonumber(ARGV[3]), ARGV[4], ARGV[5]
 
 local function is_about_hold(id)
-  local event, about, url = fields(prefix .. id, 'event', 'about', 'url')
+  local event, about, url = hmget(prefix .. id, 'event', 'about', 'url')
   return event == 'system.problem' and about == 'on-hold' and url == ''
 end
 
@@ -37,7 +37,7 @@ table.sort(ready, function(a, b) return a.at < b.at or (a.at == b.at and a.id < 
 for i = 1, math.min(most, #ready) do
   local id, set = ready[i].id, ready[i].set
   local notification = prefix .. id
-  if fields(notification, 'state') == 'waiting' then
+  if hmget(notification, 'state') == 'waiting' then
     redis.call('HINCRBY', notification, 'tries', 1)
     redis.call('ZADD', set, Time.now + taken_ms, id)
     taken[#taken + 1] = redis.call('HGETALL', notification)

@@ -7,7 +7,7 @@ local due, notification, due_0_3, due_0_6, prefix = unpack(KEYS, 8, 12)
 -- after its creation, it has failed. `problem` and the receiver's `answer` may be ''.
 local id, outcome, retry_ms, problem, give_up_ms, answer = unpack(ARGV, 3, 8)
 
-local state, created, own_needs, project = fields(notification, 'state', 'createdAt', 'needs', 'project')
+local state, created, own_needs, project = hmget(notification, 'state', 'createdAt', 'needs', 'project')
 local function due_set(needs)
   return project and due .. ':of:' .. project or needs == '0.6' and due_0_6 or needs and due_0_3 or due
 end
@@ -32,8 +32,8 @@ else
   redis.call('ZREM', own_set, id)
 end
 -- It has also reported those that take_turn combined with it.
-for other in string.gmatch(state == 'sent' and fields(notification, 'combined') or '', '%S+') do
-  local other_state, other_needs = fields(prefix .. other, 'state', 'needs')
+for other in string.gmatch(state == 'sent' and hmget(notification, 'combined') or '', '%S+') do
+  local other_state, other_needs = hmget(prefix .. other, 'state', 'needs')
   if other_state == 'waiting' then
     redis.call('HSET', prefix .. other, 'state', 'sent', 'triedAt', Time.stamp, 'error', '')
     redis.call('HDEL', prefix .. other, 'nextAt', 'headers')

@@ -18,13 +18,13 @@ local COMBINED_FOR = 600000
 local own = prefix .. id
 
 local function wait_for_bucket()
-  local full_at, first = fields(chat, lane .. ':fullAt', lane .. ':first')
+  local full_at, first = hmget(chat, lane .. ':fullAt', lane .. ':first')
   -- A later time is from a clock that was wrong.
   full_at = tonumber(full_at or 0) <= Time.now + burst * refill and tonumber(full_at or 0) or 0
   local wait = full_at - (burst - 1) * refill - Time.now
   if first and first ~= id and wait > -OVERDUE and not Agents.on_hold() then
-    local state, combined = fields(prefix .. first, 'state', 'combined')
-    combined = (combined or '') .. ' ' .. id .. (fields(own, 'combined') or '')
+    local state, combined = hmget(prefix .. first, 'state', 'combined')
+    combined = (combined or '') .. ' ' .. id .. (hmget(own, 'combined') or '')
     if state == 'waiting' and #combined <= LONGEST_LIST then
       redis.call('HSET', prefix .. first, 'combined', combined)
       redis.call('HDEL', own, 'combined')
@@ -42,7 +42,7 @@ end
 
 local function wait_for_limit()
   local sent = {}
-  for at in string.gmatch(fields(chat, 'sent') or '', '%d+') do
+  for at in string.gmatch(hmget(chat, 'sent') or '', '%d+') do
     sent[#sent + 1] = Time.now - period < tonumber(at) and tonumber(at) <= Time.now and at or nil
   end
   if #sent >= limit then
@@ -54,7 +54,7 @@ local function wait_for_limit()
   redis.call('HDEL', own, 'hasTurn')
 end
 
-local state, has_turn = fields(own, 'state', 'hasTurn')
+local state, has_turn = hmget(own, 'state', 'hasTurn')
 if lane ~= '' and state ~= 'waiting' then
   -- A combined message has reported it meanwhile.
   return GAP

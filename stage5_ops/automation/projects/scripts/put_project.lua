@@ -12,7 +12,7 @@ local id, seen, wanted, checked = unpack(ARGV, 3, 6)
 
 local function has_new_run(all, kind)
   for _, run in ipairs(redis.call('ZRANGEBYSCORE', all, checked, Time.now_text)) do
-    local name = fields(space .. kind .. run, 'job') or run
+    local name = hmget(space .. kind .. run, 'job') or run
     if string.sub(name, 1, #id + 1) == id .. '-' then
       return true
     end

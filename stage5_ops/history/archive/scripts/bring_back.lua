@@ -42,7 +42,7 @@ local items, at = {}, first_request
 while at <= #ARGV do
   local item = request(at)
   at = item.last + 1
-  local created, archived, stub, result_left = fields(item.key, 'createdAt', 'archived', 'stub', 'resultLeft')
+  local created, archived, stub, result_left = hmget(item.key, 'createdAt', 'archived', 'stub', 'resultLeft')
   local exists = redis.call('EXISTS', item.key) == 1
   if exists and Time.instant(created or '') ~= tonumber(item.created) then
     return 'CONFLICT'
@@ -61,10 +61,10 @@ local function write_hash(item)
 end
 
 local function restore_run(job, item)
-  local place, created = unpack(decoded(fields(space .. 'job:' .. job, 'movedRuns'))[item.name] or {})
+  local place, created = unpack(decoded(hmget(space .. 'job:' .. job, 'movedRuns'))[item.name] or {})
   redis.call('ZADD', space .. 'job:' .. job .. ':runs', created == tonumber(item.created) and place or item.created,
     item.name)
-  local number = tonumber(fields(item.key, 'jobNumber') or '')
+  local number = tonumber(hmget(item.key, 'jobNumber') or '')
   if number then
     redis.call('ZADD', space .. 'job:' .. job .. ':numbers', number, item.name)
   end
@@ -84,7 +84,7 @@ local function restore_task(item, id)
   local task = item.key
   write_hash(item)
   local status, attempt, job, workflow, request_id, digest =
-    fields(task, 'status', 'attempt', 'job', 'workflow', 'requestId', 'digest')
+    hmget(task, 'status', 'attempt', 'job', 'workflow', 'requestId', 'digest')
   redis.call('HSETNX', task, 'revision', item.revision)
   redis.call('HSETNX', task, 'archived', item.revision)
   redis.call('HSET', task, 'outputLeft', attempt)
@@ -97,7 +97,7 @@ local function restore_task(item, id)
   ProjectIndexes.index_by_project(task, id, Status.index[status], item.ended)
   ProjectIndexes.index_by_project(task, id, space .. 'tasks:all', item.created)
   if job and redis.call('EXISTS', space .. 'job:' .. job) == 1
-    and not (workflow and fields(space .. 'workflow:' .. workflow, 'job') == job) then
+    and not (workflow and hmget(space .. 'workflow:' .. workflow, 'job') == job) then
     restore_run(job, item)
   end
   if (request_id or '') ~= '' and not redis.call('SET', space .. 'request:' .. request_id, id .. ' ' .. (digest or ''), 'NX')
@@ -125,7 +125,7 @@ for _, item in ipairs(items) do
 end
 for id in string.gmatch(deleted, '%S+') do
   local task = space .. 'task:' .. id
-  if fields(task, 'stub') then
+  if hmget(task, 'stub') then
     redis.call('HSET', task, 'deleted', 1)
   else
     redis.pcall('HDEL', task, 'resultLeft')

@@ -26,7 +26,7 @@ local function needed_by_workflow(workflow)
   if not needed_in[workflow] then
     local needed, seen = {}, {}
     for _, id in ipairs(Shared.members_of(workflow)) do
-      local status = fields(space .. 'task:' .. id, 'status')
+      local status = hmget(space .. 'task:' .. id, 'status')
       local needs = status and not Status.final[status] and redis.call('HGET', space .. 'task:' .. id, 'needs')
       -- Shards have the same needs.
       if needs and not seen[needs] then
@@ -53,7 +53,7 @@ end
 
 local function drop(id, task)
   local revision, created = Shared.archived_revision(id, task)
-  local workflow, linked, stub, result = fields(task, 'workflow', 'linked', 'stub', 'result')
+  local workflow, linked, stub, result = hmget(task, 'workflow', 'linked', 'stub', 'result')
   if not revision or stub then
     -- `mark` adds it again.
     return redis.call('ZREM', output, id)

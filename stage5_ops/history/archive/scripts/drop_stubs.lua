@@ -20,7 +20,7 @@ local names = Shared.due_in(stubs, before, most)
 local full, done = #names == tonumber(most), 0
 for _, name in ipairs(names) do
   local key = space .. name
-  local stub, id, request, revision, archived = fields(key, 'stub', 'taskId', 'requestId', 'revision', 'archived')
+  local stub, id, request, revision, archived = hmget(key, 'stub', 'taskId', 'requestId', 'revision', 'archived')
   if stub and not all and (revision ~= archived or Retention.awaited(key)) then
     redis.call('ZADD', stubs, Shared.postponed(before, full), name)
   else

@@ -48,7 +48,7 @@ end
 
 local left_until = 0
 local function remove(id, task, created, workflow)
-  local status, job = fields(task, 'status', 'job')
+  local status, job = hmget(task, 'status', 'job')
   left_until = math.max(left_until, created, tonumber(redis.call('ZSCORE', Status.index[status], id) or 0))
   Retention.leave_schedule(task, id, workflow)
   OldRuns.on_remove(task, id, workflow, job)
@@ -67,7 +67,7 @@ local function leaving(ids)
   local found = {}
   for _, id in ipairs(ids) do
     local task = space .. 'task:' .. id
-    local stub, linked, uploading, path = fields(task, 'stub', 'linked', 'artifactsAt', 'ancestry')
+    local stub, linked, uploading, path = hmget(task, 'stub', 'linked', 'artifactsAt', 'ancestry')
     if not stub and redis.call('EXISTS', task) == 1 then
       local revision, created = Shared.archived_revision(id, task)
       if not revision or tonumber(redis.call('ZSCORE', kept, id) or Time.now + 1) > before
@@ -96,7 +96,7 @@ local function evict(ids, workflow, is_item)
   local name = workflow and not is_item and 'workflow:' .. workflow
   local job, created
   if name then
-    job, created = fields(space .. name, 'job', 'createdAt')
+    job, created = hmget(space .. name, 'job', 'createdAt')
   end
   if not sure then
     -- Its hash can change after its last task has ended.
@@ -121,9 +121,9 @@ end
 
 local seen, looked, leaves = {}, 0, {}
 for _, id in ipairs(due) do
-  local status, workflow, stub, step = fields(space .. 'task:' .. id, 'status', 'workflow', 'stub', 'itemOf')
+  local status, workflow, stub, step = hmget(space .. 'task:' .. id, 'status', 'workflow', 'stub', 'itemOf')
   -- A step leaves before its items, so that any retry of them brings the whole workflow back.
-  local after_step = step and fields(space .. 'task:' .. step, 'itemsDigest')
+  local after_step = step and hmget(space .. 'task:' .. step, 'itemsDigest')
   if after_step and leaves[workflow] == nil then
     leaves[workflow] = leaving(Shared.members_of(workflow)) or false
   end

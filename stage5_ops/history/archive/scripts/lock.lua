@@ -16,5 +16,5 @@ end
 if not Tools.set_lock(lock, by, lock_ms) then
   return { 'CONFLICT' }
 end
-local counted, deleting = fields(state, 'counted', 'deleting')
+local counted, deleting = hmget(state, 'counted', 'deleting')
 return { 'OK', counted and not deleting and 1 or 0, Agents.on_hold() and 1 or 0, Turns.large_cancel_goes_on() and 1 or 0 }

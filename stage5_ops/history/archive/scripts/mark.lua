@@ -21,7 +21,7 @@ local marked, any_failed = 0, redis.call('EXISTS', failed) == 1
 for n = 1, count do
   local id, written, problem = request(n)
   local task = space .. 'task:' .. id
-  local status, revision, stub, left = fields(task, 'status', 'revision', 'stub', 'outputLeft')
+  local status, revision, stub, left = hmget(task, 'status', 'revision', 'stub', 'outputLeft')
   if problem ~= '' then
     redis.call('ZREM', queue, id)
     redis.call('ZADD', failed, Time.now + retry_ms, id)

@@ -13,7 +13,7 @@ if not Shared.bound(archive_id) then
 end
 for n = 1, count do
   local job, highest = request(n)
-  if (tonumber(fields(numbers, job) or 0) or 0) < tonumber(highest) then
+  if (tonumber(hmget(numbers, job) or 0) or 0) < tonumber(highest) then
     redis.call('HSET', numbers, job, highest)
   end
 end

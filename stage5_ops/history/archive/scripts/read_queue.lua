@@ -57,7 +57,7 @@ end
 
 local function read(id, task)
   local status, revision, created, workflow, linked, left =
-    fields(task, 'status', 'revision', 'createdAt', 'workflow', 'linked', 'outputLeft')
+    hmget(task, 'status', 'revision', 'createdAt', 'workflow', 'linked', 'outputLeft')
   if not status and redis.call('EXISTS', task) == 0 then
     return remove_id(id, task)
   elseif not Status.index[status] then

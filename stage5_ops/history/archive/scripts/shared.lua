@@ -20,7 +20,7 @@ end
 -- Returns the first and last attempt whose log can be in Redis. Returns nothing if the task's number is invalid.
 local MOST_ATTEMPTS = 1000000
 local function attempts_in_redis(task)
-  local last, left = fields(task, 'attempt', 'outputLeft')
+  local last, left = hmget(task, 'attempt', 'outputLeft')
   last = string.match(last or '', '^%d+$') and tonumber(last)
   if last and last <= MOST_ATTEMPTS then
     return (tonumber(left or 0) or 0) + 1, last
@@ -43,7 +43,7 @@ end
 
 -- Queues a task again, or for the first time.
 local function queue_again(id, task)
-  if changed_unnoticed(fields(task, 'revision', 'updatedAt')) then
+  if changed_unnoticed(hmget(task, 'revision', 'updatedAt')) then
     -- Its time can be in the future, if the clock was set back.
     redis.call('HSET', task, 'revision', string.format('%d', Time.instant(redis.call('HGET', task, 'updatedAt'))))
   end
@@ -57,7 +57,7 @@ end
 -- Returns the archived revision and the creation time (ms) of a task that has ended and not changed since it was archived.
 local function archived_revision(id, task)
   local status, revision, archived, created, updated =
-    fields(task, 'status', 'revision', 'archived', 'createdAt', 'updatedAt')
+    hmget(task, 'status', 'revision', 'archived', 'createdAt', 'updatedAt')
   if not (Status.final[status] and revision and revision == archived) then
     return
   end

@@ -29,7 +29,7 @@ end
 
 local function known(id, task)
   return redis.call('ZSCORE', queue, id) or redis.call('ZSCORE', failed, id)
-    or redis.call('ZSCORE', kept, id) and not Shared.changed_unnoticed(fields(task, 'revision', 'updatedAt'))
+    or redis.call('ZSCORE', kept, id) and not Shared.changed_unnoticed(hmget(task, 'revision', 'updatedAt'))
 end
 
 local looked = 0

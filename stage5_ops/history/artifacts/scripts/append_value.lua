@@ -6,7 +6,7 @@ local Clock = require 'lib.clock'
 local upload = KEYS[8]
 local sha256, offset, piece, keep_ms = unpack(ARGV, 3, 6)
 
-local digest, data = fields(upload, 'sha256', 'data')
+local digest, data = hmget(upload, 'sha256', 'data')
 if digest ~= sha256 then
   redis.call('DEL', upload)
   data = ''

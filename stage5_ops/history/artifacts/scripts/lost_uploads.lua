@@ -14,8 +14,8 @@ local due = Agents.on_hold() and {} or redis.call('ZRANGEBYSCORE', uploads, '-in
 for _, id in ipairs(due) do
   redis.call('ZREM', uploads, id)
   local task = space .. 'task:' .. id
-  local status, attempt, agent = fields(task, 'status', 'attempt', 'agent')
-  local text = status == 'SUCCESS' and fields(task, 'artifacts:' .. attempt)
+  local status, attempt, agent = hmget(task, 'status', 'attempt', 'agent')
+  local text = status == 'SUCCESS' and hmget(task, 'artifacts:' .. attempt)
   local upload = text and cjson.decode(text)
   if upload and not Shared.complete(upload) then
     if upload.at > before then

@@ -12,7 +12,7 @@ local task = KEYS[8]
 local id, created_at, attempt, size, stored, warning = unpack(ARGV, 3, 8)
 
 local name = 'artifacts:' .. attempt
-local created, status, text = fields(task, 'createdAt', 'status', name)
+local created, status, text = hmget(task, 'createdAt', 'status', name)
 if created ~= created_at then
   return ''
 end

@@ -8,6 +8,6 @@ end
 
 local values = {}
 for n = 1, count do
-  values[n] = fields(hash(n), field) or ''
+  values[n] = hmget(hash(n), field) or ''
 end
 return values

@@ -16,7 +16,7 @@ end
 local function replace(id)
   local task = space .. 'task:' .. id
   local status, attempt, created, old, when, trusted, workflow, linked =
-    fields(task, 'status', 'attempt', 'createdAt', 'files', 'when', 'trusted', 'workflow', 'linked')
+    hmget(task, 'status', 'attempt', 'createdAt', 'files', 'when', 'trusted', 'workflow', 'linked')
   if created ~= created_at or not old then
     return 'NOT_FOUND'
   elseif old == bundle then
@@ -27,7 +27,7 @@ local function replace(id)
     return 'TERMINAL'
   elseif trusted and not admin then
     -- Trusted tasks may rely on its results.
-    if workflow or linked or fields(task, 'submittedBy') then
+    if workflow or linked or hmget(task, 'submittedBy') then
       return 'FENCED'
     end
     redis.call('HDEL', task, 'trusted', 'input')

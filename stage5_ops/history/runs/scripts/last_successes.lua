@@ -7,7 +7,7 @@ local job_ids = ARGV[3]
 
 local function succeeded(name)
   if string.sub(name, 1, 5) == 'task:' then
-    return fields(space .. name, 'status') == 'SUCCESS'
+    return hmget(space .. name, 'status') == 'SUCCESS'
   end
   local run = Shared.read_run(name, 'ended')
   local status = run and #run.tasks == 1 and unpack(run.tasks[1])
@@ -17,7 +17,7 @@ end
 local function last_success(id)
   local job = space .. 'job:' .. id
   local trouble, missed = Shared.schedule_state(id)
-  local moved, purged = fields(job, 'movedRuns', 'purgedStatus')
+  local moved, purged = hmget(job, 'movedRuns', 'purgedStatus')
   if trouble ~= '' or missed or moved then
     return false
   end

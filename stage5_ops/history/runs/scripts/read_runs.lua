@@ -50,16 +50,16 @@ local function of_job(id)
     end
   end
   if not ended and after == '' and #names < count then
-    local name, status, finished = fields(job, 'purgedRun', 'purgedStatus', 'purgedFinishedAt')
+    local name, status, finished = hmget(job, 'purgedRun', 'purgedStatus', 'purgedFinishedAt')
     -- A retry can have brought that run back from the archive.
-    if name and Status.index[status] and not listed[name] and Shared.among(projects, fields(job, 'purgedProject')) then
+    if name and Status.index[status] and not listed[name] and Shared.among(projects, hmget(job, 'purgedProject')) then
       found[#found + 1] = { run = name, deleted = true, finishedAt = finished, tasks = { { status, '', true } },
-        warnings = fields(job, 'purgedWarnings') or nil }
+        warnings = hmget(job, 'purgedWarnings') or nil }
     end
   end
   local trouble, missed = Shared.schedule_state(id)
   return { runs = found, more = more, trouble = trouble, missed = missed or '',
-    moved = fields(job, 'movedRuns') or '{}' }
+    moved = hmget(job, 'movedRuns') or '{}' }
 end
 
 local answers = {}

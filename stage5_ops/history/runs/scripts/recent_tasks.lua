@@ -13,13 +13,13 @@ local ids = project == '*' and redis.call('ZREVRANGEBYSCORE', key, '+inf', since
   or ProjectLists.project_range(project, key, since_ms, '+inf', tonumber(most))
 for _, id in ipairs(ids) do
   local name, agent, workflow, tags, job, title, item, cause =
-    fields(space .. 'task:' .. id, 'name', 'agent', 'workflow', 'tags', 'job', 'title', 'itemOf', 'cause')
+    hmget(space .. 'task:' .. id, 'name', 'agent', 'workflow', 'tags', 'job', 'title', 'itemOf', 'cause')
   if (agent or '') == '' and not item then
     agent = title
   end
   workflow = workflow or ''
   if not outer[workflow] then
-    local its_job, parent = fields(space .. 'workflow:' .. workflow, 'job', 'parent')
+    local its_job, parent = hmget(space .. 'workflow:' .. workflow, 'job', 'parent')
     outer[workflow] = { job = its_job, parent = parent }
   end
   local row = { id, tonumber(redis.call('ZSCORE', key, id) or 0), name or id, agent or '', workflow,

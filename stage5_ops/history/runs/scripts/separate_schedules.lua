@@ -6,7 +6,7 @@ local schedules = ARGV[3] and cjson.decode(ARGV[3])
 
 local found = {}
 for _, id in ipairs(schedules or redis.call('ZRANGE', space .. 'schedules:next', 0, -1)) do
-  if not fields(space .. 'schedule:' .. id, 'ownedByJob') then
+  if not hmget(space .. 'schedule:' .. id, 'ownedByJob') then
     found[#found + 1] = id
   end
 end

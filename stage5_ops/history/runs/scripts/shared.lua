@@ -4,14 +4,14 @@ local Status = require 'lib.status'
 local Workflows = require 'lib.workflows'
 
 local function add_task(run, key, seen, member)
-  local status, attempt, cause, started, finished, reason, code, warnings, approval = fields(key,
+  local status, attempt, cause, started, finished, reason, code, warnings, approval = hmget(key,
     'status', 'attempt', 'cause', 'startedAt', 'finishedAt', 'reason', 'exitCode', 'warnings', 'approval')
   if not (status and Status.index[status]) then
     return
   end
   if run.agents then
     -- A step of `onEach` with a child run has no agent. Its title is its machine.
-    local agent, child, title, item = fields(key, 'agent', 'child', 'title', 'itemOf')
+    local agent, child, title, item = hmget(key, 'agent', 'child', 'title', 'itemOf')
     run.agents[child and not item and title or agent or ''] = true
   end
   if member and warnings and status == 'SUCCESS' then
@@ -48,11 +48,11 @@ end
 local function read_run(name, detail)
   local key, run = space .. name, { run = name, tasks = {}, agents = detail == 'agents' and {} or nil }
   local created, warned, late, warnings, number =
-    fields(key, 'createdAt', 'hadWarnings', 'late', 'warnings', 'jobNumber')
+    hmget(key, 'createdAt', 'hadWarnings', 'late', 'warnings', 'jobNumber')
   local workflow, seen = string.match(name, '^workflow:(.*)'), {}
   if workflow then
     -- A step stands for its items, except for their warnings.
-    for member in string.gmatch(warned and fields(key, 'tasks') or Workflows.step_names(key), '%S+') do
+    for member in string.gmatch(warned and hmget(key, 'tasks') or Workflows.step_names(key), '%S+') do
       add_task(run, space .. 'task:' .. workflow .. '.' .. member, seen, member)
     end
   else
@@ -60,7 +60,7 @@ local function read_run(name, detail)
   end
   run.createdAt, run.late, run.warnings, run.jobNumber = created or nil, late or nil, warnings or nil, number or nil
   if detail == 'whole' then
-    run.jobRevision, run.jobParams, run.jobStartedBy = fields(key, 'jobRevision', 'jobParams', 'jobStartedBy')
+    run.jobRevision, run.jobParams, run.jobStartedBy = hmget(key, 'jobRevision', 'jobParams', 'jobStartedBy')
   end
   return run.tasks[1] and run
 end
@@ -68,7 +68,7 @@ end
 -- Returns why a job's own schedule can't start runs, or ''; and its last time if that was missed.
 local function schedule_state(id)
   local key, time = space .. 'schedule:' .. id, nil
-  local trouble, missed = fields(key, 'trouble', 'missed')
+  local trouble, missed = hmget(key, 'trouble', 'missed')
   -- Changes of the schedule can follow its last outcome.
   for _, text in ipairs((missed or '0') ~= '0' and redis.call('LRANGE', key .. ':history', -3, -1) or {}) do
     local outcome = string.match(text, '"outcome":"(%l+)"')

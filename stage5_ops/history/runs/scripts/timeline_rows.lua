@@ -10,7 +10,7 @@ local since, before, found = Time.iso(tonumber(since_ms)), Time.iso(tonumber(bef
 local planned = {}
 for _, id in ipairs(schedules or redis.call('ZRANGE', space .. 'schedules:next', 0, -1)) do
   local key = space .. 'schedule:' .. id
-  local following, owned = fields(key, 'next', 'ownedByJob')
+  local following, owned = hmget(key, 'next', 'ownedByJob')
   local active = (following or '') ~= '' and following < before
   -- Changes of the schedule can follow its last run.
   for _, text in ipairs(not (active or owned) and redis.call('LRANGE', key .. ':history', -10, -1) or {}) do
@@ -19,7 +19,7 @@ for _, id in ipairs(schedules or redis.call('ZRANGE', space .. 'schedules:next',
   if active and owned then
     found[#found + 1], planned[id] = { id, id }, true
   elseif active then
-    local _, spec = pcall(cjson.decode, fields(key, 'spec'))
+    local _, spec = pcall(cjson.decode, hmget(key, 'spec'))
     found[#found + 1] = { type(spec) == 'table' and type(spec.job) == 'string' and spec.job or '', id }
   end
 end

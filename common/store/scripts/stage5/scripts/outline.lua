@@ -6,7 +6,7 @@ local task_prefix, names, workflow_created = KEYS[8], ARGV[3], ARGV[4]
 
 local found = {}
 for name in string.gmatch(names, '%S+') do
-  local status, stub, cause, warnings, child, started, finished, created = fields(task_prefix .. name,
+  local status, stub, cause, warnings, child, started, finished, created = hmget(task_prefix .. name,
     'status', 'stub', 'cause', 'warnings', 'child', 'startedAt', 'finishedAt', 'createdAt')
   if not status or stub or created ~= workflow_created then
     return false

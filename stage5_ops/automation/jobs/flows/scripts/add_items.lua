@@ -28,12 +28,12 @@ while ARGV[at] do
   items[#items + 1], at = item, NewTask.parse_fields(item, at)
 end
 
-local created_at, cursor, cancelled, workflow, needs, approval_text, released, digest = fields(step, 'createdAt',
+local created_at, cursor, cancelled, workflow, needs, approval_text, released, digest = hmget(step, 'createdAt',
   'itemsMade', 'cancelRequested', 'workflow', 'needs', 'approval', 'itemsRound', 'itemsDigest')
 if created_at ~= seen_created_at or not Steps.step_is(step, 'open', round) or tonumber(cursor or 0) ~= made
   or items[1] and (cancelled or Agents.on_hold() or Cancels.cancel_comes(step_id)) then
   return { 'STALE_STATE', made, 1 }
-elseif items[1] and not Budget.spend_budget(step_id, tonumber(fields(step, 'itemCount')), budget) then
+elseif items[1] and not Budget.spend_budget(step_id, tonumber(hmget(step, 'itemCount')), budget) then
   return { 'OVER_BUDGET', made, 1 }
 end
 local approval = decoded(approval_text)
@@ -49,7 +49,7 @@ end
 local function release(id)
   local task = space .. 'task:' .. id
   if redis.call('HDEL', task, 'parked') == 1 then
-    local own = decoded(fields(task, 'approval'))
+    local own = decoded(hmget(task, 'approval'))
     -- If somebody else has retried the item, that person may have approved the step.
     if approval.state == 'approved' and not own.state and own.retriedBy == approval.retriedBy
       and own.role == approval.role then
@@ -78,7 +78,7 @@ if released ~= round then
   for _, id in ipairs(redis.call('ZRANGE', (Groups.group_keys(step_id)), 0, -1)) do
     release(id)
   end
-elseif not items[1] and fields(step, 'waiting') then
+elseif not items[1] and hmget(step, 'waiting') then
   -- Only a step that has waited needs a repair, and not one that is between two batches.
   GroupPlaces.repair_group(step_id, 0)
 end
@@ -101,7 +101,7 @@ end
 if names[1] then
   local key = space .. 'workflow:' .. workflow
   redis.call('HSET', key, 'steps', Workflows.step_names(key),
-    'tasks', fields(key, 'tasks') .. ' ' .. table.concat(names, ' '))
+    'tasks', hmget(key, 'tasks') .. ' ' .. table.concat(names, ' '))
   redis.call('HSET', step, 'itemsMade', made, 'linked', 1)
   -- An end that another task-manager has decided meanwhile is refused.
   redis.call('HINCRBY', step, 'stepWakes', 1)

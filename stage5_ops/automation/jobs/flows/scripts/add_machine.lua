@@ -25,12 +25,12 @@ while ARGV[at] do
   tasks[#tasks + 1], at = new, NewTask.parse_fields(new, at + 3)
 end
 
-local created_at, names, stub = fields(run, 'createdAt', 'tasks', 'stub')
+local created_at, names, stub = hmget(run, 'createdAt', 'tasks', 'stub')
 if stub or created_at ~= seen_created_at or names ~= seen_names or Ends.workflow_end(workflow) ~= 'SUCCESS' then
   return 'STALE_STATE'
 end
 for name in string.gmatch(Workflows.step_names(run), '%S+') do
-  local step_created_at, step_stub = fields(space .. 'task:' .. workflow .. '.' .. name, 'createdAt', 'stub')
+  local step_created_at, step_stub = hmget(space .. 'task:' .. workflow .. '.' .. name, 'createdAt', 'stub')
   if step_created_at ~= created_at or step_stub then
     return 'STALE_STATE'
   end
@@ -53,7 +53,7 @@ Warnings.withdraw_left_out(run)
 redis.call('HDEL', run, 'followers', 'cancelled')
 for _, new in ipairs(tasks) do
   local id, task = new.id, new.key
-  local digest, approval, job = fields(space .. 'task:' .. new.copy_of, 'digest', 'approval', 'job')
+  local digest, approval, job = hmget(space .. 'task:' .. new.copy_of, 'digest', 'approval', 'job')
   new.digest = digest
   NewTask.create(new)
   Shared.backdate(task, id, job, created_at)

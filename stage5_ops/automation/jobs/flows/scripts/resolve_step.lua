@@ -18,7 +18,7 @@ local outcome, reason, error_text = unpack(ARGV, 8, 10)
 local new_fields = { unpack(ARGV, 11) } -- field, value, ...
 local OPEN_AGAIN = 30000
 
-local its_created_at, its_wakes, attempt, watches = fields(task, 'createdAt', 'stepWakes', 'attempt', 'watches')
+local its_created_at, its_wakes, attempt, watches = hmget(task, 'createdAt', 'stepWakes', 'attempt', 'watches')
 local was_woken = (its_wakes or '') ~= wakes
 if its_created_at ~= created_at or not Steps.step_is(task, phase, round) or Status.final[outcome] and was_woken then
   return 'STALE_STATE'

@@ -18,6 +18,7 @@ local Queue = require 'lib.queue'
 local Status = require 'lib.status'
 local Steps = require 'stage5.steps'
 local Time = require 'lib.time'
+local Used = require 'stage5.used'
 local Watches = require 'lib.watches'
 local Workflows = require 'lib.workflows'
 
@@ -38,8 +39,9 @@ local stopped = Agents.on_hold()
 -- Opens a server step unless something keeps it waiting. These are the checks of `assign`. Returns whether it is open.
 local function open_step(id, task)
   local attempt, unapproved, job, due, expires, watches =
-    fields(task, 'attempt', 'unapproved', 'job', 'dueAt', 'expiresAt', 'watches')
-  if ApprovalRules.keeps_waiting(id, unapproved, job) or Deadlines.too_late(nil, expires) then
+    hmget(task, 'attempt', 'unapproved', 'job', 'dueAt', 'expiresAt', 'watches')
+  local may_need_approval = unapproved or job and Used.uses_approvals()
+  if may_need_approval and ApprovalRules.keeps_waiting(id, unapproved) or Deadlines.too_late(nil, expires) then
     return false
   elseif (Time.instant(due or '') or Time.now) > Time.now then
     redis.call('ZADD', delayed, Time.instant(due), id)
@@ -101,7 +103,7 @@ local function next_to_cancel(ids)
       more = true
     elseif not done[at] then
       local status, when, requested, items =
-        fields(space .. 'task:' .. id, 'status', 'when', 'cancelRequested', 'itemsMade')
+        hmget(space .. 'task:' .. id, 'status', 'when', 'cancelRequested', 'itemsMade')
       if Status.index[status] and not Status.final[status] and when ~= 'always' and requested ~= '1' then
         chosen[#chosen + 1], size = id, size + 1 + (tonumber(items or 0) or 0)
       end
@@ -114,9 +116,9 @@ end
 -- Passes the cancel of a step on to its child run, or ends the step if that run is CANCELLED. Returns false for the rare
 -- cases that children.py decides: the run is gone, has ended otherwise, or waits for an approval.
 local function cancel_child(id, task)
-  local child, round = fields(task, 'child', 'childRound')
+  local child, round = hmget(task, 'child', 'childRound')
   local key, ids = space .. 'workflow:' .. (child or ''), {}
-  local parent, stub = fields(key, 'parent', 'stub')
+  local parent, stub = hmget(key, 'parent', 'stub')
   if parent ~= id or stub or not (round and Steps.step_is(task, 'open', round)) then
     return false
   end
@@ -158,7 +160,7 @@ while work < BATCH do
   redis.call('SET', last_taken, Time.now_text, 'PX', 600000)
   local task = space .. 'task:' .. id
   local status, waits, phase, cancelled, plan =
-    fields(task, 'status', 'waitsFor', 'unresolved', 'cancelRequested', 'step')
+    hmget(task, 'status', 'waitsFor', 'unresolved', 'cancelRequested', 'step')
   if status == 'PENDING' and phase and not waits and (cancelled or not Cancels.leave_to_cancel(id)) then
     redis.call('ZADD', delayed, Time.now + Queue.LOOK_AGAIN, id)
     if cancelled and Items.skip_waiting_items(id, 'CANCELLED', Ending.settle, BATCH) then

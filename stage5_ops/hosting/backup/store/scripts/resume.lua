@@ -12,7 +12,7 @@ if not Agents.on_hold() then
 elseif redis.call('HEXISTS', hold, 'restoring') == 1 then
   return 'STALE_STATE'
 end
-local backup_at, since = fields(hold, 'backupAt', 'since')
+local backup_at, since = hmget(hold, 'backupAt', 'since')
 redis.call('RPUSH', past_holds,
   cjson.encode({ backupAt = backup_at or Time.stamp, since = since or Time.stamp, resumedAt = Time.stamp }))
 redis.call('DEL', hold)

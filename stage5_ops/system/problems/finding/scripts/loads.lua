@@ -11,7 +11,7 @@ end
 local found = {}
 for n = 1, count do
   local lease, held = request(n)
-  local slots, last_start = fields(lease, 'slots', 'lastStart')
+  local slots, last_start = hmget(lease, 'slots', 'lastStart')
   -- A lease that was taken again has no `lastStart` yet, and task-managers before 0.9.0 don't write it.
   if not tonumber(last_start) then
     local _, last_assigned = unpack(redis.call('ZRANGE', held, -1, -1, 'WITHSCORES'))

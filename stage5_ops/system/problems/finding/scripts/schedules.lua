@@ -44,7 +44,7 @@ end
 local MOST_OPEN = 50
 local function inspect(id, state)
   local status, limits, limited_by, unapproved, waits_for, items_made, child =
-    fields(task_prefix .. id, 'status', 'limits', 'limitedBy', 'unapproved', 'waitsFor', 'itemsMade', 'child')
+    hmget(task_prefix .. id, 'status', 'limits', 'limitedBy', 'unapproved', 'waitsFor', 'itemsMade', 'child')
   local inner = {}
   if not status then
     for name in string.gmatch(Workflows.step_names(workflow_prefix .. id), '%S+') do
@@ -69,7 +69,7 @@ end
 local function open_run(run)
   local state = { open = 0 }
   local kind = inspect(run, state)
-  local created, job = fields((kind == 'task' and task_prefix or workflow_prefix) .. run, 'createdAt', 'job')
+  local created, job = hmget((kind == 'task' and task_prefix or workflow_prefix) .. run, 'createdAt', 'job')
   local waits_for = not state.running and (state.limit and 'limit:' .. state.limit or state.approval and 'approval')
   return state.open > 0 and kind, created, job, waits_for
 end
@@ -89,7 +89,7 @@ local found = {}
 for n = 1, count do
   local id = schedule_id(n)
   local trouble, trouble_id, paused, runs, overlap, looks_at, waiting, waits_since, skipped, replaced =
-    fields(schedule_prefix .. id, 'trouble', 'troubleId', 'paused', 'runs', 'overlap', 'looksAt', 'waiting',
+    hmget(schedule_prefix .. id, 'trouble', 'troubleId', 'paused', 'runs', 'overlap', 'looksAt', 'waiting',
       'waitsSince', 'skipped', 'replaced')
   replaced = overlap == 'replace' and replaced
   local run = string.match(runs or '', '%S+')

@@ -5,13 +5,13 @@ local jobs, job_prefix, schedules, schedule_prefix, all_secrets = KEYS[8], KEYS[
 
 local lines = {}
 for _, id in ipairs(redis.call('SMEMBERS', jobs)) do
-  local revision, trusted, digest = fields(job_prefix .. id, 'revision', 'trusted', 'digest')
+  local revision, trusted, digest = hmget(job_prefix .. id, 'revision', 'trusted', 'digest')
   lines[#lines + 1] = 'job ' .. id .. ' ' .. (revision or '') .. (trusted == digest and ' trusted' or '')
 end
 for _, id in ipairs(redis.call('ZRANGE', schedules, 0, -1)) do
   -- A schedule that is deleted and stored again repeats its revisions, so the digest counts.
   local digest, trusted, paused, calendar_revision, next_time =
-    fields(schedule_prefix .. id, 'digest', 'trusted', 'paused', 'calendarRevision', 'next')
+    hmget(schedule_prefix .. id, 'digest', 'trusted', 'paused', 'calendarRevision', 'next')
   lines[#lines + 1] = 'schedule ' .. id .. ' ' .. (digest or '') .. (paused or '') .. (calendar_revision or '')
     .. (trusted == digest and ' trusted' or '') .. (next_time == '' and ' ended' or '')
 end

@@ -22,7 +22,7 @@ end
 local function add(ids, status, field)
   for _, id in ipairs(ids) do
     if not found[id] then
-      local its_status, updated, value, unresolved = fields(task_prefix .. id, 'status', 'updatedAt', field, 'unresolved')
+      local its_status, updated, value, unresolved = hmget(task_prefix .. id, 'status', 'updatedAt', field, 'unresolved')
       local waits = its_status == status and not unresolved and (value or '') ~= ''
       local damaged = its_status and not Status.index[its_status]
       if waits and not (status == 'PENDING' and Cancels.cancel_comes(id, cancels)) or damaged then
