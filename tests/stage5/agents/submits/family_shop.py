@@ -54,7 +54,7 @@ def ask(stranger: str) -> list[str]:
         lambda: double.options(needs=[stranger]).submit(1),
         lambda: double.options(files=["other.txt"]).submit(1),
         lambda: double.options(secrets={"KEY": "key"}).submit(1),
-        lambda: double.options(labels={"has": "tape"}).submit(1),
+        lambda: double.options(labels={"at": "elsewhere"}).submit(1),
         lambda: client.run_job("report"),
     ):
         try:
