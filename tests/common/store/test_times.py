@@ -28,7 +28,7 @@ INSTANTS = [
 
 def iso_of(redis: Redis, instants: list[datetime]) -> list[str]:
     """Return the results of `iso` in lib/time.lua."""
-    script = "\n".join(line.text for line in read(CORE, "lib.time").code)
+    script = "\n".join(line.text for line in read(CORE, "lib.time").definitions["iso"])
     script += " local all = {} for i = 3, #ARGV do all[#all + 1] = iso(tonumber(ARGV[i])) end return all"
     indexes = Keys().indexes
     millis = [str((instant - EPOCH) // timedelta(milliseconds=1)) for instant in instants]
