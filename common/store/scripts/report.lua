@@ -116,7 +116,7 @@ local function report(task, result)
   end
   if task.status ~= 'RUNNING' then
     -- No start was reported for this attempt, so its result also records the start.
-    History.record_start(task.history, task.status, task.attempt, task.agent, task.boot)
+    History.record_start(task.history, task.status, result.attempt, result.agent, result.boot)
   end
   if task.attempt ~= '1' then
     redis.call('HDEL', task.key, 'backgroundEnded', 'exception')
@@ -135,7 +135,7 @@ local function report(task, result)
   local ended = is_final and task.status == 'RUNNING' and ended_earlier(task.startedAt, tonumber(result.ran))
   Status.move(task.id, task.key, task.status, after, 'reason', after == 'CANCELLED' and after or result.reason,
     'exitCode', result.exit_code, 'error', result.error, 'result', result.output, 'outputBytes', result.output_bytes,
-    'reported', task.attempt, 'failures', tonumber(task.failures) or '0', 'lost', tonumber(task.lost) or '0',
+    'reported', result.attempt, 'failures', tonumber(task.failures) or '0', 'lost', tonumber(task.lost) or '0',
     'finishedAt', ended or is_final and Time.stamp or '', unpack(rare_fields(task, result)))
   Attempts.let_go(result.held, task.id)
   if task.cancelRequested == '1' then
@@ -155,7 +155,7 @@ local function report(task, result)
     Watches.wake(task.id, task.key, task.watches, is_final)
   end
   -- Write the history last. If its key is damaged, the repeated report is answered SAME, and the agent can go on.
-  redis.call('RPUSH', task.history, History.entry('report', 'RUNNING', after, task.attempt, detail(result, wait, ended)))
+  redis.call('RPUSH', task.history, History.entry('report', 'RUNNING', after, result.attempt, detail(result, wait, ended)))
   return { 'OK', after, is_final and (task.dueAt or task.createdAt) or '' }
 end
 
