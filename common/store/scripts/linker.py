@@ -42,7 +42,7 @@ class File:
         offered = _OFFERS.search(text)
         numbered = enumerate(text.split("\n"), 1)
         self.code = [Line(line.rstrip(), f"{path}:{number}") for number, line in numbered if line.strip()]
-        if offered or name == "hooks":
+        if offered or (folder, name) == (CORE, "hooks"):
             self.definitions = _definitions(self.code)
             self.offers = set(re.findall(r"\w+", offered[1]) if offered else self.definitions) & set(self.definitions)
         else:
@@ -91,26 +91,30 @@ def link(name: str, folder: str = CORE) -> list[Line]:
     script = _former_prelude(name, folder) + read(folder, name).code
     used, kept = dict[str, set[str]](), set[tuple[str, str]]()
 
+    def find(module: str) -> File:
+        # The guards are in the hooks, so a plug-in's file of that name must not replace them.
+        return read(CORE if module == "hooks" else folder, module)
+
     def follow(lines: list[Line], module: str = "") -> None:
         text = "\n".join(line.text for line in lines)
         wanted = re.findall(r"modules\['([\w.]+)'\]\.(\w+)", text)
         for other, offer in wanted:
-            if offer not in read(folder, other).offers:
+            if offer not in find(other).offers:
                 raise LookupError(f"{module or name} uses {offer}, which {other} does not offer as `{offer} = {offer}`")
             used.setdefault(other, set()).add(offer)
-        own = read(folder, module).definitions if module else {}
+        own = find(module).definitions if module else {}
         for other, word in [
             *wanted,
             *((module, word) for word in re.findall(r"(?<![\w'])(?<![^.]\.)\w+", text) if word in own),
         ]:
             if (other, word) not in kept:
                 kept.add((other, word))
-                follow(read(folder, other).definitions[word], other)
+                follow(find(other).definitions[word], other)
 
     follow(script)
     loader = [Line("local modules = {}"), Line("local function load_module(module_name)")]
     for module, offers in sorted(used.items()):
-        definitions = read(folder, module).definitions.items()
+        definitions = find(module).definitions.items()
         loader.append(Line(f"if module_name == '{module}' then"))
         loader += dict.fromkeys(line for word, lines in definitions if (module, word) in kept for line in lines)
         loader.append(Line(f"return {{ {', '.join(f'{offer} = {offer}' for offer in sorted(offers))} }} end"))

@@ -137,6 +137,11 @@ def test_a_script_for_the_former_prelude_still_runs(redis: Redis, plugin: Path) 
     assert call(redis, plugin, text) == [4, 0, '"ann"', sorted(FINAL)]
 
 
+def test_a_plug_in_can_have_a_script_named_hooks(redis: Redis, plugin: Path) -> None:
+    (plugin / "hooks.lua").write_text("redis.call('PING')\nreturn by")
+    assert Scripts(redis, Keys(), plugin.name).call("hooks", "ann", [], []) == "ann"
+
+
 def test_an_error_names_its_file_and_line(redis: Redis, plugin: Path) -> None:
     with pytest.raises(ResponseError, match=r"common/store/scripts/lib/time\.lua:\d+") as caught:
         call(redis, plugin, "local Time = require 'lib.time'\nreturn Time.iso({})")
