@@ -200,6 +200,10 @@ class StoreWorkflows(Operations):
         workflow = stored.workflow
         if stored.job or workflow.jobs:
             return stage5.jobs(self._store).put_copy(workflow_id, stored, by)
+        if new := stored.new_files:
+            tasks = workflow.tasks_with_files()
+            tasks |= {name: tasks[name].model_copy(update={"files": bundle}) for name, bundle in new.items()}
+            workflow = workflow.model_copy(update={"tasks": tasks, "files": ""})
         return self._store.put_workflow(workflow_id, admit(self._store, workflow.with_trust(stored.trust), Way.RUN), by)
 
 

@@ -90,6 +90,9 @@ class StoredWorkflow(StoredRun):
     lineage_json = text_field("lineage")
     decisions = Field("decisions", decode_decisions)
     """Its approvals and rejections, with those of its child runs, oldest first. Internal."""
+    has_decisions = Field("decisions", bool)
+    pinned = mark_field("pinned")
+    """Whether it is a child run with the revisions that its step has recorded. Internal."""
     added_machines = Field("addedMachines", lambda text: list[str](json.loads(text or "[]")))
     """The machines that it had left out, and that got their tasks later. Internal."""
 
@@ -128,6 +131,11 @@ class StoredWorkflow(StoredRun):
     def workflow(self) -> Workflow:
         """The workflow as it was submitted. Raises InvalidWorkflow if this version can't read it."""
         return Workflow.parse(self.spec_json).in_project(self.project)
+
+    @property
+    def new_files(self) -> dict[str, str]:
+        """The bundles that its steps have got since it was submitted, by their names. Internal."""
+        return {name.removeprefix("files:"): text for name, text in self.fields.items() if name.startswith("files:")}
 
     def only_steps(self) -> "StoredWorkflow":
         """Return the workflow without the items of `forEach`. Internal.

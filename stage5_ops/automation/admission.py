@@ -146,7 +146,7 @@ def _check_submits(store: TaskStore, work: Work) -> None:
         approval = whole or vars(task).get("approval") or ((run := _run_of(task)) and run.approval)
         # Only for a run, because `dts apply` may be about to change the job that a definition names.
         inner = vars(task).get("job") if work.way is Way.RUN else None
-        if approval and (task.submits or (inner and _has_submits(jobs, inner))):
+        if approval and work.way is not Way.RETRY and (task.submits or (inner and _has_submits(jobs, inner))):
             raise work.refusal(approval_refusal(work.job or _job_of(task, work)))
         if work.way is Way.RETRY and isinstance(task, Submission):
             in_family = task.submits or (task.trust and task.trust.origin)

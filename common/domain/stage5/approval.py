@@ -21,6 +21,7 @@ def decode_approval(text: str, status: str) -> dict[str, Any]:
     """Read the field `approval` of a task with this status (approvals.lua). Raises ValueError and TypeError."""
     found: dict[str, Any] = {"state": LATER, **_EMPTY, "scheduledBy": [], "writtenBy": [], **json.loads(text)}
     found.pop("work", None)
+    found.pop("behindGate", None)
     if status != "PENDING" and found["state"] in (LATER, WAITING):
         found["state"] = WITHDRAWN
     return found
@@ -28,7 +29,8 @@ def decode_approval(text: str, status: str) -> dict[str, Any]:
 
 def decode_decisions(lines: str | None) -> list[dict[str, Any]]:
     """Read the field `decisions` of a workflow (decide.lua)."""
-    return [{"comment": None, **json.loads(line)} for line in (lines or "").split("\n") if line]
+    decisions = [{"comment": None, **json.loads(line)} for line in (lines or "").split("\n") if line]
+    return [{name: value for name, value in made.items() if name != "rule"} for made in decisions]
 
 
 def decisions_in(history: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:

@@ -19,7 +19,7 @@ CONDITION_FAILED = "skipped: the onlyIf of {} does not hold"
 
 
 class KeptRevision(TypedDict):
-    """The revision that a job had when a rollout was created."""
+    """The revision that a job had when a step that leads to it was created."""
 
     number: int
     digest: str
@@ -34,8 +34,6 @@ class JobOnEach:
     job_id: str
     types: Sequence[str]
     """The types of tasks that each machine must run."""
-    revisions: Mapping[str, KeptRevision] = field(default_factory=dict)
-    """For a job with a workflow: its revision, and those of the jobs that it names at any depth."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +55,7 @@ class StepPlan:
     rollout: Mapping[str, Any] = field(default_factory=dict)
     """`atOnce` and `stopAfter` for the items of `forEach`."""
     revisions: Mapping[str, KeptRevision] = field(default_factory=dict)
-    """If it starts the child run of one machine: the revisions that all machines get, by their jobs."""
+    """The revisions of `job`, and of the jobs that it names at any depth. Rollouts and approved runs use them."""
     encoded: Sequence[int | str] = ()
     """The field `encoded` as it was sent. That of the task changes with the values that it gets."""
 

@@ -24,7 +24,6 @@ def step_fields(workflow: Workflow, each: Mapping[str, AgentSelection]) -> dict[
             named = step.job_run.definition if step.job_run else ""
             limits = {"atOnce": step.at_once, "stopAfter": step.stop_after} if kind == FOR_EACH else {}
             rollout = {field: limit for field, limit in limits.items() if limit}
-            revisions = step.job_on_each.revisions if step.job_on_each else {}
             found[name] = StepPlan(
                 kind,
                 step.job or "",
@@ -34,7 +33,7 @@ def step_fields(workflow: Workflow, each: Mapping[str, AgentSelection]) -> dict[
                 step.for_each,
                 groups,
                 rollout,
-                revisions=revisions,
+                revisions=step.kept_revisions,
                 encoded=step.encoded,
             ).fields()
         if step.allow_failure:

@@ -14,7 +14,7 @@ from common.domain.stage5.job_run import MayBeRun
 from common.domain.stage5.parameter_names import check_names, variable_of
 from common.domain.stage5.parameter_values import as_text
 from common.domain.stage5.references import ITEM, Condition, Reference, check_json, reference_in
-from common.domain.stage5.steps import JobOnEach
+from common.domain.stage5.steps import JobOnEach, KeptRevision
 from common.domain.task import CALL, TaskSpec
 from common.domain.task_spec import MAX_ARGUMENTS
 from common.domain.workflows.rollouts import AtOnce, Reached, check_at_once
@@ -79,6 +79,15 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
     def with_job_on_each(self, job: JobOnEach) -> Self:
         """Return a copy with this mark. Internal."""
         return self._marked("_job_on_each", job)
+
+    @property
+    def kept_revisions(self) -> dict[str, KeptRevision]:
+        """The mark of a resolved step that starts child runs; see StepPlan.revisions. Internal."""
+        return vars(self).get("_kept_revisions") or {}
+
+    def with_kept_revisions(self, revisions: dict[str, KeptRevision]) -> Self:
+        """Return a copy with this mark. Internal."""
+        return self._marked("_kept_revisions", revisions)
 
     @property
     def reached(self) -> str:

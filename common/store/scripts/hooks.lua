@@ -14,6 +14,7 @@ local Cancels = require 'stage5.cancels'
 local Descendants = require 'stage5.descendants'
 local Ending = require 'lib.ending'
 local Ends = require 'stage5.ends'
+local Gates = require 'stage5.gates'
 local GroupPlaces = require 'stage5.group_places'
 local Groups = require 'stage5.groups'
 local Items = require 'stage5.items'
@@ -23,6 +24,7 @@ local Lanes = require 'stage5.lanes'
 local Machines = require 'stage5.machines'
 local MaxLost = require 'stage5.max_lost'
 local Needs = require 'lib.needs'
+local NewFiles = require 'stage5.new_files'
 local Notifications = require 'stage5.notifications'
 local OldRuns = require 'stage5.old_runs'
 local ProjectIndexes = require 'stage5.project_indexes'
@@ -51,7 +53,7 @@ Hooks.fields.assign = { 'unapproved', 'job', 'unresolved', 'group', 'project', '
 Hooks.fields.cancel = { 'unresolved', 'ancestry' }
 Hooks.fields.requeue = { 'maxLost' }
 Hooks.fields.retry = { 'approval', 'job', 'jobOrigin', 'followed', 'step', 'began', 'startedAt', 'late', 'submittedBy',
-  'group', 'itemOf' }
+  'group', 'itemOf', 'files' }
 Hooks.fields.start = { 'unapproved', 'job', 'project', 'onAgentLost' }
 Hooks.fields.settle = { 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed', 'ancestry' }
 Hooks.fields.claim = { 'stage5', 'project' }
@@ -587,12 +589,22 @@ end
 
 ---- retried: a task becomes PENDING again
 
+-- None of its tasks has changed yet.
+function Hooks.retried.accepted_plan(plan)
+  if Used.uses_approvals() then
+    Gates.note_plan(plan)
+  end
+end
+
 -- Stores under which conditions the task runs again. Returns members for its history entry.
 function Hooks.retried.conditions(task, follows, call)
   local note
   if task.job or task.jobOrigin or task.followed or task.step then
     task.unapproved, note = Approvals.on_retry(task.key, task.workflow, task.approval, task.job, call.vouched,
       follows and not call.together, call.round)
+  end
+  if task.workflow and task.files then
+    NewFiles.catch_up(task)
   end
   return note or ''
 end

@@ -179,6 +179,7 @@ local function retry(wanted)
   elseif has_room and not has_room(first, #ids + #plan.followers) then
     return 'FULL'
   end
+  Hooks.retried.accepted_plan(plan)
   for _, id in ipairs(ids) do
     reopen(id)
   end

@@ -124,6 +124,7 @@ def _asks_alone(retried: Entry, starter: str, entries: Sequence[Entry]) -> bool:
     """Return whether only the caller of a retry has asked for the approval that is the last of these entries.
 
     That caller must be the starter, or somebody else must have approved the same work since the last rejection.
+    The approval of an earlier step counts too.
     """
     retrier, work = _identity(_retrier(retried)), set(entries[-1].more.get("work", ()))
     approved = False
@@ -132,7 +133,7 @@ def _asks_alone(retried: Entry, starter: str, entries: Sequence[Entry]) -> bool:
         by_another = _asks_again(entry) or _identity(str(entry.more.get("by", ""))) != _identity(starter)
         same = bool(work) and work <= set(entry.more.get("work", ()))
         approved = entry.verb is not Verb.REJECT and (approved or (by_another and same))
-    return bool(retrier) and (approved or retrier == _identity(starter))
+    return bool(retrier) and (approved or "behindGate" in retried.more or retrier == _identity(starter))
 
 
 def _wrong_person(approve: Entry, rule: StoredApproval, started_by: str, retried: Entry | None) -> Iterator[str]:

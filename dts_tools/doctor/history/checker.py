@@ -8,6 +8,7 @@ from redis import Redis
 
 from common.store.keys import Keys
 from dts_tools.doctor.history.approvals import ItemApprovals, check_approvals
+from dts_tools.doctor.history.approved_work import ApprovedWork
 from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.cancellations import check_cancellations
 from dts_tools.doctor.history.caused_runs import CausedRuns
@@ -128,6 +129,7 @@ class HistoryChecker:
         self._rollbacks = RollbackCheck(terms.now)
         self._waits, self._items = StepWaits(terms.now, terms.quiet), ItemApprovals(terms.now)
         self._machines = MachineRuns(terms.lookup) if terms.lookup else None
+        self._approved = ApprovedWork(terms.lookup, terms.now) if terms.lookup else None
         self._outermost = OutermostRuns(terms.lookup, terms.now) if terms.lookup else None
         self._families = FamilyCheck(terms.lookup, terms.now) if terms.lookup else None
         have = {RecordKind.STORE} | ({RecordKind.JOURNAL} if journal is not None else set())
@@ -257,6 +259,7 @@ class HistoryChecker:
         yield from check_approvals(life)
         yield from self._trust.check(life) if self._trust else ()
         yield from self._machines.check(life) if self._machines else ()
+        yield from self._approved.check(life) if self._approved else ()
         yield from self._causes.note(life) if self._causes else ()
         yield from check_step(life, terms.read_tasks, terms.now - terms.retention) if terms.read_tasks else ()
         yield from check_refusals(life, terms.agents.refusing)

@@ -28,7 +28,7 @@ Fields = Mapping[str, str]
 _TEXTS, _JSON = ("cwd", "user", "files", "dependencies"), ("args", "secrets", "secretFiles")
 _READ = (
     *("job", "jobRevision", "jobParams", "createdAt", "workflow", "content", "argv", "type", "env", "kwargs"),
-    *(*_TEXTS, *_JSON, "approval", "step", "attempt", UNRESOLVED, SHARED),
+    *(*_TEXTS, *_JSON, "approval", "step", "attempt", "followed", UNRESOLVED, SHARED),
 )
 _CONTENT = _READ.index("content")
 """A task that has just left Redis for the archive has none."""
@@ -52,13 +52,23 @@ def job_run_check(redis: Redis, keys: Keys) -> Callable[[str, Fields], Iterator[
 
     def check(task_id: str, task: Fields) -> Iterator[Violation]:
         try:
-            wrong = list(_differences(task_id, task, revision_of(task["job"], int(task["jobRevision"]))))
+            revision = revision_of(task["job"], int(task["jobRevision"]))
+            if "" < revision["until"] < task["createdAt"] and _may_be_pinned(redis, keys, task):
+                revision = revision | {"until": ""}
+            wrong = list(_differences(task_id, task, revision))
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             wrong = [f"it can't be read: {error!r}"]
         for seen in wrong:
             yield Violation(I22, task_id, f"job {task['job']}, revision {task.get('jobRevision')}: {seen}")
 
     return check
+
+
+def _may_be_pinned(redis: Redis, keys: Keys, task: Fields) -> bool:
+    """Return whether a task is in a child run with recorded revisions (I48), or may be in an archived one."""
+    with redis_errors():
+        pinned, creator = redis.hmget(keys.workflow(task.get("workflow", "")), "pinned", "createdBy")
+    return bool(pinned) or (creator is None and "workflow" in task and "followed" in task)
 
 
 def _runs(redis: Redis, keys: Keys) -> Iterator[tuple[str, Fields]]:

@@ -30,7 +30,9 @@ class MachineRuns:
             if kept != task.revision:
                 yield Violation(I40, life.task_id, f"it has revision {task.revision}, but {step} began with {kept}")
             machine = title if self._stays(life, name, json_object(labels)) else ""
-        if name in json_object(self._lookup(f"workflow:{task.workflow}", "each")[0]):
+        each, pinned = self._lookup(f"workflow:{task.workflow}", "each", "pinned")
+        # Before 0.16.0, no run was `pinned`, and an inner `onEach` chose its machines freely.
+        if (chosen := json_object(each).get(name)) and not (pinned and machine in chosen["agents"]):
             (machine,) = self._lookup(f"task:{life.task_id}", "title")
         for entry in life.entries if machine else ():
             if entry.verb is Verb.ASSIGN and entry.boot[0] != machine:

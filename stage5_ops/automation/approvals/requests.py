@@ -86,7 +86,8 @@ class RequestReader:
         """Return the request of a task, with all that a decision on it is for."""
         members, undecided = self._sharing(task), approval_of(task)["state"] in (WAITING, LATER)
         # After the decision, today's jobs would not be what the approver has seen.
-        tasks = list(CoveredTasks(self._store, with_child_runs=undecided).of(members))
+        covered = [*members, *(self._behind(members) if undecided and members and task.workflow else ())]
+        tasks = list(CoveredTasks(self._store, with_child_runs=undecided).of(covered))
         return self._summary(task, members) | {"tasks": tasks} | run_context(self._store, members or [task])
 
     def work(self, task: Task) -> dict[str, list[str]]:
@@ -103,6 +104,17 @@ class RequestReader:
             else:
                 members = [one for one in members if approval_of(one)["askedAt"] in (approval["askedAt"], None)]
         return members
+
+    def _behind(self, members: Sequence[Task]) -> list[Task]:
+        """Return the later steps that will run after these tasks without asking."""
+        (run,) = self._store.workflows([members[0].workflow])
+        tasks = filter(None, self._store.get_many(run.only_steps().task_ids) if run else ())
+        left = [task for task in tasks if not (task.status.final or approval_of(task))]
+        found, ids = [], {task.task_id for task in members}
+        while level := [task for task in left if task.task_id not in ids and not ids.isdisjoint(task.spec.needs)]:
+            found += level
+            ids.update(task.task_id for task in level)
+        return found
 
     def _still_waiting(self, cancelled: Task) -> Task | None:
         """Return a task that waits for the same request. Notifications link to it by the id of its first task."""
@@ -124,6 +136,7 @@ class RequestReader:
             # The task itself can be the run of another job.
             run = stored.job or run
         approvers = earlier_approvers(self._store, members) if approval["state"] == WAITING else {}
+        names = list(filter(None, approvers.values()))
         return {
             "taskId": task.task_id,
             "project": task.project,
@@ -138,7 +151,7 @@ class RequestReader:
             **approval,
             "writtenBy": list(dict.fromkeys(who for one in (task, *members) for who in approval_of(one)["writtenBy"])),
             "requestedBy": list(dict.fromkeys(who for one in (task, *members) for who in requesters(one, approvers))),
-            "approvedBefore": list(dict.fromkeys(approvers.values())) if len(approvers) == len(members) else [],
+            "approvedBefore": list(dict.fromkeys(names)) if len(names) == len(members) else [],
         }
 
 

@@ -40,13 +40,17 @@ def work_of(store: TaskStore, tasks: Sequence[Task]) -> dict[str, list[str]]:
 
 
 def earlier_approvers(store: TaskStore, tasks: Sequence[Task]) -> dict[str, str]:
-    """Return who has approved the same work before, by id, for those tasks that a known caller has retried."""
+    """Return who has approved the same work before, by id, for those tasks that a known caller has retried.
+
+    The name is '' if only a step before the task was approved.
+    """
     retried = [task.task_id for task in tasks if "/" in (approval_of(task)["retriedBy"] or "")]
     if not retried:
         return {}
     work, stored = work_of(store, tasks), read_tasks(store, retried, StoredTask.approval_json, strict=False)
     before: list[Any] = [json_object(task.approval_json).get("work") for task in stored]
-    return {
+    behind_gates = {task_id: "" for task_id, task in zip(retried, stored, strict=True) if task.behind_gate}
+    return behind_gates | {
         task_id: approved["by"]
         for task_id, approved in zip(retried, before, strict=True)
         if approved and set(work[task_id]) <= set(approved["parts"])

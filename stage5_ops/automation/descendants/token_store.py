@@ -73,7 +73,8 @@ class AttemptTokens:
 
     def why_needs_approval(self, task: StoredTask) -> str:
         """Return a refusal if an approval applies to the task or its first ancestor, also a later one; otherwise ''."""
-        job_id = next((step.job_id for step, _ in self.steps_around(task) if step.approval_json), None)
+        steps = (step for step, _ in self.steps_around(task) if not step.behind_gate)
+        job_id = next((step.job_id for step in steps if step.approval_json), None)
         if job_id is None and (runs := self.runs_behind(task)):
             job_id = self._scripts.call("later_approval", "", [], [part for run in runs for part in run]) or None
         return "" if job_id is None else approval_refusal(job_id)

@@ -1,4 +1,4 @@
-"""`onEach` beside `job`: places the tasks of a machine's run, keeps their revisions, and checks rights. Internal."""
+"""What a child run gets from the steps around it: its machine, and the revisions of its jobs. Internal."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -25,26 +25,20 @@ from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
 _OF_STEP = (
     *(StoredTask.task_id, StoredTask.workflow_id, StoredTask.plan_json, StoredTask.title),
-    *(StoredTask.machine_labels_json, StoredTask.retried_by),
+    *(StoredTask.machine_labels_json, StoredTask.retried_by, StoredTask.item_of),
 )
 
 
 @dataclass(frozen=True, slots=True)
-class Machine:
-    """The machine that a child run is for, at any depth."""
+class Pins:
+    """The revisions that a step has recorded for its child runs."""
 
-    agent_id: str
-    labels: Mapping[str, str]
-    """Its labels when it was chosen. With its present ones, removing a label would send its steps to other machines."""
     revisions: Mapping[str, KeptRevision]
     retried: bool
     """Whether somebody has retried a step around the child run."""
-    rollout_id: str = ""
-    step: str = ""
-    """The step of the workflow `rollout_id` that has chosen this machine."""
 
     def jobs(self, store: TaskStore) -> Lookup:
-        """Return a lookup for the revisions of the rollout. It raises InvalidWorkflow if one can't run any more."""
+        """Return a lookup for these revisions. It raises InvalidWorkflow if one can't run any more."""
         newest, jobs = stored_jobs(store), JobStore(store)
 
         @cache
@@ -54,14 +48,26 @@ class Machine:
                 return present
             earlier = jobs.earlier(stored, kept["number"]) if (stored := jobs.get(job_id)) else None
             if not earlier or earlier.job.digest() != kept["digest"]:
-                english = "this rollout uses revision {} of the job {}, which is no longer stored; start a new run"
+                english = "this run uses revision {} of the job {}, which is no longer stored; start a new run"
                 raise InvalidWorkflow(phrase("nested.revision-gone", english, kept["number"], repr(job_id)))
             if self.retried and any(task.secret_names for task in earlier.job.tasks.values()):
-                english = "the job {} has secrets, and was changed since this rollout began; start a new run"
+                english = "the job {} has secrets, and was changed since this run began; start a new run"
                 raise InvalidWorkflow(phrase("nested.revision-secrets", english, repr(job_id)))
             return replace(earlier.current, trusted=kept["trusted"])
 
         return lookup
+
+
+@dataclass(frozen=True, slots=True)
+class Machine:
+    """The machine that a child run is for, at any depth."""
+
+    agent_id: str
+    labels: Mapping[str, str]
+    """Its labels when it was chosen. With its present ones, removing a label would send its steps to other machines."""
+    rollout_id: str = ""
+    step: str = ""
+    """The step of the workflow `rollout_id` that has chosen this machine."""
 
     def place(self, store: TaskStore, run: Workflow, written: Workflow, lookup: Lookup) -> Workflow:
         """Return a resolved child run whose tasks stay on this machine, unless they choose others."""
@@ -80,6 +86,9 @@ class Machine:
             if not self._has(secret.record.labels):
                 english = "{} lacks the labels of the secret {}. Give them to it or to the step {}, and start a new run"
                 raise InvalidWorkflow(phrase("nested.secret-labels", english, self.agent_id, name, step.name))
+        named = isinstance(step.on_each, list) and self.agent_id in step.on_each
+        if named or (step.on_each is True and self._has(step.labels)):
+            pin = {"on_each": [self.agent_id], "require_all": False}
         return step.model_copy(update={"env": step.env | {MACHINE: self.agent_id}, **pin})
 
     def _warnings(self, store: TaskStore, run: Workflow) -> str:
@@ -87,7 +96,7 @@ class Machine:
         away = {
             name: step.labels.items()
             for name, step in run.tasks.items()
-            if not (self._has(step.labels) or step.on_each or AGENT_LABEL in step.labels)
+            if not (self._has(step.labels) or AGENT_LABEL in step.labels) and (step.on_each is True or not step.on_each)
         }
         others, records = self._labels_in_rollout(store) if away else [], []
         for name, wanted in away.items():
@@ -122,18 +131,25 @@ def machine_of(steps: Sequence[StoredTask]) -> Machine | None:
     """Return the machine of the innermost of these steps that has `onEach`."""
     for step in steps:
         if step.machine_labels_json:
-            retried = any(outer.retried_by is not None for outer in steps)
-            revisions = StepPlan.parse(step.plan_json).revisions
             labels, name = json.loads(step.machine_labels_json), step.task_id.split(".")[-2]
-            return Machine(step.title or "", labels, revisions, retried, step.workflow_id, name)
+            return Machine(step.title or "", labels, step.workflow_id, name)
+    return None
+
+
+def pins_of(store: TaskStore, steps: Sequence[StoredTask]) -> Pins | None:
+    """Return the revisions of the innermost of these steps that has some. Before 0.16.0, only rollouts had."""
+    for step in steps:
+        whole = read_tasks(store, [step.item_of], StoredTask.plan_json, strict=False)[0] if step.item_of else step
+        if revisions := StepPlan.parse(whole.plan_json or "{}").revisions:
+            return Pins(revisions, any(outer.retried_by is not None for outer in steps))
     return None
 
 
 def jobs_of_step(store: TaskStore, step_id: str) -> Lookup:
-    """Return a lookup for the revisions that a new child run of this step would get."""
-    machine = machine_of(steps_around(store, step_id))
+    """Return a lookup for the revisions that a new child run of this step would get after an approval."""
+    pins = pins_of(store, steps_around(store, step_id))
     # Also those that a retry may not start: the same request can cover machines that nobody has retried.
-    return replace(machine, retried=False).jobs(store) if machine else stored_jobs(store)
+    return replace(pins, retried=False).jobs(store) if pins else stored_jobs(store)
 
 
 def why_not_on_each(store: TaskStore, job_id: str, *, trusted: bool) -> str:

@@ -91,6 +91,9 @@ class Resolver(stage5.Jobs):
         run = stored.job
         request = replace(request, stored=run.params if run else ())
         revision = stored_jobs(self._store)(run.job_id) if run else None
+        if stored.pinned and not (revision and revision.job.approval):
+            english = "{} is a part of an approved run, and a copy would run without that approval; retry the outer run"
+            raise InvalidWorkflow(phrase("nested.copy-approved", english, stored.workflow_id))
         if run is None or revision is None:
             return self._resolved(self._as_written(stored), request)
         try:

@@ -28,7 +28,7 @@ from stage5_ops.automation.jobs.agent_values import agent_problems
 from stage5_ops.automation.jobs.documents import Started, started_document
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.graph import circle_text
-from stage5_ops.automation.jobs.machines import Machine
+from stage5_ops.automation.jobs.machines import Machine, Pins
 from stage5_ops.automation.jobs.protection import Protection, current_job
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import Lookup, find, resolve_workflow, with_time, with_untrusted_params
@@ -79,6 +79,7 @@ class Cause:
     machine: Machine | None = None
     project: str = ""
     """For a child run: the project of its parent."""
+    pins: Pins | None = None
 
 
 def run_id_of(job_id: str, request_id: str) -> str:
@@ -189,7 +190,7 @@ class JobStarter:
         return run_id if any(run.job_id == job_id for run in earlier) else run_id.replace("-", "_")
 
     def _jobs(self, cause: Cause | None) -> Lookup:
-        return cause.machine.jobs(self._store) if cause and cause.machine else stored_jobs(self._store)
+        return cause.pins.jobs(self._store) if cause and cause.pins else stored_jobs(self._store)
 
     def _create(self, revision: Revision, request: RunRequest, project: str, cause: Cause | None = None) -> Started:
         request = replace(request, params=read_params(revision.job.params, request.params))

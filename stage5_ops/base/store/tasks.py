@@ -57,6 +57,8 @@ class StoredTask(StoredRun):
     unreachable_since = text_field("unreachableSince")
     wait_until = text_field("waitUntil")
     approval_json = text_field("approval")
+    behind_gate = Field("approval", lambda text: '"behindGate":true' in (text or ""))
+    """Whether it needs an approval only because it was retried behind an approved step."""
     tokens = text_field("tokens")
     """With `submits`: the hashes of its newest tokens, each like ATTEMPT:HASH."""
     vouched = text_field("vouched")

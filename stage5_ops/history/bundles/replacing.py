@@ -5,6 +5,8 @@ from common.domain.errors import InvalidTask, NeedsAdmin
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.domain.tracing import caller
+from common.domain.workflows.expansion import name_of
+from common.domain.workflows.steps import step_name
 from common.service.admission import admit, admit_retry
 from common.store.tasks import TaskStore
 from common.store.writing import BATCH
@@ -36,7 +38,12 @@ def replace_files(store: TaskStore, task: Task, bundle_id: str, by: str) -> Repl
         raise InvalidTask(_REFUSALS[Answer.TERMINAL if task.status.final else Answer.STALE_STATE])
     admit_retry(store, [task.task_id])
     steps = [step for step in store.each(run.only_steps().task_ids) if isinstance(step, Task)] if run else []
-    steps = [step for step in steps if step.spec.files in (task.spec.files, bundle_id)]
+    given = run.new_files if run else {}
+
+    def next_files(step: Task) -> str:
+        return given.get(step_name(name_of(step.task_id, step.workflow)), step.spec.files)
+
+    steps = [step for step in steps if next_files(step) in (task.spec.files, next_files(task), bundle_id)]
     new = {"files": bundle_id, "task_id": None}
     admit(store, [each.as_submission().model_copy(update=new) for each in (task, *steps)])
 

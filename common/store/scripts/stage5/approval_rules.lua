@@ -73,7 +73,10 @@ local function inherited_rule(workflow)
     lacking = lacking or strictness(newer) > given
     for _, found in ipairs({ had, newer or nil }) do
       if strictness(found) > strictness(rule) then
-        rule = { role = found.role, within = found.within }
+        rule = { role = found.role, within = found.within, behindGate = not rule or rule.behindGate }
+      end
+      if found.role and not found.behindGate then
+        rule.behindGate = nil
       end
     end
     seen[step] = true
@@ -93,20 +96,21 @@ end
 
 -- Returns the strictest of the rule that a task had (`text`), those that its jobs have now, and the one that its run
 -- inherits; nil if it needs no approval. The approval of a step covers its child run, except for a task that was
--- `retried_alone`, without that step.
-local function present_rule(task, workflow, text, step, retried_alone)
+-- `retried_alone`, without that step. `gate` is its rule from gates.lua; `behindGate` says that it has no other one.
+local function present_rule(task, workflow, text, step, retried_alone, gate)
   local own, whole = newer_rule(task, step), workflow and newer_rule(space .. 'workflow:' .. workflow, step)
   local inherited, lacking, work = inherited_rule(workflow)
   local covered = not (text or own or whole or lacking)
   whole = whole or (lacking or retried_alone) and inherited
-  local rule = text and decoded(text) or whole or own
+  local rule = text and decoded(text) or whole or own or gate
   if not rule then
     return
   end
   -- Not from `text`, which can be the rule of the task for another machine.
   local before = text and decoded(hmget(task, 'approval')) or {}
-  local admin = math.max(strictness(own), strictness(whole), strictness(inherited)) == 2
+  local admin = math.max(strictness(own), strictness(whole), strictness(inherited), strictness(gate)) == 2
   return { within = rule.within, role = admin and 'admin' or rule.role,
+    behindGate = not own and (whole or rule).behindGate and rule.behindGate or nil,
     scope = not text and (whole and 'workflow' or hmget(task, 'itemOf') and 'shards') or rule.scope,
     work = covered and work or before.state ~= 'rejected' and before.work or nil,
     scheduledBy = rule.scheduledBy, writtenBy = rule.writtenBy, retriedBy = hmget(task, 'retriedBy') or rule.retriedBy }

@@ -4,6 +4,7 @@
 local ApprovalRules = require 'stage5.approval_rules'
 local Ending = require 'lib.ending'
 local Ends = require 'stage5.ends'
+local Gates = require 'stage5.gates'
 local History = require 'lib.history'
 local Notifications = require 'stage5.notifications'
 local People = require 'stage5.people'
@@ -11,6 +12,7 @@ local Queue = require 'lib.queue'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
 local Trust = require 'stage5.trust'
+local Used = require 'stage5.used'
 local Watches = require 'lib.watches'
 
 -- Returns the prefix that the ids of a request's tasks have. Without one, the request is for this task alone.
@@ -216,12 +218,14 @@ local function on_retry(task, workflow, text, job, named, follows, with_step)
   local revision = hmget(space .. 'job:' .. job, 'revision') or ''
   redis.call('HSET', task, 'vouched', named, 'vouchedRevision', revision, 'retriedBy', by)
   Trust.guard_input(task, workflow, job)
-  local rule = ApprovalRules.present_rule(task, workflow, text, nil, not with_step)
+  local gate = workflow and Used.uses_approvals() and Gates.rule_for(task, workflow, not with_step)
+  local rule = ApprovalRules.present_rule(task, workflow, text, nil, not with_step, gate)
   if rule then
     ApprovalRules.require_approval(task, rule)
   end
   local alone = workflow and not with_step and hmget(space .. 'workflow:' .. workflow, 'parent')
   return rule, (rule and not text and ',"approvalAdded":true' or '') .. (alone and ',"alone":true' or '')
+    .. (rule and rule.behindGate and ',"behindGate":true' or '')
     .. (rule and not text and rule.work and ',"work":' .. cjson.encode(rule.work.parts) or '')
 end
 

@@ -51,8 +51,8 @@ local function refuse_workflow(run)
   local id = run.id
   if run.job and (redis.call('EXISTS', space .. 'task:' .. id) == 1 or Followers.cause_is_gone(run)) then
     return { 'CONFLICT', id }
-  elseif run.parent and run.machine then
-    -- All machines of a rollout get the revisions with which it began.
+  elseif run.parent and (run.machine or run.pinned) then
+    -- A rollout or an approved run keeps the revisions with which it began.
     return Borders.has_moved(run.job, run) and { 'STALE_STATE', id }
   elseif not run.job and Borders.ids_are_foreign(run) then
     return { is_fired(run) and Borders.has_moved(id, run) and 'STALE_STATE' or 'CONFLICT', id }

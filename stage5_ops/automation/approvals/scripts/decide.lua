@@ -35,10 +35,11 @@ local function was_approved(member)
 end
 
 -- Returns who has asked for a task. A retry is the request of its caller alone, if a second person has approved the
--- same work before, or if that caller has also started the run.
+-- same work or its gate before, or if that caller has also started the run.
 local function requesters(member)
   local starter, retrier = hmget(member.task, 'jobStartedBy') or '', member.approval.retriedBy or ''
-  if People.identity(retrier) and (was_approved(member) or People.identity(retrier) == People.identity(starter)) then
+  local approved = member.approval.behindGate or was_approved(member)
+  if People.identity(retrier) and (approved or People.identity(retrier) == People.identity(starter)) then
     return { retrier }
   end
   return { starter, retrier, unpack(member.approval.scheduledBy or {}) }
@@ -86,10 +87,11 @@ local function approve(member)
 end
 
 -- Adds the decision to the task's workflow, and to the runs around it. A task without a workflow has it in its history.
-local function note_decision(scope)
+local function note_decision(rule)
   local workflow = hmget(key, 'workflow')
   local made = { state = decision, decidedBy = by, decidedAt = Time.stamp, comment = comment ~= '' and comment or nil,
-    workflowId = workflow, step = scope ~= 'workflow' and ApprovalRules.step_name(id, workflow) or '' }
+    workflowId = workflow, step = rule.scope ~= 'workflow' and ApprovalRules.step_name(id, workflow) or '',
+    rule = { role = rule.role, within = rule.within } }
   while workflow and redis.call('HEXISTS', space .. 'workflow:' .. workflow, 'spec') == 1 do
     local lines, step = hmget(space .. 'workflow:' .. workflow, 'decisions', 'parent')
     redis.call('HSET', space .. 'workflow:' .. workflow, 'decisions', (lines or '') .. cjson.encode(made) .. '\n')
@@ -133,7 +135,7 @@ for _, member in ipairs(members) do
   end
 end
 
-note_decision(approval.scope)
+note_decision(approval)
 if decision == 'approved' then
   for _, member in ipairs(members) do
     approve(member)

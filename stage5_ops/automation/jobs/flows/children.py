@@ -28,7 +28,7 @@ from stage5_ops.automation.jobs.flows.run_values import RunValues, TooLarge, rea
 from stage5_ops.automation.jobs.flows.steps import End, Step, Wait
 from stage5_ops.automation.jobs.flows.usage import drop_value, read_plans
 from stage5_ops.automation.jobs.inputs import listed
-from stage5_ops.automation.jobs.machines import machine_of, steps_around
+from stage5_ops.automation.jobs.machines import machine_of, pins_of, steps_around
 from stage5_ops.automation.jobs.resolver import SCHEDULED
 from stage5_ops.automation.jobs.starting import Cause, JobStarter, Start
 from stage5_ops.base.runs import RunRef
@@ -38,7 +38,7 @@ from stage5_ops.base.store.tasks import StoredTask, read_tasks
 _OF_PARENT = (
     *(StoredWorkflow.job_id, StoredWorkflow.job_started_by, StoredWorkflow.created_by, StoredWorkflow.created_at),
     *(StoredWorkflow.lineage_json, StoredWorkflow.parent, StoredWorkflow.trusted, StoredWorkflow.untrusted_params),
-    StoredWorkflow.added_machines,
+    *(StoredWorkflow.added_machines, StoredWorkflow.has_decisions),
 )
 
 
@@ -141,6 +141,8 @@ class ChildRuns:
         fields = [StoredWorkflow.parent.name, step.task_id, StoredWorkflow.parent_round.name, str(step.round)]
         if machine := machine_of(steps):
             fields += [StoredWorkflow.machine.name, machine.agent_id]
+        if pins := pins_of(self._store, steps) if machine or root.has_decisions else None:
+            fields += [StoredWorkflow.pinned.name, "1"]
         untrusted = () if self._has_trusted_values(step, parent) else list(step.values)
         cause = Cause(
             tuple(fields),
@@ -150,6 +152,7 @@ class ChildRuns:
             depth=len(steps),
             machine=machine,
             project=step.stored.project,
+            pins=pins,
         )
         if scheduled := root.job_started_by and SCHEDULED.fullmatch(root_id):
             (stored,), turn = self._store.schedules([scheduled[1]]), PendingRun.parse(scheduled[2])

@@ -1,25 +1,23 @@
 """Stores the tasks for a machine that a run has left out. Each is a copy of the first task of its step. Internal."""
 
 import json
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import chain
 
 from common.domain.stage5.steps import StepPlan
 from common.domain.stage5.trust import FROM_TRUSTED
-from common.domain.status import Answer, Status
+from common.domain.status import Answer
 from common.domain.task import Submission, Task
 from common.domain.tracing import caller
 from common.domain.workflows.expansion import AGENT_LABEL, MACHINE, Agent, task_id_of
-from common.domain.workflows.steps import step_name
 from common.store.codec import encode_submission
 from common.store.reasons import within_quota
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from common.transports.redis.hashes import read_hashes
-from stage5_ops.automation.jobs.machines import Machine
+from stage5_ops.automation.jobs.machines import Pins
 from stage5_ops.automation.jobs.references.runs import find
 
 _COPIED = ("workflow", "notifies", "notifiesSuccess", "scheduledBy", "stage5", "allowFailure")
@@ -42,13 +40,6 @@ class MachineTasks:
         for step in workflow.in_order():
             earlier[step] = {name for need in workflow.tasks[step].needs for name in (need, *earlier[need])}
         self.tasks = [self._copy(step, workflow.tasks[step].needs, earlier[step]) for step in originals]
-        # A task need not ask for a gate again if it waits for a new task that can't succeed without that approval.
-        asking = {name for name, task in originals.items() if task.status is Status.SUCCESS}
-        asking -= {name for name in asking if workflow.tasks[name].allow_failure}
-        self._gates = []
-        for step in originals:
-            covered = {name for need in earlier[step] & asking for name in (need, *earlier[need])}
-            self._gates.append("" if workflow.tasks[step].reached else self._strictest_rule(earlier[step] - covered))
 
     def create(self, by: str) -> Answer:
         """Store all of them or none; see scripts/add_machine.lua. Raises InvalidWorkflow."""
@@ -65,7 +56,7 @@ class MachineTasks:
             json.dumps(changes),
         ]
         hashes = read_hashes(self._store.redis, [keys.task(task.task_id) for task in self._originals.values()])
-        for task, original, gate in zip(self.tasks, hashes, self._gates, strict=True):
+        for task, original in zip(self.tasks, hashes, strict=True):
             if "content" not in original:
                 return Answer.STALE_STATE
             fields = [*encode_submission(task), "title", self._machine]
@@ -79,31 +70,14 @@ class MachineTasks:
                 self._check_revisions(plan)
                 sizes = {step: len(self._each[step]["agents"]) for step in plan.groups if step in self._each}
                 fields += replace(plan, groups={**plan.groups, **sizes}).fields()
-            args += [task.task_id or "", original["taskId"], gate, str(len(fields)), *fields]
+            args += [task.task_id or "", original["taskId"], str(len(fields)), *fields]
         shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring, keys.workflow(run.workflow_id)]
         answer = Scripts(self._store.redis, keys, f"{__package__}.scripts").call("add_machine", by, shared, args)
         return Answer(within_quota(answer))
 
-    def _strictest_rule(self, steps: set[str]) -> str:
-        """Return the strictest approval of these steps and their child runs as JSON, or '' if they have none."""
-        run, store = self._run, self._store
-        # The step of a decision in a child run is like "gate/ask" or "gate (web1)/ask".
-        inner = {made["workflowId"] for made in run.decisions if re.split("[ /]", made["step"])[0] in steps}
-        asked = {
-            (part.workflow_id, step_name(task.name)): task_id_of(part.workflow_id, task.name)
-            for part in filter(None, (run, *store.workflows(sorted(inner - {run.workflow_id}))))
-            for task in store.members(part.only_steps())
-            if task.approval and (part is not run or step_name(task.name) in steps)
-        }
-        rules = [
-            task.job.approval for task in map(store.get, asked.values()) if task and task.job and task.job.approval
-        ]
-        rule = min(rules, key=lambda rule: (rule["role"] != "admin", rule["within"]), default=None)
-        return json.dumps({"role": rule["role"], "within": rule["within"], "scope": "shards"}) if rule else ""
-
     def _check_revisions(self, plan: StepPlan) -> None:
         """Refuse a child run that could not start. It would fail the run, and no retry could repair that."""
-        lookup = Machine(self._machine, self._labels, plan.revisions, retried=True).jobs(self._store)
+        lookup = Pins(plan.revisions, retried=True).jobs(self._store)
         for job_id in plan.revisions:
             find(lookup, job_id)
 
@@ -119,6 +93,7 @@ class MachineTasks:
             "task_id": task_id_of(run_id, self._names[step]),
             "request_id": None,
             "project": original.project,
+            "files": self._run.new_files.get(step, original.spec.files),
             "needs": list(dict.fromkeys([*original.spec.needs, *added])),
             "labels": {**original.spec.labels, AGENT_LABEL: self._machine},
             **{name: Submission.model_fields[name].default for name in ("delay", "start_at", "start_by")},

@@ -79,6 +79,7 @@ def resolve_workflow(lookup: Lookup, workflow: Workflow, request: RunRequest) ->
                 revision, own = find(lookup, task.job), replace(request, params=params, digest="", stored=stored)
                 if revision.job.workflow:
                     tasks[name] = _child_step(revision, task, own).with_trust(_child_trust(lookup, task, workflow))
+                    tasks[name] = tasks[name].with_kept_revisions(_kept_revisions(lookup, revision))
                 else:
                     tasks[name] = _task_of(revision, task, own)
                 tasks[name] = _on_each(lookup, revision, task, tasks[name])
@@ -200,10 +201,6 @@ def _on_each(lookup: Lookup, revision: Revision, named: WorkflowTaskSpec, step: 
                 )
         step = step.model_copy(update={"labels": named.labels | step.labels})
         return step.with_job_on_each(JobOnEach(revision.job_id, [step.type]))
-    kept = {
-        part.job_id: KeptRevision(number=part.number, digest=part.job.digest(), trusted=part.trusted)
-        for part in (revision, *_inner_jobs(lookup, revision))
-    }
 
     def staying(job_id: str) -> list[TaskSpec]:
         tasks = find(lookup, job_id).job.tasks.values()
@@ -211,7 +208,7 @@ def _on_each(lookup: Lookup, revision: Revision, named: WorkflowTaskSpec, step: 
 
     deeper = paths_from(revision.job_id, lambda at: [job for task in staying(at) if (job := vars(task).get("job"))])
     types = {task.type for job_id in (revision.job_id, *deeper) for task in staying(job_id) if task.content}
-    return step.with_job_on_each(JobOnEach(revision.job_id, sorted(types), kept))
+    return step.with_job_on_each(JobOnEach(revision.job_id, sorted(types)))
 
 
 def check_labels_known(revision: Revision, named: WorkflowTaskSpec) -> None:
@@ -220,6 +217,13 @@ def check_labels_known(revision: Revision, named: WorkflowTaskSpec) -> None:
         if field == "labels" and placeholder.name in named.late_names:
             english = "with onEach, the label {} of the job {} can't come from a step or an item; pass a constant"
             raise InvalidWorkflow(phrase("nested.late-label", english, label, repr(named.job)))
+
+
+def _kept_revisions(lookup: Lookup, revision: Revision) -> dict[str, KeptRevision]:
+    return {
+        part.job_id: KeptRevision(number=part.number, digest=part.job.digest(), trusted=part.trusted)
+        for part in (revision, *_inner_jobs(lookup, revision))
+    }
 
 
 def _inner_jobs(lookup: Lookup, revision: Revision) -> list[Revision]:

@@ -4,6 +4,7 @@
 --         FENCED: only an admin may change it; NOT_FOUND: also if it is in the archive, or its id has a new task
 local Archive = require 'stage5.archive'
 local History = require 'lib.history'
+local NewFiles = require 'stage5.new_files'
 local Status = require 'lib.status'
 
 -- `created_at` is that of all the tasks, and `admin` is whether the caller is an admin.
@@ -19,7 +20,10 @@ local function replace(id)
     hmget(task, 'status', 'attempt', 'createdAt', 'files', 'when', 'trusted', 'workflow', 'linked')
   if created ~= created_at or not old then
     return 'NOT_FOUND'
-  elseif old == bundle then
+  elseif workflow and (admin or not trusted) and hmget(space .. 'workflow:' .. workflow, 'spec') then
+    redis.call('HSET', space .. 'workflow:' .. workflow, NewFiles.field_of(id, workflow), bundle)
+  end
+  if old == bundle then
     return 'SAME'
   elseif status == 'RUNNING' then
     return 'STALE_STATE'

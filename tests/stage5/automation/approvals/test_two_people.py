@@ -142,6 +142,8 @@ def test_a_changed_child_job_is_other_work_and_the_refusal_shows_a_way_on(office
     office.flow("inner", {"a": {}})
     office.flow("outer", {"first": {}, "go": {"job": "inner", "needs": ["first"]}}, **ASKS)
     run = office.start("outer")
+    # A run of 0.15.0 has recorded no revisions.
+    office.store.redis.hset(office.store.keys.task(f"{run}.go"), "step", '{"kind":"job","job":"inner"}')
     approves_and_it_fails(office, "bob", run)
     office.flow("inner", {"other": {}})
     office.post("bob", f"workflows/{run}/retry")

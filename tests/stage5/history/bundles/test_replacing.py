@@ -155,3 +155,44 @@ def test_a_failed_task_stays_trusted_after_a_trusted_one_has_used_it(server: Sit
         with pytest.raises(Refused, match="only an admin"):
             replace(server, "a")
         server.mover.settle()
+
+
+@pytest.mark.long
+def test_a_copy_of_an_archived_run_has_the_newest_files_in_all_steps_that_shared_them(server: Site) -> None:
+    other, newest = (server.upload(OPERATOR, content) for content in (b"other", b"newest"))
+    steps = {"a": {"content": "x"}, "b": {"content": "x"}, "c": TASK | {"files": other}}
+    server.do(OPERATOR, "POST", "workflows", workflowId="w", files=OLD.id, tasks=steps)
+    for name in steps:
+        assert server.run(f"w.{name}", fails=name == "b")
+    for bundle in (NEW.id, newest):
+        server.do(OPERATOR, "PUT", "tasks/w.b/files", bundleId=bundle)
+        server.mover.settle()
+
+    server.do(OPERATOR, "POST", "workflows/w/retry", all=True)
+
+    assert [files_of_run(server, f"w-2.{name}") for name in steps] == [newest, newest, other]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("rolled_back", [False, True])
+def test_a_step_that_succeeded_gets_the_new_files_when_it_runs_again(server: Any, rolled_back: bool) -> None:
+    server.backend.agent("late")
+    server.store.drain("late", "root")
+    steps: dict[str, Any] = {"go": TASK | {"onEach": True}, "check": TASK | {"needs": ["go"]}}
+    if rolled_back:
+        steps["undo"] = TASK | {"onEach": {"reached": "go"}, "needs": ["check"], "when": "failure"}
+    server.do(OPERATOR, "POST", "workflows", workflowId="w", tasks=steps)
+    for name in ("go.0", "check", "undo.0")[: len(steps)]:
+        server.lead()
+        assert server.run(f"w.{name}", fails=name == "check")
+    replace(server, "w.check")
+    assert server.backend.task("w.go.0").spec.files == OLD.id
+
+    server.do(OPERATOR, "POST", "workflows/w/retry")
+    if not rolled_back:
+        server.lead()
+        assert server.run("w.check")
+        server.redis.srem(server.keys.drained, "late")
+        server.do(OPERATOR, "POST", "workflows/w/machines", machine="late")
+
+    assert server.backend.task("w.go.0" if rolled_back else "w.go.1").spec.files == NEW.id

@@ -2,9 +2,9 @@
 -- The tasks are named by their ids, so the script builds their keys.
 -- Returns OK; STALE_STATE: the workflow has changed, or is not whole in Redis; CONFLICT: another task has one of the ids;
 --         {FULL, the reason}: the project is at its quota
-local ApprovalRules = require 'stage5.approval_rules'
 local Approvals = require 'stage5.approvals'
 local Ends = require 'stage5.ends'
+local Gates = require 'stage5.gates'
 local History = require 'lib.history'
 local NewTask = require 'lib.new_task'
 local People = require 'stage5.people'
@@ -14,15 +14,13 @@ local Warnings = require 'stage5.warnings'
 local Workflows = require 'lib.workflows'
 
 -- lib/new_task.lua names the first keys. The caller has read the workflow's createdAt and tasks. `admin` is '1' if an admin
--- asks, and `changes` are the workflow's changed fields as JSON. Each task comes after those that it needs. Its
--- `earlier_approval` is that of the steps before it, as JSON or ''.
+-- asks, and `changes` are the workflow's changed fields as JSON. Each task comes after those that it needs.
 local run, workflow, seen_created_at, seen_names, admin, changes = KEYS[13], unpack(ARGV, 3, 7)
 local tasks, at = {}, 8
 while ARGV[at] do
   local key = space .. 'task:' .. ARGV[at]
-  local new = { id = ARGV[at], key = key, history = key .. ':history', copy_of = ARGV[at + 1],
-    earlier_approval = ARGV[at + 2] }
-  tasks[#tasks + 1], at = new, NewTask.parse_fields(new, at + 3)
+  local new = { id = ARGV[at], key = key, history = key .. ':history', copy_of = ARGV[at + 1] }
+  tasks[#tasks + 1], at = new, NewTask.parse_fields(new, at + 2)
 end
 
 local created_at, names, stub = hmget(run, 'createdAt', 'tasks', 'stub')
@@ -62,11 +60,7 @@ for _, new in ipairs(tasks) do
     -- Only the caller asks for this machine, so the person who started the run may approve it.
     redis.call('HSET', task, 'jobStartedBy', by)
   end
-  local own, gate = decoded(approval), decoded(new.earlier_approval)
-  if ApprovalRules.strictness(gate) > ApprovalRules.strictness(own) then
-    own.role = gate.role
-    approval = cjson.encode(approval and own or gate)
-  end
+  Gates.again[id] = true
   local rule = Approvals.on_retry(task, workflow, approval, job, admin)
   -- The history checker treats this entry like a retry.
   redis.call('DEL', new.history)

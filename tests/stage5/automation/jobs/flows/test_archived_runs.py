@@ -174,3 +174,23 @@ def test_a_cancel_in_an_archived_child_run_is_no_allowed_failure(office: Nesting
     office.finish(f"{child}.b", ok=False)
     office.settle()
     assert office.get(f"workflows/{run}")["status"] == "FAILED"
+
+
+def test_an_archived_run_asks_again_behind_a_childs_approval_and_keeps_its_revisions(office: Nesting) -> None:
+    office.flow("ask", {"a": {"approval": True}})
+    office.flow("inner", {"a": {}})
+    office.flow("outer", {"gate": {"job": "ask"}, "b": {"needs": ["gate"]}, "go": {"job": "inner", "needs": ["b"]}})
+    run, (child,) = office.start("outer"), office.runs_of("ask")
+    office.post("bob", f"tasks/{child}/approve")
+    office.finish(f"{child}.a")
+    office.finish(f"{run}.b", ok=False)
+    office.settle()
+    office.flow("inner", {"a": {"content": "./new"}})
+
+    office.post("ann", f"workflows/{run}/retry")
+
+    office.settle()
+    assert office.asks(f"{run}.b")
+    office.post("bob", f"tasks/{run}/approve")
+    office.finish(f"{run}.b")
+    assert office.now(f"{office.runs_of('inner')[0]}.a")["content"] == "./a"

@@ -108,8 +108,10 @@ def test_a_step_that_fits_only_other_machines_of_the_rollout_gives_a_warning(fle
 
 def test_a_child_run_keeps_that_warning_beside_one_about_a_left_out_machine(fleet: Fleet) -> None:
     fleet.connect("fast", WEB | {"disk": "ssd"})
-    fleet.store.redis.delete(fleet.store.keys.agent("web3"))
-    fleet.flow("machine", {"a": PLAIN | {"labels": {"disk": "ssd"}}, "all": PLAIN | {"onEach": True}})
+    for name in ("lb1", "lb2"):
+        fleet.connect(name, balancer := {"role": "balancer"})
+    fleet.store.redis.delete(fleet.store.keys.agent("lb2"))
+    fleet.flow("machine", {"a": {"labels": {"disk": "ssd"}}, "all": {"onEach": True, "labels": balancer}})
     child = fleet.child(fleet.release(onEach=["fast", "web2"]) + ".go.1")
     kinds = [warning["kind"] for warning in fleet.get(f"workflows/{child}")["warnings"]]
     assert kinds == ["other-machine", "agent-left-out"]
@@ -298,3 +300,20 @@ def test_the_retry_of_one_machine_does_not_hide_the_commands_of_the_others(fleet
     fleet.post("ann", f"tasks/{run}.go.0/retry")
     fleet.settle()
     assert fleet.get(f"tasks/{run}/approval")["tasks"][-1]["content"] == "./ship"
+
+
+@pytest.mark.parametrize("each", [{"onEach": True, "requireAll": True}, {"onEach": ["web1", "web2"]}], ids=str)
+def test_a_job_with_its_own_on_each_stays_on_the_machine_with_its_rollback(fleet: Fleet, each: Any) -> None:
+    undo = {"onEach": {"reached": "a"}, "when": "failure"}
+    fleet.flow("restart", {"a": each | {"labels": WEB, "atOnce": [1, "25%"]}, "undo": undo})
+    fleet.flow("machine", {"in": EACH | {"job": "restart"}})
+    child = fleet.child(fleet.child(f"{fleet.release(onEach=['web2'])}.go.0") + ".in.0")
+    assert fleet.runs_of("restart") == [child]
+    assert [step["agents"] for step in fleet.get(f"workflows/{child}")["each"].values()] == [["web2"]] * 2
+
+
+def test_the_checker_finds_an_inner_on_each_that_leaves_its_machine(fleet: Fleet, monkeypatch: Any) -> None:
+    monkeypatch.setattr("stage5_ops.automation.jobs.machines.Machine._placed", lambda _, __, step: step)
+    fleet.flow("machine", {"a": {"onEach": True, "labels": WEB}})
+    fleet.work(fleet.child(f"{fleet.release(onEach=['web2'])}.go.0") + ".a.0")
+    fleet.violations = ["I40 attempt 1 was given to web1, but its machine is web2"]
