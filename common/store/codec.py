@@ -22,7 +22,7 @@ from common.domain.stage5.projects import DEFAULT_PROJECT, project_fields, store
 from common.domain.stage5.run_warnings import task_warnings
 from common.domain.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
 from common.domain.stage5.steps import OPEN, UNRESOLVED, VALUES, step_text
-from common.domain.stage5.trust import ORIGIN, SHARED, Trust, callers_trust
+from common.domain.stage5.trust import ORIGIN, ROLLOUT, SHARED, Trust, callers_trust
 from common.domain.status import FINAL, STATUSES, Status
 from common.domain.task import OUTPUT_LIMIT, Submission, Task, TaskSpec
 from common.domain.tracing import caller, remember_trace, trace_id_of
@@ -238,7 +238,7 @@ _ASKED = (
 )
 BRIEF = (
     *("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent"),
-    *("trusted", "withheld", SHARED, "project", *_ASKED),
+    *("trusted", "withheld", SHARED, ROLLOUT, "project", *_ASKED),
 )
 """The fields that can affect the choice of an agent: all except the task's content and result."""
 
@@ -249,7 +249,7 @@ def decode_brief(task_id: str, values: Sequence[str]) -> Task:
     Tasks with the same requirements share one `spec`, because creating a spec takes longer than everything else here.
     """
     status, attempt, created_at, updated_at, failures, lost, request_id, traceparent = values[:8]
-    trusted, withheld, shared, project, *requirements = values[8:]
+    trusted, withheld, shared, in_rollout, project, *requirements = values[8:]
     try:
         if not (created_at and updated_at):
             raise ValueError("its times are missing")
@@ -264,7 +264,7 @@ def decode_brief(task_id: str, values: Sequence[str]) -> Task:
             created_at=created_at,
             updated_at=updated_at,
             traceparent=traceparent,
-            trust=Trust.of({"trusted": trusted, "withheld": withheld, SHARED: shared}),
+            trust=Trust.of({"trusted": trusted, "withheld": withheld, SHARED: shared, ROLLOUT: in_rollout}),
             project=project or DEFAULT_PROJECT,
         )
     except (KeyError, ValueError, TypeError, RecursionError):

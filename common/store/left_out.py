@@ -35,7 +35,7 @@ def left_out_warnings(
     # Ignore tasks with `when: failure`, because a run that succeeds skips them on all machines.
     tasks = {name: task for name, task in workflow.tasks.items() if task.on_each is True and task.when != "failure"}
     trust, records = workflow.trust or callers_trust(), []
-    for agent in _expected(redis, keys, list(away)) if away else ():
+    for agent in expected_agents(redis, keys, list(away)) if away else ():
         steps = [name for name, task in tasks.items() if not agent.refuses(task, task.trust or trust)]
         if steps:
             records.append({"kind": LEFT_OUT, "agent": agent.agent_id, "why": away[agent.agent_id], "steps": steps})
@@ -73,7 +73,7 @@ def returning_agents(redis: Redis, keys: Keys, names: Sequence[str]) -> dict[str
             seen_at = to_seconds_or_none(last.get("at"))
             if seen_at and any(began - SEEN_WITHIN <= seen_at <= ended + OUTAGE for began, ended in outages):
                 returning.append(name)
-    return {agent.agent_id: agent for agent in _expected(redis, keys, returning)} if returning else {}
+    return {agent.agent_id: agent for agent in expected_agents(redis, keys, returning)} if returning else {}
 
 
 def joined_agents(redis: Redis, keys: Keys) -> list[Agent]:
@@ -92,8 +92,11 @@ def agent_of(name: str, lease: Mapping[str, str], shut: str = "") -> Agent:
     return Agent(name, json.loads(lease.get("labels") or "{}"), types, shut, kinds_refused(lease))
 
 
-def _expected(redis: Redis, keys: Keys, names: Sequence[str]) -> Iterator[Agent]:
-    """Yield the named agents that are expected back, as they were last seen. Drained and revoked agents are not."""
+def expected_agents(redis: Redis, keys: Keys, names: Sequence[str], *, drained_too: bool = False) -> Iterator[Agent]:
+    """Yield the named agents that are expected back, as they were last seen. Revoked agents are not.
+
+    Drained agents count only with `drained_too`. Raises Unavailable.
+    """
     with redis_errors(), redis.pipeline(transaction=False) as pipe:
         pipe.time()
         pipe.smembers(keys.drained)
@@ -104,5 +107,5 @@ def _expected(redis: Redis, keys: Keys, names: Sequence[str]) -> Iterator[Agent]
     for name, *texts in zip(names, seen, identities, strict=True):
         last, identity = (json.loads(text or "{}") for text in texts)
         recent = now - (to_seconds_or_none(last.get("at")) or 0) < EXPECTED_FOR
-        if name not in drained and (not identity.get("revokedAt") if identity else recent):
+        if (drained_too or name not in drained) and (not identity.get("revokedAt") if identity else recent):
             yield agent_of(name, last | {"labels": identity.get("labels")} if identity else last)

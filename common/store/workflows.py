@@ -18,12 +18,13 @@ from common.domain.stage5.job_run import JobRun
 from common.domain.stage5.projects import DEFAULT_PROJECT, project_fields
 from common.domain.stage5.run_warnings import Warnings, task_warnings, workflow_warnings
 from common.domain.stage5.steps import CONDITION_FAILED
-from common.domain.stage5.trust import Trust, callers_trust, trust_of
+from common.domain.stage5.trust import ROLLOUT, Trust, callers_trust, trust_of
 from common.domain.status import Answer, Status
 from common.domain.tracing import caller
 from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.domain.workflows.expansion import (
     AGENT_LABEL,
+    MACHINE,
     Agent,
     expand_tasks,
     expanded_names,
@@ -209,6 +210,8 @@ class WorkflowOperations(TaskWriter):
             fields += of_members.get(member.task_id or "", ())
             step = name_of(member.task_id or "", workflow_id).partition(".")[0]
             fields += of_steps.get(step, ())
+            if step in each or MACHINE in member.env:
+                fields += [ROLLOUT, "1"]
             if step in each and workflow.tasks[step].job:
                 fields += ["machineLabels", json.dumps({**labels.get(member.labels[AGENT_LABEL], {}), **member.labels})]
             if (size := size + sum(map(len, fields))) > ALL_FIELDS:

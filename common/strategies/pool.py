@@ -8,9 +8,10 @@ from itertools import count
 from typing import Any, NamedTuple
 
 from common.contracts import Candidate
-from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, guest_limit
+from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, OwnMachine, guest_limit
+from common.domain.stage5.trust import ROLLOUT
 from common.domain.task import Task
-from common.domain.versions import SUBMITS, fields_used
+from common.domain.versions import SANDBOX, SUBMITS, fields_used
 
 MOST_VIEWS = 64
 """For how many kinds of tasks the candidates are cached."""
@@ -243,11 +244,28 @@ def fits(candidate: Candidate, asked: Requirements) -> bool:
     if is_guest and SUBMITS in fields:
         # With the token, the owner of the machine could run commands on the machines of its guest.
         return False
-    if not candidate.lacks.isdisjoint(fields) or (user and user not in candidate.users):
+    if (user and user not in candidate.users) or not _can_run(candidate, type_, labels, fields):
         return False
-    return (not candidate.types or type_ in candidate.types) and all(
-        candidate.labels.get(name) == value for name, value in labels
-    )
+    return not (is_guest and (ROLLOUT in fields or awaited_machine(candidate, parts)))
+
+
+def awaited_machine(lent: Candidate, asked: Requirements) -> str:
+    """Return the machine of the task's own project that keeps it off this borrowed one, or ''. Internal.
+
+    Unless the task asks for a sandbox, it may need that machine's files. So it waits while the machine is full,
+    drained or away, or refuses untrusted tasks.
+    """
+    type_, labels, fields, _, project = asked
+    machines = () if SANDBOX in fields else lent.ownership.machines_of_guests.get(project, ())
+    return next((machine.agent for machine in machines if _can_run(machine, type_, labels, fields)), "")
+
+
+def _can_run(
+    machine: Candidate | OwnMachine, type_: str, labels: Iterable[tuple[str, str]], fields: frozenset[str]
+) -> bool:
+    if not machine.lacks.isdisjoint(fields) or (machine.types and type_ not in machine.types):
+        return False
+    return all(machine.labels.get(name) == value for name, value in labels)
 
 
 def requirements_of(task: Task) -> Requirements:

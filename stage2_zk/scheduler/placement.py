@@ -32,6 +32,7 @@ from common.strategies.pool import (
     AgentPool,
     CandidateView,
     Requirements,
+    awaited_machine,
     fits,
     fits_if_accepted,
     requirements_of,
@@ -339,8 +340,8 @@ def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
             if name in one.labels:
                 return short, phrase("agent.other-label", "has {}={}", name, one.labels[name])
             return short, phrase("agent.no-label", "has no label {}", name)
-    if task.project != one.ownership.owner and (task.spec.user or task.spec.submits or not one.takes_guests):
-        return _why_no_guest(one, task)
+    if task.project != one.ownership.owner and (refusal := _why_no_guest(one, task)):
+        return refusal
     if lacks := one.lacks & (fields_used(task.spec) | task.trust.kinds):
         return _why_lacking(lacks)
     if (user := task.spec.user) and user not in one.users:
@@ -349,16 +350,27 @@ def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
     return _why_no_room(one, task.project)
 
 
-def _why_no_guest(lent: Candidate, task: Task) -> tuple[str, str]:
+def _why_no_guest(lent: Candidate, task: Task) -> tuple[str, str] | None:
     if task.spec.submits:
         english = "is borrowed, and a task with `submits` needs a machine of its own project"
         short = phrase("agents.guest-submits", "are borrowed, and so run no task with `submits`")
         return short, phrase("agent.guest-submits", english)
-    if lent.takes_guests:
+    if not lent.takes_guests:
+        english = (
+            "takes no guests; its owner must install bubblewrap and the newest dts, and not refuse untrusted tasks"
+        )
+        return phrase("agents.guests", "don't take guests"), phrase("agent.guests", english)
+    if task.spec.user:
         english = "is borrowed, and a guest can't choose its user; leave `user` out"
         return phrase("agents.guest-user", "don't let guests choose a user"), phrase("agent.guest-user", english)
-    english = "takes no guests; its owner must install bubblewrap and the newest dts, and not refuse untrusted tasks"
-    return phrase("agents.guests", "don't take guests"), phrase("agent.guests", english)
+    if task.trust.in_rollout:
+        short = phrase("agents.guest-rollout", "are borrowed, which rules out the steps of a rollout")
+        return short, phrase("agent.guest-rollout", "is borrowed, and a rollout needs machines of its own project")
+    if own := awaited_machine(lent, requirements_of(task)):
+        short = phrase("agents.guest-own", "are borrowed, and the task waits for its project's own machine {}", own)
+        english = "is borrowed, and the project's own machine {} fits; only with `sandbox: true` may the task use both"
+        return short, phrase("agent.guest-own", english, own)
+    return None
 
 
 def _why_lacking(lacks: frozenset[str]) -> tuple[str, str]:

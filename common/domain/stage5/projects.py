@@ -1,8 +1,8 @@
 """Projects let several teams share one server (docs/projects.md). These are their types. Internal."""
 
 import re
-from collections.abc import Collection, Container
-from dataclasses import dataclass
+from collections.abc import Collection, Container, Mapping
+from dataclasses import dataclass, field
 from typing import NotRequired, TypedDict
 
 from common.domain.errors import NeedsProject
@@ -18,6 +18,16 @@ PROJECT_FIELD = "Stage 5. Its project; needed only by callers who have several."
 
 
 @dataclass(frozen=True, slots=True)
+class OwnMachine:
+    """What a project's machine can run, also while it is away. The fields are those of a Candidate."""
+
+    agent: str
+    labels: Mapping[str, str]
+    types: frozenset[str]
+    lacks: frozenset[str]
+
+
+@dataclass(frozen=True, slots=True)
 class Ownership:
     """The projects that may use a machine."""
 
@@ -26,6 +36,8 @@ class Ownership:
     """The projects that have accepted a loan."""
     offered: tuple[str, ...] = ()
     """The projects that have not accepted their loan yet."""
+    machines_of_guests: Mapping[str, tuple[OwnMachine, ...]] = field(default_factory=dict, hash=False)
+    """The machines that those projects own. Only `ownerships_for_placement` reads them."""
 
     def serves(self, project: str) -> bool:
         """Return whether the machine may run the tasks of a project."""

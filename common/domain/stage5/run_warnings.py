@@ -14,7 +14,7 @@ from common.domain.phrases import id_of, phrase, values_of
 from dts_client.status import RunWarning
 
 LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "restarted"
-OTHER_MACHINE = "other-machine"
+OTHER_MACHINE, GUEST = "other-machine", "guest"
 SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
 CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
 ALLOWED_FAILURE = "allowed-failure"
@@ -130,6 +130,9 @@ def _about_agent(record: Mapping[str, Any]) -> str:
             "Correct the labels; if this is intended, name that machine with the label dts.agent"
         )
         return phrase("run-warning.other-machine", english, record["step"], agent, record["lacks"])
+    if record["kind"] == GUEST:
+        english = "it ran as a guest in a sandbox on the borrowed machine {}, so its results are untrusted"
+        return phrase("run-warning.guest", english, agent)
     if record["kind"] == RESTARTED:
         english = "it was started again after its agent {} was lost or stopped, so some work may have been done twice"
         return phrase("run-warning.restarted", english, agent)

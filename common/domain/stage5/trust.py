@@ -13,6 +13,8 @@ RUN, REFUSE, SANDBOX = "run", "refuse", "sandbox"
 NOT_TRUSTED, WITHHELD, SHARED = "untrusted", "withheld", "sharedValues"
 """The kinds of tasks that some agents can't take. The scheduler treats them like fields that an agent lacks."""
 KINDS = frozenset({NOT_TRUSTED, WITHHELD, SHARED})
+ROLLOUT = "inRollout"
+"""The field of a hash that has `Trust.in_rollout`, and the kind of task that no borrowed machine takes."""
 ORIGIN = "jobOrigin"
 """The field of a hash that has `Trust.origin`."""
 
@@ -45,6 +47,8 @@ class Trust:
     """Only for new work: the store makes it a descendant of that task, or refuses it if the attempt has ended."""
     origin: str = ""
     """For a descendant of a job's run: the text of its `Origin` (common.domain.stage5.job_run)."""
+    in_rollout: bool = False
+    """Whether it is a task of `onEach`, or of a child run below such a step."""
 
     def also_by(self, authors: Iterable[str]) -> "Trust":
         """Return it with more authors. Only those with a token or login count: others can't approve anyway."""
@@ -55,6 +59,8 @@ class Trust:
         flat = ["trusted", "1"] if self.trusted else []
         if needs and self.input:
             flat += ["input", self.input, *(("withheld", self.withheld) if self.withheld else ())]
+        if self.in_rollout:
+            flat += [ROLLOUT, "1"]
         if self.submitter:
             flat += ["submittedBy", self.submitter.task_id, "submittedIn", str(self.submitter.attempt)]
         return [*flat, ORIGIN, self.origin] if self.origin else flat
@@ -67,17 +73,18 @@ class Trust:
     def of(cls, fields: Mapping[str, str]) -> "Trust":
         """Read the hash of a task. One of an earlier release is not trusted."""
         trusted = fields.get("trusted") == "1"
-        if fields.get("input") or fields.get("withheld") or fields.get(SHARED) or "guest" in fields or ORIGIN in fields:
-            shared, guest = bool(fields.get(SHARED)), "guest" in fields
-            withheld, origin = fields.get("withheld", ""), fields.get(ORIGIN, "")
-            return cls(trusted, fields.get("input", ANY), withheld, shared=shared, guest=guest, origin=origin)
+        if any(map(fields.get, ("input", "withheld", SHARED, "guest", ORIGIN, ROLLOUT))):
+            shared, guest, in_rollout = bool(fields.get(SHARED)), "guest" in fields, bool(fields.get(ROLLOUT))
+            wanted, withheld, origin = fields.get("input", ANY), fields.get("withheld", ""), fields.get(ORIGIN, "")
+            return cls(trusted, wanted, withheld, shared=shared, guest=guest, origin=origin, in_rollout=in_rollout)
         return TRUSTED if trusted else UNTRUSTED
 
     @property
     def kinds(self) -> frozenset[str]:
-        """Those of the KINDS that the task is of."""
+        """Those of the KINDS and ROLLOUT that the task is of."""
         kinds = frozenset() if self.trusted else _NOT_TRUSTED
         kinds = kinds | {SHARED} if self.shared else kinds
+        kinds = kinds | {ROLLOUT} if self.in_rollout else kinds
         return kinds | {WITHHELD} if self.withheld else kinds
 
 

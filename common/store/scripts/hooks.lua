@@ -17,6 +17,7 @@ local Ends = require 'stage5.ends'
 local Gates = require 'stage5.gates'
 local GroupPlaces = require 'stage5.group_places'
 local Groups = require 'stage5.groups'
+local Guests = require 'stage5.guests'
 local Items = require 'stage5.items'
 local JobSchedules = require 'stage5.job_schedules'
 local Joined = require 'stage5.joined'
@@ -271,6 +272,9 @@ function Hooks.may_queue.needs_met(task)
 end
 
 function Hooks.may_queue.after_judging(task)
+  if Used.has_project_indexes() then
+    Trust.follow_needs(task)
+  end
   if task.unresolved then
     Steps.wait_for_server(task.id)
     return false
@@ -384,6 +388,7 @@ function Hooks.started.grant(task, agent, hash)
   local owners = Used.owners_of(agent.name)
   if (owners or task.project) and Machines.is_guest(owners, task.project) then
     hash[#hash + 1], hash[#hash + 2] = 'guest', '1'
+    Guests.start_as_guest(task, agent.name)
   end
   return string.find(task.id, '.', 1, true) and Values.size_with_values(hash) or 0
 end
@@ -400,6 +405,7 @@ function Hooks.reported.result(task, result)
   end
   if result.status == 'FAILED' then
     result.error = Trust.with_withheld(task.key, result.error)
+    result.error = Used.has_project_indexes() and Guests.with_guest(task.key, result.error) or result.error
   elseif result.status == 'SUCCESS' and result.warnings ~= '' then
     Warnings.add_warnings(task.key, result.warnings)
   end

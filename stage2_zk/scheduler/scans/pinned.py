@@ -5,7 +5,9 @@ from collections.abc import Callable, Sequence
 
 from common.clock import Clock
 from common.contracts import Candidate
+from common.domain.stage5.projects import Ownership
 from common.domain.status import Answer
+from common.domain.task import Task
 from common.domain.term import Term
 from common.domain.workflows.expansion import AGENT_LABEL
 from common.process.service import Service
@@ -38,19 +40,23 @@ class PinnedTaskScan(Service):
     ) -> None:
         self._store, self._term, self._agents = store, term, agents
         self._clock, self._grace_period = clock, patience
-        self._gone: dict[tuple[str, str], float] = {}
-        """Since when each agent has been away for a project. For one that may not use it, it is always away."""
+        self._gone: dict[tuple[str, str, bool], float] = {}
+        """Since when each agent has been away for a project, or its rollouts. It is away if they may not use it."""
 
     def step(self) -> float:
         waiting = self._store.unplaceable(per_project=100)
         pinned = [(task, name) for task in waiting if (name := task.spec.labels.get(AGENT_LABEL))]
         live, now = {one.agent: one.ownership for one in self._agents()}, self._clock.monotonic()
-        away = {(name, task.project) for task, name in pinned if not (name in live and live[name].serves(task.project))}
-        self._gone = {pair: self._gone.get(pair, now) for pair in away}
+        away = {
+            (name, task.project, task.trust.in_rollout)
+            for task, name in pinned
+            if not (name in live and _may_use(task, live[name]))
+        }
+        self._gone = {key: self._gone.get(key, now) for key in away}
         late = [
             (task, name)
             for task, name in pinned
-            if now - self._gone.get((name, task.project), now) >= self._grace_period
+            if now - self._gone.get((name, task.project, task.trust.in_rollout), now) >= self._grace_period
         ]
         if late:
             abandoned = [(task.task_id, name) for task, name in late]
@@ -59,3 +65,7 @@ class PinnedTaskScan(Service):
             log.warning("%d tasks failed: the only agents that could run them are lost", answers.count(Answer.OK))
         # Reading a thousand tasks each second would slow the leader's other work.
         return EVERY if late else EVERY * (1 + len(waiting) // 200)
+
+
+def _may_use(task: Task, machine: Ownership) -> bool:
+    return machine.owner == task.project if task.trust.in_rollout else machine.serves(task.project)

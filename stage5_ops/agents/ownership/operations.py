@@ -1,7 +1,8 @@
 """The operations that make and end loans. Internal."""
 
+from collections import Counter
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import NamedTuple, NotRequired
 
 from typing_extensions import TypedDict
 
@@ -34,6 +35,8 @@ class Loan(TypedDict):
     accepted: bool
     labels: dict[str, str]
     takesGuests: bool | None
+    tasks: NotRequired[int]
+    """How many tasks of the guest the machine has now."""
 
 
 class Changed(NamedTuple):
@@ -68,6 +71,7 @@ class MachineOwners(Operations):
             if in_scope(machine.owner) or in_scope(guest)
         ]
         leases = self._store.leases(agent.agent_id for agent, _, _ in loans)
+        held = Counter((name, task.project) for name in leases for task in self._store.with_agent(name))
         return [
             {
                 "agent": agent.agent_id,
@@ -76,6 +80,7 @@ class MachineOwners(Operations):
                 "accepted": guest in machine.guests,
                 "labels": dict(agent.labels),
                 "takesGuests": takes_guests(leases[agent.agent_id]) if leases[agent.agent_id] else None,
+                "tasks": held[agent.agent_id, guest],
             }
             for agent, machine, guest in loans
         ]

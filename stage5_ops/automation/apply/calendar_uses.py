@@ -12,7 +12,7 @@ from stage5_ops.automation.apply.reader import Definition, FileError
 from stage5_ops.automation.calendars.expiry import expiry_warning, utc_day
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.moved_runs import MovedRuns
-from stage5_ops.automation.calendars.operations import still_used
+from stage5_ops.automation.calendars.operations import shared_warning, still_used
 from stage5_ops.automation.calendars.working_days import WorkingDays, no_calendar
 
 
@@ -36,6 +36,8 @@ def check_calendar_uses(
             others = [object_id for kind, object_id in keys if (kind, object_id) not in wanted]
             if others and ("calendar", name) in after:
                 plan.errors.append(FileError(None, None, f"calendar {name} can't be deleted: {still_used(others)}"))
+    changed = [key for key, old in stored.items() if old.get("shared") and after[key] not in (None, old["definition"])]
+    plan.warnings += [shared_warning(name) for _, name in changed]
     in_use = {name for name, keys in users.items() if any(key in wanted for key in keys)}
     for (kind, name), definition in after.items():
         if kind == "calendar" and definition and (name in in_use or (kind, name) in wanted):

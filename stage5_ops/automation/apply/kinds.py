@@ -64,6 +64,8 @@ class Stored(TypedDict):
     """It is left out for `default`."""
     foreign: NotRequired[bool]
     """Set for a calendar of `default` that the caller may use, but not change."""
+    shared: NotRequired[bool]
+    """Whether other projects use this calendar."""
 
 
 class Step(TypedDict):
@@ -270,9 +272,11 @@ class Calendars(Kind):
         return CalendarStore(store).names()
 
     def read(self, store: TaskStore, ids: Sequence[str]) -> list[Stored]:
+        calendars = CalendarStore(store)
         return [
             self._stored(one.name, one.revision, one.source, _readable(one, "calendar"))
-            for one in CalendarStore(store).read(ids)
+            | {"shared": calendars.is_shared(one.name)}
+            for one in calendars.read(ids)
         ]
 
     def check(self, caller: Caller, step: Step) -> None:

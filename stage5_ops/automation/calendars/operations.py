@@ -49,6 +49,11 @@ def still_used(schedules: Sequence[str]) -> str:
     return phrase("calendar.used", text, names)
 
 
+def shared_warning(name: str) -> str:
+    """Return the warning for a change of a calendar that other projects use. A team must not learn their names."""
+    return phrase("calendar.shared", "schedules of other projects use the calendar {}, and follow this change", name)
+
+
 class StoreCalendars(Operations):
     """The operations on calendars."""
 
@@ -138,8 +143,10 @@ def _readable() -> frozenset[str] | None:
 
 
 def _change_warnings(store: TaskStore, name: str, new: Calendar) -> Iterator[str]:
-    """Yield a warning for each schedule that would repeat or lose a moved run with the `new` calendar."""
+    """Warn if other projects use the calendar, and of each schedule that would repeat or lose a moved run."""
     calendars = CalendarStore(store)
+    if calendars.is_shared(name):
+        yield shared_warning(name)
     users = filter(None, store.schedules(calendars.schedules(name, scope())))
     # Reading all definitions would be slow.
     moving = [user for user in users if '"onDayOff"' in user.spec_json and user.next]

@@ -67,8 +67,9 @@ def change(visit: PageRequest) -> Response:
     except InvalidCalendar as error:
         return _page(visit, found, year, str(error))
     message = FlashMessage("calendars.saved") if done.answer.done else FlashMessage("calendars.conflict", "note")
-    if any(find_phrase(text, "calendar.of-schedule") for text in (done.document or {}).get("warnings", ())):
-        message = FlashMessage("calendars.moved-run", "note")
+    for warning, note in (("calendar.shared", "calendars.shared"), ("calendar.of-schedule", "calendars.moved-run")):
+        if any(find_phrase(text, warning) for text in (done.document or {}).get("warnings", ())):
+            message = FlashMessage(note, "note")
     return visit.then(f"/calendars/{name}?year={min(max(year, YEARS[0]), YEARS[-1])}", message)
 
 

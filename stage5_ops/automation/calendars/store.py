@@ -78,6 +78,11 @@ class CalendarStore:
         """Return the ids of the schedules that use a calendar, sorted. With `projects`, only theirs."""
         return Names(self._store, projects).listed(self._keys.schedules(name), "set")
 
+    def is_shared(self, name: str) -> bool:
+        """Return whether schedules of other projects than its own use a calendar."""
+        project_of = Names(self._store).project
+        return any(project_of(user) != project_of(name) for user in self.schedules(name))
+
     def in_use(self, valid_until: date = date.max) -> list[Validity]:
         """Return the calendars that schedules use and that are valid at most until this day, the earliest first."""
         with redis_errors():

@@ -1,25 +1,32 @@
 """Finds what a new project would adopt, and what would break at its border. Internal."""
 
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import cached_property
 from typing import Annotated
 
 from pydantic import Field
 from typing_extensions import TypedDict
 
+from common.contracts import Candidate
 from common.domain.errors import Rejected
 from common.domain.notify_options import detect_format
 from common.domain.notify_urls import receiver_urls
 from common.domain.schedules.schedule import Schedule
 from common.domain.stage5.job_patterns import matches
 from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, project_of_name, resembles_project
-from common.domain.task import TaskSpec
+from common.domain.stage5.trust import Trust, kinds_refused
+from common.domain.status import Status
+from common.domain.task import Task, TaskSpec
 from common.domain.versions import takes_guests
 from common.domain.workflows.expansion import AGENT_LABEL
-from common.store.left_out import agent_of, joined_agents
+from common.store.left_out import joined_agents
+from common.store.loans import own_machines
 from common.store.tasks import TaskStore
+from common.strategies.pool import fits, requirements_of
+from stage5_ops.access.secrets.placement import SecretLabels
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.agents.ownership.store import Machines, no_guests, unknown_machine
 from stage5_ops.automation.jobs.graph import paths_from
@@ -57,6 +64,7 @@ class Adoption:
         self._ownerships = store.ownerships()
         self._jobs: dict[str, Job] = {}
         self._schedules: dict[str, Schedule] = {}
+        self._untrusted: set[str] = set()
 
     def report(self, max_waiting: int | None = None) -> AdoptionReport:
         """Return what the project would get, and what prevents that."""
@@ -79,8 +87,9 @@ class Adoption:
         notes += [*self._wide_secrets(), *self._unsigned_webhooks(), *self._large_runs(max_waiting)]
         if self._borrowed:
             notes.append(
-                f"{self._project} borrows {some_of(self._borrowed)}. Its tasks run there in a sandbox, so jobs that "
-                "need the machine's own files will fail: `dts docs sandbox`. The owner can read their secrets"
+                f"{self._project} borrows {some_of(self._borrowed)}. Its tasks run there in a sandbox, without the "
+                "machine's own files: `dts docs sandbox`. The owner can read their secrets, and their results are "
+                "untrusted"
             )
         return {"adopted": adopted, "obstacles": obstacles, "notes": notes}
 
@@ -99,9 +108,12 @@ class Adoption:
         for job in filter(None, jobs.read(jobs.ids())):
             with suppress(Rejected):
                 self._jobs[job.job_id] = job.job
+                self._untrusted.update([] if job.trusted else [job.job_id])
         for schedule in filter(None, self._store.schedules(sorted(self._store.schedule_ids()))):
             with suppress(Rejected):
                 self._schedules[schedule.schedule_id] = schedule.schedule
+                if not (schedule.trusted or schedule.schedule.job):
+                    self._untrusted.add(schedule.schedule_id)
 
     @property
     def _definitions(self) -> list[tuple[str, Job | Schedule]]:
@@ -181,14 +193,14 @@ class Adoption:
     def _lacking_machine(self, name: str, definition: Job | Schedule) -> str:
         """Describe the machine that a definition would lack because of the new project; '' if it lacks none."""
         old, new = self._projects_of(name)
-        for task in self._tasks(definition) if old != new or self._taken else ():
-            wanted = _pairs(task.labels)
-            fitting = {agent for agent, labels in self._labels.items() if wanted <= labels}
-            before = {agent for agent in fitting if _may_run(task, old, self._ownerships[agent])}
-            after = [machine for machine in map(self._afterwards, fitting) if machine.serves(new)]
-            if (before or old != new) and not any(_may_run(task, new, machine) for machine in after):
+        for task in self._tasks(name, definition) if old != new or self._taken else ():
+            asked, moved = requirements_of(task), requirements_of(replace(task, project=new))
+            before = [machine.agent for machine in self._machines if fits(machine, asked)]
+            if (before or old != new) and not any(fits(machine, moved) for machine in self._machines_afterwards):
+                wanted = _pairs(task.spec.labels)
                 labels = f" with {', '.join(sorted(wanted))}" if wanted else ""
-                own = " of its own, which `user` and `onEach` need" if after else ""
+                borrowed = any(new in self._afterwards(agent).guests for agent in before)
+                own = " of its own, which `user`, `submits` and `onEach` need" if borrowed else ""
                 return f"no machine{labels}{own}" + (f" (now it has {some_of(sorted(before))})" if before else "")
         return ""
 
@@ -217,22 +229,52 @@ class Adoption:
         machine = Ownership(self._project) if agent in self._taken else self._ownerships[agent]
         return Ownership(machine.owner, (*machine.guests, self._project)) if agent in self._borrowed else machine
 
-    def _tasks(self, definition: Job | Schedule) -> list[TaskSpec]:
-        """Return the tasks that agents run for a definition, also through the jobs that it names."""
+    def _tasks(self, name: str, definition: Job | Schedule) -> Iterator[Task]:
+        """Yield the tasks of a definition as the scheduler gets them now, also those of the jobs that it names."""
+        project = self._projects_of(name)[0]
         named = definition.step_jobs if isinstance(definition, Job) else definition.jobs
-        reached = paths_from("", lambda job: self._jobs.keys() & (self._jobs[job].step_jobs if job else named))
-        tasks: list[TaskSpec | None] = []
-        for part in (definition, *(self._jobs[job] for job in reached if job)):
-            tasks += [step for step in part.workflow.tasks.values() if not step.job] if part.workflow else [part.task]
-        return list(filter(None, tasks))
+        parts = {"": definition} | {job: self._jobs[job] for job in self._reached(named)}
+        steps = [step for part in parts.values() if part.workflow for step in part.workflow.tasks.values()]
+        rolled_out = self._reached([step.job for step in steps if step.job and step.on_each])
+        for job, part in parts.items():
+            specs: list[TaskSpec | None] = (
+                [step for step in part.workflow.tasks.values() if not step.job] if part.workflow else [part.task]
+            )
+            trusted = (job or name) not in self._untrusted
+            for spec in filter(None, specs):
+                trust = Trust(trusted, in_rollout=bool(job in rolled_out or vars(spec).get("on_each")))
+                known = spec.model_copy(update={"labels": _constant(spec.labels)})
+                task = Task(name, known, Status.PENDING, trust=trust, project=project)
+                yield SecretLabels(self._store)([task]).get(name, (task,))[0]
+
+    def _reached(self, jobs: Collection[str]) -> list[str]:
+        """Return these jobs, and those that their steps run at any depth."""
+        found = paths_from("", lambda job: self._jobs.keys() & (self._jobs[job].step_jobs if job else jobs))
+        return list(filter(None, found))
+
+    @cached_property
+    def _machines(self) -> list[Candidate]:
+        """The connected agents, and the joined ones that are away."""
+        store = self._store
+        leases, seen = store.leases(store.agents()), store.seen_agents()
+        joined = [agent.agent_id for agent in joined_agents(store.redis, store.keys)]
+        machines = []
+        for own in own_machines(store, [*filter(leases.get, leases), *joined]):
+            lease = leases.get(own.agent)
+            last = lease or seen.get(own.agent, {})
+            machine = Candidate(own.agent, "", 1, labels=own.labels, types=own.types)
+            machine.lacks, machine.users = own.lacks | kinds_refused(last), frozenset(last.get("users", "").split(","))
+            machine.ownership, machine.takes_guests = self._ownerships[own.agent], not lease or takes_guests(lease)
+            machines.append(machine)
+        return machines
+
+    @cached_property
+    def _machines_afterwards(self) -> list[Candidate]:
+        return [replace(machine, ownership=self._afterwards(machine.agent)) for machine in self._machines]
 
     @cached_property
     def _labels(self) -> dict[str, set[str]]:
-        """The labels of the connected agents, and of the joined ones that are away."""
-        store = self._store
-        live = [agent_of(name, lease) for name, lease in store.leases(store.agents()).items() if lease]
-        agents = [*live, *joined_agents(store.redis, store.keys)]
-        return {agent.agent_id: _pairs({**agent.labels, AGENT_LABEL: agent.agent_id}) for agent in agents}
+        return {machine.agent: _pairs(machine.labels) for machine in self._machines}
 
     def _unfinished_runs(self) -> Iterator[str]:
         runs = runs_using(self._store, self._prefix, self._others) if any(self._names.values()) else []
@@ -283,11 +325,6 @@ def crossings(project: str, name: str, definition: Job | Schedule) -> Iterator[s
             yield f"the {what} {name} {verb} the {kind} {target}, which {place} {project}. {remedy}"
 
 
-def _may_run(task: TaskSpec, project: str, machine: Ownership) -> bool:
-    """Guests can't choose a user, and rollouts leave borrowed machines out."""
-    return machine.owner == project if task.user or vars(task).get("on_each") else machine.serves(project)
-
-
 def _pause_command(names: Sequence[str]) -> str:
     listed = shlex.join(names)
     return f"for id in {listed}; do dts schedule pause $id; done" if names[1:] else f"dts schedule pause {listed}"
@@ -314,5 +351,9 @@ def _machine_choices(definition: Job | Schedule) -> Iterator[tuple[str, list[set
 
 
 def _pairs(labels: Mapping[str, object]) -> set[str]:
+    return {f"{label}={value}" for label, value in _constant(labels).items()}
+
+
+def _constant(labels: Mapping[str, object]) -> dict[str, str]:
     # The value of a label can come from a parameter; any machine may fit that.
-    return {f"{label}={value}" for label, value in labels.items() if isinstance(value, str)}
+    return {label: value for label, value in labels.items() if isinstance(value, str)}

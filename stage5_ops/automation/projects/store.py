@@ -65,15 +65,28 @@ class ProjectStore:
 
         `checked_at` is when the check of a new project's runs began, by the store's clock.
         """
-        keys, entry = self._store.keys, {} if settings is None else self._entry(old, settings)
+        return self._swap(old, {} if settings is None else self._entry(old, settings), checked_at)
+
+    def _swap(self, old: StoredProject, entry: dict[str, object], checked_at: float = 0.0) -> Answer:
+        keys = self._store.keys
         args = [old.id, old.text, json.dumps(entry, sort_keys=True) if entry else "", str(int(checked_at * 1000) or "")]
         scripts = Scripts(self._store.redis, keys, f"{__package__}.scripts")
         return Answer(scripts.call("put_project", "", [keys.projects, keys.all, keys.workflows], args))
+
+    def update_defaults(self) -> None:
+        """Derive each `maxWaiting` that nobody has set from the present DTS_PENDING_BOUND."""
+        for old in self.all().values():
+            # The other settings are not parsed, because a newer version may have written them.
+            if (entry := json.loads(old.text)).get("usualMaxWaiting") and old.max_waiting != self._usual_max_waiting:
+                self._swap(old, entry | {"maxWaiting": self._usual_max_waiting})
+
+    @property
+    def _usual_max_waiting(self) -> int:
+        return max(1, min(USUAL_MAX_WAITING, self._store.pending_bound // 10))
 
     def _entry(self, old: StoredProject, settings: ProjectSettings) -> dict[str, object]:
         since = json.loads(old.text or "{}").get("since") if old.exists else from_seconds(self._store.now())
         entry = settings.document() | {"since": since}
         if not settings.max_waiting and old.id != DEFAULT_PROJECT:
-            usual = max(1, min(USUAL_MAX_WAITING, self._store.pending_bound // 10))
-            entry |= {"maxWaiting": usual, "usualMaxWaiting": True}
+            entry |= {"maxWaiting": self._usual_max_waiting, "usualMaxWaiting": True}
         return {name: value for name, value in entry.items() if value}

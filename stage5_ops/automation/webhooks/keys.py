@@ -24,6 +24,10 @@ class HookKeys:
         self.shared_audit = f"{keys.namespace}hooks:audit"
         self.invalid = f"{keys.namespace}hooks:invalid"
 
+    def of_project(self, project: str) -> str:
+        """Return the pattern for the keys of a project's hooks."""
+        return f"{self._prefix}{project}-*"
+
     def seen(self, job_id: str, digest: str) -> str:
         return f"{self._prefix}{job_id}:seen:{digest}"
 

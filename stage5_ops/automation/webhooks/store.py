@@ -83,6 +83,14 @@ class HookStore:
         with redis_errors():
             self._redis.zrem(self._keys.invalid, f"{job_id}:{digest}")
 
+    def forget_project(self, project: str) -> None:
+        """Forget the deliveries to a project that has no jobs left. It scans all keys."""
+        with redis_errors():
+            for key in self._redis.scan_iter(self._keys.of_project(project), 10_000):
+                self._redis.delete(key)
+            for member, _ in self._redis.zscan_iter(self._keys.invalid, f"{project}-*"):
+                self._redis.zrem(self._keys.invalid, member)
+
     def settle(self, job_id: str, digest: str, request: str, run: RunRef) -> Answer:
         """Record that the delivery's run exists. Returns CONFLICT if another request has done that first."""
         (id_field,) = run.document()

@@ -100,8 +100,15 @@ def restored_report(
         lines.append("No task was unfinished.")
     rows = [(one.task_id, one.status, one.agent, one.spec.name) for one in restored.unfinished[:SHOWN]]
     start = f"dts server{target.option}  # with its earlier options, like --listen, --name and --no-agent"
+    machines = sorted(restored.machines.items())
     notes = [
         "Tokens and agents that were revoked after the backup have access again, until you revoke them again.",
+        "Machines have the owners and loans of the backup; repeat each later `dts agent give` and `dts agent unshare`.",
+        *(
+            f"  {name} belongs to {machine.owner}"
+            + (f", lent to {', '.join(machine.guests)}" if machine.guests else "")
+            for name, machine in machines
+        ),
         "No task, schedule or notification starts until you resume this system. Next:",
         f"  1. {start}" if target.directory else "  1. start dts on this Redis",
         "  2. make sure that the old system and its agents are stopped",
@@ -109,6 +116,9 @@ def restored_report(
     ]
     more = {"target": target.name, "counts": restored.counts, "storedUpdates": restored.updates, "hold": True}
     more["archiveRestored"] = restored.archive
+    more["machines"] = [
+        {"agent": name, "project": machine.owner, "guests": machine.guests} for name, machine in machines
+    ]
     more["secretsWithoutKey"] = list(locked)
     unfinished = {"unfinished": [_unfinished(task) for task in restored.unfinished]}
     return Report(_document(manifest, secret_keys if target.directory else []) | more | unfinished, lines, rows, notes)

@@ -5,13 +5,14 @@ can't be resumed, and is recognized by the next one, which starts over.
 """
 
 import secrets
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from itertools import islice
 from typing import TYPE_CHECKING
 
 from redis import Redis
 
+from common.domain.stage5.projects import Ownership
 from common.domain.status import IN_PROGRESS, Answer, Status
 from common.domain.task import Task
 from common.store.tasks import TaskStore
@@ -45,6 +46,8 @@ class Restored:
     """How many messages of agents waited in the bus, and were stored now."""
     archive: bool = False
     """Whether the backup's archive was restored."""
+    machines: Mapping[str, Ownership] = field(default_factory=dict)
+    """The machines that not only `default` may use."""
 
 
 class Restore:
@@ -126,10 +129,10 @@ class Restore:
         updates = store_waiting_updates(self._store, self._client)
         statuses = [*(status for status in reversed(Status) if status in IN_PROGRESS), Status.PENDING]
         unfinished = [task for status in statuses for task in self._listed(status)]
-        counts = self._store.counts()
+        counts, machines = self._store.counts(), self._store.ownerships()
         if self._control.end_restore(self._id, led=self._backup.manifest.led) is not Answer.OK:
             raise BackupError(TAKEN_OVER)
-        return Restored(counts, unfinished, updates, bool(self._archive_id))
+        return Restored(counts, unfinished, updates, bool(self._archive_id), machines)
 
     def _occupied_by(self, key: str) -> str:
         if self._target.has_work():

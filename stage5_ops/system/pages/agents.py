@@ -19,6 +19,7 @@ from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
 from stage5_ops.agents.enrollment.documents import EnrolledAgent
 from stage5_ops.agents.enrollment.operations import Enrollment
+from stage5_ops.agents.ownership.operations import MachineOwners
 from stage5_ops.base.problems import AGENT_KINDS
 from stage5_ops.console.alarms import is_stopping
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
@@ -53,6 +54,7 @@ def show_agent(visit: PageRequest) -> Response:
         raise Problem(NOT_FOUND, phrase("page.no-agent", "there has never been an agent {}", repr(name)))
     find = visit.context.service.find
     tasks = find(Query(tuple(IN_PROGRESS), agents=(name,)), SHOWN, "").tasks
+    loans = MachineOwners.on(visit.context.service).list_loans() if one["guests"] else []
     failures = None
     # They may be in an archive that is away.
     with suppress(Unavailable):
@@ -62,6 +64,7 @@ def show_agent(visit: PageRequest) -> Response:
         live=True,
         one=one,
         tasks=[task_document(task) for task in tasks],
+        busy_loans=[loan for loan in loans if loan["agent"] == name and loan.get("tasks")],
         failures=failures,
         reason=reason,
         last_line=last_line,

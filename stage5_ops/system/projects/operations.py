@@ -27,6 +27,7 @@ from stage5_ops.automation.projects.checks import check_change, check_shared, re
 from stage5_ops.automation.projects.contents import why_not_empty
 from stage5_ops.automation.projects.model import ProjectSettings
 from stage5_ops.automation.projects.store import ProjectStore, StoredProject
+from stage5_ops.automation.webhooks.store import HookStore
 
 PATH = "/api/v1/projects"
 ONE = f"{PATH}/{{projectId}}"
@@ -125,6 +126,9 @@ class StoreProjects(Operations):
         if not old.exists:
             return ChangeResult(Answer.NOT_FOUND, None)
         obstacles = list(why_not_empty(store, project_id))
+        if not obstacles:
+            # First, so that an interrupted removal leaves nothing for the next owner of these names.
+            HookStore(store).forget_project(project_id)
         if obstacles or not ProjectStore(store).put(old, None).done:
             return ChangeResult(
                 Answer.FENCED, {"obstacles": obstacles or ["it was used or changed just now. Try again"]}

@@ -14,6 +14,7 @@ from common.domain.stage5.run_warnings import (
     ALLOWED_FAILURE,
     ARTIFACT_DROPPED,
     CLEAN_UP_SKIPPED,
+    GUEST,
     LEFT_OUT,
     NEWER_RUN,
     OTHER_MACHINE,
@@ -86,6 +87,7 @@ _WARNINGS = {
     LEFT_OUT: phrase("runner.left-out", "a machine was left out; an operator can see which one"),
     ARTIFACT_DROPPED: phrase("runner.artifact", "an artifact was not kept; an operator can see the details"),
     OTHER_MACHINE: phrase("runner.other-machine", "a step for one machine runs on another one"),
+    GUEST: phrase("runner.guest", "it ran on a borrowed machine"),
     RESTARTED: phrase("runner.restarted", "a command was started again after its agent was lost or stopped"),
 }
 

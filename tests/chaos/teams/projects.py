@@ -83,10 +83,13 @@ class ProjectLoad(BackgroundLoad):
         answered(lambda: owner.share_agent(LENT, "shop"))
         answered(lambda: guest.accept_agent(LENT))
         ended = self._ended([self._submit("shop", f"{number}-guest", labels={"team": "billing"})])
-        task_ids = [self._submit("shop", f"{number}-during-{part}") for part in range(2)]
+        task_ids = [self._submit("shop", f"{number}-during-{part}", sandbox=True) for part in range(2)]
+        task_ids.append(plain := self._submit("shop", f"{number}-plain"))
         answered(lambda: owner.loans() and owner.unshare_agent(LENT, "shop"))
         task_ids += [self._submit("shop", f"{number}-after-{part}") for part in range(2)]
         ended += self._ended(task_ids)
+        if any(entry.boot[0] == LENT for entry in self._records(plain).entries):
+            self.wrong.append(f"{plain} went to {LENT}, although a machine of its project fits")
         owners = answered(lambda: read_owner_log(self._store.redis, self._store.keys))
         self.wrong += [str(found) for task in ended for found in check_machine_owners(task, owners, (), math.inf)]
 

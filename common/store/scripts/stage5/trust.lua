@@ -4,7 +4,7 @@
 local untrusted_needs = {}
 local function needs_untrusted(needs)
   for _, need in ipairs(untrusted_needs[needs] == nil and decoded(needs) or {}) do
-    untrusted_needs[needs] = untrusted_needs[needs] or not hmget(space .. 'task:' .. need, 'trusted')
+    untrusted_needs[needs] = untrusted_needs[needs] or hmget(space .. 'task:' .. need, 'trusted') ~= '1'
   end
   return untrusted_needs[needs]
 end
@@ -32,6 +32,36 @@ local function guard_input(task, workflow, job)
   end
 end
 
+-- Takes a task's trust for good, because the owner of a borrowed machine can influence its results. `tainted` says that
+-- an admin wrote it. The history checker needs the number of `trusted_attempts`.
+local function taint(task, trusted_attempts)
+  if redis.call('HDEL', task, 'trusted') == 1 then
+    redis.call('HSET', task, 'tainted', '1', 'trustedAttempts', trusted_attempts)
+  end
+end
+
+-- Returns whether the job of a task or workflow is protected, or that of a run around it.
+local function in_protected_job(key)
+  local job, workflow, parent, secrets, files = hmget(key, 'job', 'workflow', 'parent', 'secrets', 'secretFiles')
+  local outer = workflow and 'workflow:' .. workflow or parent and 'task:' .. parent
+  return job and (secrets or files or hmget(space .. 'job:' .. job, 'secrets') == '1')
+    or outer and in_protected_job(space .. outer)
+end
+
+-- Called when the needs of a task have ended, which may have lost their trust since its creation. As in
+-- jobs/inputs.py, the step of a protected job goes without their results, and any other task loses its trust too.
+local function follow_needs(task)
+  local input, withheld, job = hmget(task.key, 'input', 'withheld', 'job')
+  if input ~= 'trusted' or withheld or not (task.needs and needs_untrusted(task.needs)) then
+    return
+  elseif in_protected_job(task.key) then
+    redis.call('HSET', task.key, 'withheld', 'some tasks that it needs')
+  elseif not (job and decoded(hmget(space .. 'job:' .. job, 'summary')).anyInput) then
+    taint(task.key, task.attempt)
+    redis.call('HDEL', task.key, 'input')
+  end
+end
+
 -- Returns the error of a failed attempt, with the results that it did not get.
 local function with_withheld(task, error_text)
   local withheld, input = hmget(task, 'withheld', 'input')
@@ -41,8 +71,12 @@ local function with_withheld(task, error_text)
   return (error_text ~= '' and error_text .. '; ' or '') .. 'it got no results of ' .. withheld
     .. ', because its job is protected and '
     .. (input == 'none' and 'no admin wrote this workflow' or 'they are not trusted')
-    .. '. An admin can store the ' .. (input == 'none' and 'workflow' or 'jobs of those steps')
+    .. '. An admin can store the '
+    .. (input == 'none' and 'workflow' or 'jobs of those steps and keep them off borrowed machines')
     .. ', or give this job `anyInput: true`'
 end
 
-return { inherit_trust = inherit_trust, guard_input = guard_input, with_withheld = with_withheld }
+return {
+  inherit_trust = inherit_trust, guard_input = guard_input, taint = taint, follow_needs = follow_needs,
+  with_withheld = with_withheld,
+}

@@ -1,10 +1,13 @@
 """JoinedScheduling: connects the parts of this folder with a scheduler. Internal."""
 
+from functools import partial
+
 from common.domain.messages import Heartbeat
 from common.domain.term import Term
 from common.domain.versions import STORED_BY_AGENT
 from common.process.service import Service
 from common.startup.resources import Resources
+from common.store.loans import ownerships_for_placement
 from common.store.tasks import TaskStore
 from stage2_zk.scheduler.live_agents import LiveAgents
 from stage5_ops.agents.gateway.scheduling.absence import AbsenceScan
@@ -31,9 +34,8 @@ class JoinedScheduling:
 
     def live(self) -> LiveAgents:
         """Return the list of live agents of both kinds, for one term."""
-        return LiveAgents(
-            self._registry, self._registry.leases, self._resources.clock, STORED_BY_AGENT, self._store.ownerships
-        )
+        ownerships = partial(ownerships_for_placement, self._store)
+        return LiveAgents(self._registry, self._registry.leases, self._resources.clock, STORED_BY_AGENT, ownerships)
 
     def heartbeats(self, term: Term) -> HeartbeatsWithJoined:
         """Return the reader of heartbeats, for one term."""

@@ -173,7 +173,10 @@ def _check(wanted: str | None, name: str, source: StoredTask) -> None:
         why = (
             phrase("flow.no-admin", "no admin wrote this workflow. An admin can store the workflow")
             if wanted == NOTHING
-            else phrase("flow.untrusted", "that step is not trusted. An admin can store the job of that step")
+            else phrase(
+                "flow.untrusted",
+                "that step is not trusted. An admin can store the job of that step and keep it off borrowed machines",
+            )
         )
         english = (
             "it does not get the value of {}, because its job is protected and {}, "

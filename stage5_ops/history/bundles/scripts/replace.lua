@@ -29,7 +29,7 @@ local function replace(id)
     return 'STALE_STATE'
   elseif status == 'SUCCESS' and not (workflow and (when == 'always' or when == 'failure')) then
     return 'TERMINAL'
-  elseif trusted and not admin then
+  elseif (trusted or hmget(task, 'tainted')) and not admin then
     -- Trusted tasks may rely on its results.
     if workflow or linked or hmget(task, 'submittedBy') then
       return 'FENCED'

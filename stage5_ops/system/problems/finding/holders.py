@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from common.domain.phrases import Phrase, in_sequence, phrase
 from common.domain.stage5.projects import written_limit
 from common.domain.timestamps import to_seconds_or_zero
-from common.store.projects import read_ownerships
+from common.store.loans import ownerships_for_placement
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.placement import SecretLabels
 from stage5_ops.system.problems.finding.fleet import FleetReader
@@ -31,7 +31,10 @@ def read_holders(store: TaskStore, full: Sequence[AgentLoad], now: float, projec
     """The text is like "web2 is full: 4 runs of heartbeat, the oldest for 9 minutes"."""
     ids = [task_id for load in full[:NAMED] for task_id in SurveyStore(store).held_ids(load.name)]
     tasks = sorted(map(Waiting.of, store.summaries(ids) if ids else ()), key=_began)
-    foreign = Counter(held.task.agent for held in tasks if held.task.project != project)
+    foreign = {
+        load.name: {held.task.project for held in tasks if held.task.agent == load.name} - {project}
+        for load in full[:NAMED]
+    }
     tasks, parts = [held for held in tasks if held.task.project == project], []
     for load in full[:NAMED]:
         if own := [held for held in tasks if held.task.agent == load.name]:
@@ -41,6 +44,8 @@ def read_holders(store: TaskStore, full: Sequence[AgentLoad], now: float, projec
                 parts.append(phrase("team.also-full", "other projects use its other slots"))
         elif foreign[load.name]:
             parts.append(phrase("team.full", "{} is full with tasks of other projects", load.name))
+        if foreign[load.name] and store.ownerships()[load.name].owner == project:
+            parts.append(phrase("team.guests", "guests there: {}", ", ".join(sorted(foreign[load.name]))))
     if full[NAMED:]:
         parts.append(phrase("found.full-more", "further agents that fit and are full: {}", len(full) - NAMED))
     if tasks and now - _began(tasks[0]) >= _PARENTS_WAIT and all(held.task.spec.submits for held in tasks):
@@ -55,7 +60,7 @@ def slot_holders(store: TaskStore, task_id: str) -> str:
         return ""
     task, _ = SecretLabels(store)(ready).get(task_id, (ready[0], ""))
     now = store.now()
-    fleet = FleetReader(store).read(now).serving(task.project, read_ownerships(store.redis, store.keys))
+    fleet = FleetReader(store).read(now).serving(task.project, ownerships_for_placement(store))
     loads = SurveyStore(store).loads(fleet.ready_for(Waiting.of(task).requirements), fleet.borrowed_by(task.project))
     return read_holders(store, loads, now, task.project).text if all(load.full for load in loads) else ""
 

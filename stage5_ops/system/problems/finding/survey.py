@@ -9,7 +9,8 @@ from common.domain.phrases import phrase
 from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, project_of_name
 from common.domain.timestamps import to_seconds_or_none
 from common.process.settings import Settings
-from common.store.projects import Project, read_ownerships, read_projects
+from common.store.loans import ownerships_for_placement
+from common.store.projects import Project, read_projects
 from common.store.tasks import TaskStore
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.base.overview import FullCluster
@@ -71,7 +72,7 @@ class Survey:
 
     @cached_property
     def machines(self) -> Mapping[str, Ownership]:
-        return self.once("machines", lambda: read_ownerships(self.store.redis, self.store.keys))
+        return self.once("machines", lambda: ownerships_for_placement(self.store))
 
     def machine(self, agent: str) -> Ownership:
         return self.machines.get(agent) or Ownership()

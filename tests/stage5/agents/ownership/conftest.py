@@ -10,6 +10,7 @@ from common.contracts import Candidate
 from common.domain.task import Submission
 from common.service.tasks import TaskService
 from common.store.attempts import Assignment
+from common.store.loans import ownerships_for_placement
 from stage2_zk.scheduler.live_agents import LiveAgents
 from stage2_zk.scheduler.placement import Placement
 from stage5_ops.agents.enrollment.models import NewJoinToken
@@ -60,7 +61,9 @@ class Teams(Rig):
 
     def live(self) -> list[Candidate]:
         registry = RegistryWithJoined(FakeRegistry(), Roster(self.redis, self.store.keys), self.store.leases)
-        live = LiveAgents(registry, registry.leases, SystemClock(), ownerships=self.store.ownerships)
+        live = LiveAgents(
+            registry, registry.leases, SystemClock(), ownerships=lambda: ownerships_for_placement(self.store)
+        )
         live.step()
         live.close()
         return list(live.agents())

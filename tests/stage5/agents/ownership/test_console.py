@@ -3,6 +3,7 @@
 from tests.stage5.access.tokens.conftest import admin, api, ask, managers
 from tests.stage5.access.tokens.test_console import logged_in
 from tests.stage5.agents.enrollment.conftest import join, new_token
+from tests.stage5.agents.ownership.conftest import Teams
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, backend, make_api, tokens
 from tests.stage5.projects import add_projects
 
@@ -28,3 +29,11 @@ def test_two_teams_make_and_end_a_loan(api: ConsoleApp, admin: str, backend: Con
     assert billing.post("/loans/share", agent="build1", guest="<b>").status == 409
     assert "must accept it again" in billing.followed(billing.post("/agents/build1/labels", labels="zone=b")).text
     assert "No machine is" in shop.followed(shop.post("/loans/unshare", agent="build1", guest="shop")).text
+
+
+def test_the_owners_page_names_the_guest_but_not_its_task(api: ConsoleApp, admin: str, backend: ConsoleBackend) -> None:
+    Teams(backend.store.redis).machine("build1", "billing", "shop", "web").running("private-task", project="shop")
+    for project in ("billing", "web"):
+        token = ask(api, admin, "POST", name=project, role="admin", projects=[project]).json["token"]
+        page = logged_in(api, token).get("/agents/build1").text
+        assert ("Tasks of the guest shop: 1" in page, "private-task" in page) == (project == "billing", False)

@@ -33,8 +33,7 @@ def test_a_guest_runs_in_the_sandbox_once_both_sides_have_agreed(teams: Teams) -
     assert (teams.placed(), teams.assign("a", build1)) == ({"a": "build1"}, "OK")
     task = start(build1, "a")["task"]
     assert (task["guest"], task["trusted"], task["sandbox"]) == ("shop", False, True)
-    # Later steps get its results, wherever it has run.
-    assert teams.task("a").trusted
+    assert not teams.task("a").trusted
     teams.submit("root", "shop", user="root")
     assert "a guest can't choose its user" in teams.placed()["root"]
 
@@ -131,7 +130,7 @@ def test_own_machines_are_filled_before_borrowed_ones(teams: Teams) -> None:
     teams.machine("build1", "billing", "shop")
     teams.machine("own", "shop", slots=2)
     for name in "abc":
-        teams.submit(name, "shop")
+        teams.submit(name, "shop", sandbox=True)
     assert teams.placed() == {"a": "own", "b": "own", "c": "build1"}
 
 

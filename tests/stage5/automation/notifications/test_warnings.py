@@ -139,6 +139,14 @@ def test_a_clean_run_ends_a_row_whose_warning_is_not_sent_yet(company: Company) 
     assert company.sent() == [("task.warning", OPS)] * 2
 
 
+def test_running_as_a_guest_sends_no_message(company: Company) -> None:
+    company.put("dump", task={"content": "./dump", "notify": OPS})
+    for result, count in ((success(), 0), (DROPPED, 1)):
+        company.start("dump")
+        company.work(result.warn("guest", "it ran as a guest"))
+        assert len(company.sent()) == count
+
+
 def test_each_receiver_gets_one_message_for_a_workflow(company: Company) -> None:
     company.put("load", workflow=steps(part={"shards": 12, "notify": [OPS, TEAM]}) | {"notify": OPS})
     run = company.start("load")

@@ -19,6 +19,7 @@ from stage5_ops.hosting.backup import file as backup_file
 from stage5_ops.hosting.backup.errors import BackupError, BadBackup
 from stage5_ops.hosting.backup.file import open_backup
 from stage5_ops.hosting.backup.restoring import BATCH, Restore
+from tests.stage5.agents.ownership.conftest import Teams
 from tests.stage5.hosting.backup.helpers import contents, driver_on, dts, dts_json
 from tests.support.servers import RedisProcess
 from tests.support.task_driver import AGENT, BOOT
@@ -172,3 +173,12 @@ def test_results_that_waited_in_the_redis_bus_are_stored(
     assert (restored["storedUpdates"], restored["unfinished"], restored["counts"]["SUCCESS"]) == (4, [], 2)
     assert target.client().get("task:waiting:log:1") == "one two"
     assert target.client().llen("queue:status:dead") == 1
+
+
+def test_a_restore_names_the_owners_and_loans_that_it_brings_back(
+    source: RedisProcess, target: RedisProcess, file: Path
+) -> None:
+    Teams(source.client()).machine("build1", "billing", "shop")
+    dts("backup", file, "--redis-url", source.url)
+    printed = dts("restore", file, "--redis-url", target.url)
+    assert "`dts agent give` and `dts agent unshare`.\n  build1 belongs to billing, lent to shop" in printed

@@ -7,22 +7,26 @@ import pytest
 from redis import Redis
 
 from common.domain.status import Answer
-from common.domain.versions import FEATURES, PROJECTS, STAGE_5_FEATURES
+from common.domain.versions import FEATURES, FIELDS, GUESTS, PROJECTS, STAGE_5_FEATURES, STAGE_5_FIELDS
 from common.process.settings import Settings
 from common.store.limits import limits_of
 from common.store.tasks import TaskStore
 from dts_client.errors import NotAllowed
 from dts_client.http import Refused
+from stage5_ops.access.secrets.store import Record, Secret, SecretStore
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.store import JobStore, Writer
 from stage5_ops.automation.projects.adoption import Adoption
 from stage5_ops.automation.projects.model import ProjectSettings
 from stage5_ops.automation.projects.store import ProjectStore, StoredProject
+from stage5_ops.automation.webhooks.store import HookStore, jobs_with_invalid_deliveries
 from stage5_ops.system.projects.operations import StoreProjects
+from stage5_ops.system.projects.services import DefaultQuotas
 from tests.stage5.agents.ownership.conftest import Teams
 from tests.stage5.system.projects.conftest import Server, apply, job
 
 HOOK = "https://example.com/key"
+ABLE = [*FIELDS, *STAGE_5_FIELDS, GUESTS]
 ON_DAYS = "scheduleId: {}\ncron: 0 0 * * *\ncalendar: {}\npaused: true\ntask: {{content: date}}"
 
 
@@ -118,7 +122,7 @@ def test_the_secret_of_the_servers_receiver_is_not_adopted(server: Server) -> No
 def test_a_machine_comes_along_unless_a_schedule_that_stays_needs_it(redis: Redis) -> None:
     teams = Teams(redis)
     teams.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 10**8)
-    teams.machine("db1", "default")
+    teams.machine("db1", "default", fields=ABLE)
     nightly = Job.of({"task": {"content": "date", "labels": {"role": "db"}}, "schedule": {"every": "1d"}})
     for name in ("sales-export", "dump"):
         JobStore(teams.store).put(name, nightly, Writer("test", admin=True))
@@ -129,7 +133,7 @@ def test_a_machine_comes_along_unless_a_schedule_that_stays_needs_it(redis: Redi
 
     assert "sales-export would have no machine with role=db (now it has db1)" in obstacles()
     assert "dump would have no machine" in obstacles("db1")
-    teams.machine("db2", "default")
+    teams.machine("db2", "default", fields=ABLE)
     assert "no joined agent 'typo'" in obstacles("db1", "typo")
     assert [obstacles("db1"), obstacles("db1"), teams.machines.owned_by("sales")] == ["", "", ["db1"]]
     assert "dts agent give" in obstacles("db2")
@@ -149,8 +153,8 @@ def rollout(**step: Any) -> dict[str, Any]:
 def with_jobs(redis: Redis, jobs: dict[str, dict[str, Any]]) -> Teams:
     teams = Teams(redis)
     teams.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 10**8)
-    teams.machine("db1", "default", "shop")
-    teams.machine("db2", "default")
+    teams.machine("db1", "default", "shop", fields=ABLE)
+    teams.machine("db2", "default", fields=ABLE)
     for name, fields in jobs.items():
         JobStore(teams.store).put(name, Job.of(fields), Writer("test", admin=True))
     return teams
@@ -291,3 +295,56 @@ def test_a_note_names_the_webhooks_that_lose_the_signature(server: Server, key: 
     store = TaskStore(server.store.redis, server.store.keys, limits_of(Settings.load(notify_secret=key)))
     notes = [note for note in Adoption(store, "billing").report()["notes"] if "DTS_NOTIFY_SECRET" in note]
     assert [note.partition(" will")[0] for note in notes] == (["the webhooks of billing-a"] if key else [])
+
+
+@pytest.mark.parametrize(
+    ("fields", "lacks"),
+    [
+        ({"task": {"content": "date", "secrets": {"A": "sales-db"}}}, "with dts.agent=db1"),
+        ({"task": {"content": "date", "submits": True}}, "of its own"),
+        ({"workflow": {"tasks": {"a": {"job": "sales-child", "onEach": True}}}}, "of its own"),
+    ],
+)
+def test_a_schedule_is_stranded_by_the_rules_of_the_scheduler(redis: Redis, fields: dict[str, Any], lacks: str) -> None:
+    jobs = {"sales-child": rollout(onEach=False), "sales-a": fields | {"schedule": {"every": "1d"}}}
+    store = with_jobs(redis, jobs).store
+    record = Record(version=1, sealed="unread", jobs=["*"], labels={"dts.agent": "db1"})
+    SecretStore(store).swap(Secret("sales-db", Record()), record)
+
+    assert f"would have no machine {lacks}" in str(Adoption(store, "sales", borrow=["db2"]).report()["obstacles"])
+    assert not Adoption(store, "sales", ["db1"]).report()["obstacles"]
+
+
+def test_the_default_quota_follows_the_servers_bound(server: Server) -> None:
+    server.admin.add_project("billing")
+    server.admin.add_project("shop", max_waiting=7)
+    for bound in (500, 9000):
+        store = TaskStore(server.store.redis, server.store.keys, limits_of(Settings.load(pending_bound=bound)))
+        DefaultQuotas(store).step()
+        assert [project.max_waiting for project in ProjectStore(store).all().values()] == [bound // 10, 7]
+
+
+def test_deliveries_are_remembered_after_an_adoption_but_not_after_a_removal(server: Server) -> None:
+    hooks, jobs = HookStore(server.store), ("billing-a", "billings")
+    for name in jobs:
+        hooks.claim(name, "digest", "first", "push")
+        hooks.note_invalid(name, "digest")
+    server.admin.add_project("billing")
+    assert hooks.claim("billing-a", "digest", "second", "push").run_id == "first"
+
+    server.admin.remove_project("billing")
+
+    assert [hooks.claim(name, "digest", "third", "push").run_id for name in jobs] == ["third", "first"]
+    assert jobs_with_invalid_deliveries(server.store, 0) == {"billings"}
+
+
+def test_the_change_of_a_calendar_says_that_other_projects_use_it(server: Server) -> None:
+    server.admin.add_project("billing")
+    keeper, changed = server.member("operator", "default"), "calendarId: days\nholidays: [2040-01-02]"
+    apply(keeper, "calendarId: days", ON_DAYS.format("daily", "days"))
+    assert "other projects" not in str(apply(keeper, changed, dryRun=True))
+    apply(server.member("operator", "billing"), ON_DAYS.format("billing-s", "days"))
+    assert "other projects" not in str(apply(keeper, "calendarId: days"))
+
+    for answer in (apply(keeper, changed), keeper._http.ask("PUT", "/api/v1/calendars/days", {})):
+        assert ("other projects use the calendar days" in str(answer), "billing" in str(answer)) == (True, False)

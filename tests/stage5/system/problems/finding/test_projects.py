@@ -62,6 +62,14 @@ def test_a_foreign_machine_neither_fits_nor_is_named(system: Watched) -> None:
     assert "--project" not in problems["no-agent-fits:has=tape"].advice
 
 
+def test_work_waits_for_its_lost_machine_although_a_borrowed_one_is_free(system: Watched) -> None:
+    lend(system, "default")
+    system.boot("c", "own", labels='{"has": "tape"}')
+    system.cut_off("own")
+    submit(system, "default-a")
+    assert [run.id for run in found(system)["agent-lost:own"].runs] == ["default-a"]
+
+
 def test_a_lost_machine_is_a_guests_problem_only_while_its_work_waits(system: Watched) -> None:
     lend(system, "shop")
     system.cut_off("nas")
@@ -78,7 +86,8 @@ def test_foreign_tasks_that_fill_a_machine_are_not_named(system: Watched, holds:
     system.redis.hset(system.store.keys.agent("nas"), "slots", 1)
     submit(system, f"{holds}-a", f"{waits}-a")
     assert system.store.assign([Assignment(f"{holds}-a", "nas", "b", 10_000)], "leader", EPOCH)[0][0] is Answer.OK
-    assert slot_holders(system.store, f"{waits}-a") == "nas is full with tasks of other projects"
+    guests = "; guests there: shop" if waits == "billing" else ""
+    assert slot_holders(system.store, f"{waits}-a") == "nas is full with tasks of other projects" + guests
     assert not found(system)
     system.ahead = 400
     assert advice in found(system)[f"{waits}/agent-full:nas"].advice
