@@ -15,6 +15,7 @@ from common.service.workflows import StoreWorkflows
 from common.store.tasks import TaskStore
 from dts_client.status import Submitted
 from simulation.rpc import RpcRouter
+from stage5_ops.automation.jobs.model import Job
 
 
 class ApiClient:
@@ -42,6 +43,11 @@ class ApiClient:
     def submit_workflow(self, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
         found: Submitted = self._request("submit_workflow", (workflow_id, workflow, by))
         return found
+
+    def release(self, job_id: str, job: Job, request_id: str) -> str:
+        """Store a job with a workflow, start it, and return the id of the run. It can be repeated. Internal."""
+        self._request("put_job", (job_id, job, "client"))
+        return str(self._request("run_job", (job_id, {}, "client", request_id))["workflowId"])
 
     def _request(self, method: str, arguments: Any) -> Any:
         self._turn += 1

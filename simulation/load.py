@@ -14,9 +14,10 @@ from common.domain.task import Submission
 from common.domain.workflows.workflow import Workflow
 from dts_client.status import Submitted
 from dts_tools.doctor.history.records import ClientCall
+from simulation.clients import ApiClient
 from simulation.lists import list_workflow
 from simulation.plan import TaskKind
-from simulation.rollouts import rollout_workflow
+from simulation.rollouts import rollout_job
 from simulation.threads import WALL, now
 
 CLIENTS = 4
@@ -114,14 +115,17 @@ class Load:
                 self._client.retry(random.choice((names, names, [step], [f"{step}.{random.randrange(3)}"])), "client")
         self.busy -= 1
 
-    def run_rollout(self, workflow_id: str) -> None:
-        """Run a client that submits a rollout with a rollback, and retries or cancels some of its tasks. Internal."""
+    def run_releases(self, client: ApiClient, job_id: str) -> None:
+        """Run a client that starts two runs of a rollout, and retries or cancels some of their tasks. Internal."""
         self.busy += 1
-        random, workflow = self._random, rollout_workflow(self._random)
-        names = [f"{workflow_id}.{name}" for name in ("check", "deploy.0", "deploy.1", "deploy.2", "undo.0")]
-        now.loop.sleep(random.random() * self.over)
-        self._request("workflow", names[:2], partial(self._started, workflow_id, workflow, names[:2]))
+        random, job, runs = self._random, rollout_job(self._random), list[str]()
+        while len(runs) < 2:
+            now.loop.sleep(random.random() * self.over)
+            with suppress(DtsError):
+                runs.append(client.release(job_id, job, f"release-{len(runs)}"))
         for _ in range(LIST_RETRIES):
+            run = random.choice(runs)
+            names = [f"{run}.{name}" for name in ("check", "deploy.0", "deploy.1", "deploy.2", "undo.0")]
             if random.random() < CANCELLED:
                 self._request("cancel", names[1:2], partial(self._cancelled, names[1:2]))
             self._retry(random.choice((names, names, [random.choice(names)])))

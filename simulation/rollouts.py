@@ -1,15 +1,16 @@
-"""Workflows with waves and a rollback. Internal."""
+"""Jobs with waves and a rollback. Internal."""
 
 from random import Random
+from typing import Any
 
 from common.domain.task import Task
-from common.domain.workflows.workflow import Workflow
+from stage5_ops.automation.jobs.model import Job
 
 WIDTHS = (1, "50%", [1, "100%"], [1, 1, 2], [2, "25%"])
 """The values of `atOnce` that a seed chooses from."""
 
 
-def rollout_workflow(random: Random) -> Workflow:
+def rollout_job(random: Random) -> Job:
     """Return a rollout in which some attempts of the machines fail, or the first check after them."""
     failing = [f"{number}/{attempt}" for number in range(3) for attempt in (1, 2) if random.random() < 0.25]
     deploy = {
@@ -21,9 +22,10 @@ def rollout_workflow(random: Random) -> Workflow:
     }
     check = {"content": f"run 0.05 {random.randint(0, 1)} 1", "needs": ["deploy"]}
     undo = {"content": "run 0.05 0", "onEach": {"reached": "deploy"}, "needs": ["check"], "when": "failure"}
-    return Workflow.of(
-        {"tasks": {"deploy": deploy, "check": check, "undo": undo | {"atOnce": random.choice((None, 1))}}}
-    )
+    steps: dict[str, Any] = {"deploy": deploy, "check": check, "undo": undo | {"atOnce": random.choice((None, 1))}}
+    # A task of a job waits for its lost agent until its timeout.
+    tasks = {name: step | {"timeout": 8} for name, step in steps.items()}
+    return Job.of({"workflow": {"tasks": tasks}, "oneAtATime": random.random() < 0.5})
 
 
 def machine_fails(task: Task) -> bool:

@@ -145,7 +145,8 @@ def _load(cluster: Cluster) -> Load:
     loop.start(process, load.run_workflows)
     for number in range(plan.lists):
         loop.start(process, partial(load.run_list, f"list-{number}"))
-        loop.start(process, partial(load.run_rollout, f"rollout-{number}"))
+        if isinstance(client, ApiClient):
+            loop.start(process, partial(load.run_releases, client, f"rollout-{number}"))
     if plan.stage > 1:
         loop.start(process, lambda: load.keep_schedule(plan.times, max(load.over, plan.healed)))
     return load

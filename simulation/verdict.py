@@ -74,6 +74,7 @@ def check_run(cluster: Cluster, calls: Sequence[ClientCall], broken: Sequence[tu
         gate=cluster.plan.stage != 3,
         all_journaled=True,
         agents=lives.agents(),
+        lookup=lives.fields,
         read_tasks=lives.task_fields,
         quiet=FaultPeriods([(WALL + begun, WALL + over) for begun, over in broken]),
     )

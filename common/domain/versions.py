@@ -47,6 +47,7 @@ SERVER_FIELDS = {
     LATE_AFTER: "late_after",
     CALENDAR: "calendar",
     AFTER: "after",
+    "oneAtATime": "one_at_a_time",
     "onDayOff": "on_day_off",
     "anyInput": "any_input",
     "startByNext": "start_by_next",

@@ -3,7 +3,6 @@
 A learner can skip this module, and each call like `stage5.admission(…)`. Stage 5 is imported when it is first needed.
 """
 
-import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
 from functools import cache
@@ -12,15 +11,12 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, cast
 from redis import Redis
 
 from common.domain.audit import AuditQuery
-from common.domain.errors import DtsError
 from common.domain.overview import ExpiringCalendar, Overview, UnreachableAgent
 from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule, Timetable
 from common.domain.schedules.timing import WorkingDays
 from common.domain.stage5.trust import Trust
-from common.domain.status import Answer
 from common.domain.task import Submission
-from common.domain.versions import JOBS
 from common.domain.work import Work
 from common.domain.workflows.workflow import Workflow
 from common.process.plugins import Hook
@@ -67,9 +63,6 @@ class Jobs(Protocol):
 
     def put_copy(self, workflow_id: str, stored: StoredWorkflow, by: str) -> Submitted:
         """Store a new run like one that has used jobs. Raises InvalidWorkflow."""
-
-    def after_retry(self, task_ids: Sequence[str]) -> None:
-        """Add the warnings that the runs of these retried tasks need."""
 
 
 class Stage5Operations(Protocol):
@@ -123,16 +116,6 @@ def admission(store: TaskStore) -> Admission:
 def jobs(store: TaskStore) -> Jobs:
     """Return the jobs in this store."""
     return _JOBS.target(store)
-
-
-def after_retry(store: TaskStore, task_ids: Sequence[str], answers: Sequence[Answer]) -> None:
-    """See Jobs.after_retry. It raises nothing, because the retry is stored."""
-    retried = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer.done]
-    try:
-        if retried and JOBS in store.used_features():
-            jobs(store).after_retry(retried)
-    except DtsError as error:
-        logging.getLogger("dts.manager").warning("could not look for newer runs after a retry: %s", error)
 
 
 def operations(service: object) -> Stage5Operations:

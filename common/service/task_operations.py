@@ -167,9 +167,7 @@ class StoreTaskOperations(Operations):
     )
     def retry(self, task_ids: Sequence[str], by: str) -> list[Answer]:
         """Run FAILED or CANCELLED tasks again: OK, STALE_STATE, TERMINAL, FULL or NOT_FOUND for each."""
-        answers = self._store.retry(task_ids, by)
-        stage5.after_retry(self._store, task_ids, answers)
-        return _logged(f"retried by {by}", task_ids, answers)
+        return _logged(f"retried by {by}", task_ids, self._store.retry(task_ids, by))
 
     @changes(None, None, forms={"attempts": many(codecs.ATTEMPT)}, result=many(codecs.GRANT), private=lambda _: True)
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, str]]]:

@@ -218,8 +218,6 @@ def retry_failed(store: TaskStore, stored: StoredWorkflow, by: str, step_round: 
         return Answer.TERMINAL if workflow_status(tasks) is Status.SUCCESS else Answer.STALE_STATE
     admit_retry(store, _ids(stored.workflow_id, again))
     answers = store.retry_together(_ids(stored.workflow_id, again), by, step_round=step_round, bound=bound)
-    if stored.job_id and not stored.parent:
-        stage5.after_retry(store, _ids(stored.workflow_id, again), answers)
     if Answer.FULL in answers:
         return Answer.FULL
     return Answer.OK if any(answer.done for answer in answers) else Answer.STALE_STATE
@@ -281,6 +279,7 @@ def _task_document(workflow_id: str, task: WorkflowTaskState, title: str) -> Doc
         **({"title": title} if title else {}),
         **({"silent": True} if title and task.silent else {}),
         **({"failureAllowed": True} if task.failure_allowed else {}),
+        **({"behind": task.behind} if task.behind else {}),
         **({"held": True} if task.held else {}),
         **({"child": task.child} if task.child else {}),
     }

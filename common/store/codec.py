@@ -218,7 +218,7 @@ def _excerpt(text: str, *, is_json: bool) -> str:
 def _waiting_reason(fields: dict[str, str]) -> str:
     """Return why a task waits: for a task that it needs, an approval or a limit, or for the leader's reason."""
     if "waitsFor" in fields:
-        return needs_text(fields["waitsFor"], fields.get("workflow", ""))
+        return needs_text(fields["waitsFor"], fields.get("workflow", ""), behind=fields.get("behind", ""))
     if (phase := fields.get(UNRESOLVED, "")) == VALUES or (phase == OPEN and "waiting" not in fields):
         return step_text(phase)
     if "unapproved" in fields:

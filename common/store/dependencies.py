@@ -42,11 +42,13 @@ def decode_dependency_results(text: str) -> list[DependencyResult]:
     ]
 
 
-def needs_text(task_id: str, workflow_id: str) -> str:
+def needs_text(task_id: str, workflow_id: str, *, behind: str = "") -> str:
     """Return the reason to show for a task that waits for the task `task_id`.
 
-    If `task_id` is empty, the task waits for a place in its group.
+    If `task_id` is empty, the task waits for the run `behind`, or else for a place in its group.
     """
+    if behind and not task_id:
+        return phrase("behind", "waits for the run {} (oneAtATime)", behind)
     if not task_id:
         return phrase("at-once", "waits for its turn among the tasks of its step (atOnce)")
     return phrase("needs", "needs {}", name_of(task_id, workflow_id))

@@ -278,10 +278,11 @@ class TaskReader(AgentReader):
             )
             pipe.zscore(self.keys.delayed, task_id)
             pipe.exists(self.keys.hold)
-            pipe.hmget(self.keys.task(task_id), UNRESOLVED, "project")
+            pipe.hmget(self.keys.task(task_id), UNRESOLVED, "project", "behind")
             pipe.zscore(self.keys.pending, task_id)
             pipe.exists(self.keys.projects)
-            (word, ids, started_at, need, workflow, key), due, held, (phase, project), turn, projects = pipe.execute()
+            (word, ids, started_at, need, workflow, key), due, held, more, turn, projects = pipe.execute()
+        phase, project, behind = more
         if held and (hold := self.hold()):
             return _decision({"because": hold.reason, "hold": hold.since})
         if need:
@@ -289,7 +290,7 @@ class TaskReader(AgentReader):
         if projects and turn is not None and (quota := self.running_quota(project or DEFAULT_PROJECT)):
             return _decision({"because": quota})
         if need == "":
-            return _decision({"because": needs_text("", "")})
+            return _decision({"because": needs_text("", "", behind=behind or "")})
         if key:
             return _decision(self._limited_by(str(key)))
         if phase in (VALUES, OPEN) and not word:

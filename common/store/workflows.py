@@ -34,7 +34,7 @@ from common.domain.workflows.expansion import (
     task_id_of,
 )
 from common.domain.workflows.plans import step_fields
-from common.domain.workflows.rollouts import NOT_REACHED
+from common.domain.workflows.rollouts import NOT_REACHED, OTHER_SKIPS
 from common.domain.workflows.workflow import Workflow
 from common.store.codec import StoredRun, decode_error, decode_job, encode_job, encode_submission
 from common.store.fields import Field, mark_field, optional_field, text_field
@@ -49,7 +49,7 @@ from dts_client.status import Submitted
 MEMBER_FIELDS = (
     *("status", "attempt", "cause", "when", "needs", "agent", "startedAt", "finishedAt", "waitsFor"),
     *("error", "reason", "exitCode", "expiresAt", "approval", "warnings", "title", "held", "child", "outputBytes"),
-    "errorIds",
+    *("errorIds", "behind"),
 )
 """The fields of its tasks that a workflow shows."""
 ALL_FIELDS = 256 * 1_048_576
@@ -413,6 +413,7 @@ def _task_state(
         child=known["child"],
         silent=status is Status.SUCCESS and known["outputBytes"] == "0",
         held=status is Status.PENDING and bool(known["held"]) and not known["waitsFor"],
+        behind=known["behind"] if status is Status.PENDING and not known["waitsFor"] else "",
     )
 
 
@@ -425,7 +426,7 @@ def _error(fields: Mapping[str, str], approval: Mapping[str, Any] | None) -> str
             return Phrase(error, "skipped.condition", cause)
         if error == NOT_REACHED.format(cause):
             return Phrase(error, "skipped.unreached", cause)
-        return Phrase(error, f"skipped.{how}", cause)
+        return Phrase(error, OTHER_SKIPS.get(error, f"skipped.{how}"), cause)
     if reason == "EXPIRED":
         return expired_text(error, fields["expiresAt"], approval)
     exit_code = phrase("exit-code", "exit code {}", fields["exitCode"])

@@ -228,6 +228,7 @@ def follow_workflow(place: TaskConnection, workflow_id: str, shown: Shown) -> in
     watcher = TaskWatcher(place.tasks, place.clock, workflow_id)
     follower, approvals = _StepsFollower(place, shown), ApprovalNotes(place)
     since = last_end = EVER
+    awaited_runs = set[str]()
     print_note(f"workflow {workflow_id}")
     with noting_workflow_continues(workflow_id):
         while True:
@@ -239,6 +240,9 @@ def follow_workflow(place: TaskConnection, workflow_id: str, shown: Shown) -> in
             # One poll behind, because tasks also end while the server reads the others.
             since, last_end = last_end, max(last_end, *(task["finishedAt"] or "" for task in tasks))
             approvals.of_workflow(workflow)
+            for run in {step["behind"] for step in steps if step.get("behind")} - awaited_runs:
+                awaited_runs.add(run)
+                print_note(f"waits for {run}")
             rest_if_large(place, workflow)
             active = [
                 task for task in tasks if not (Status(task["status"]).final or task["waitsFor"] or task.get("held"))

@@ -1,5 +1,6 @@
 jobId: rollout
 description: Install a version on the chosen web machines, two at a time, and stop at the first failure
+oneAtATime: true
 params:
   version: {type: text, pattern: '[0-9]+\.[0-9]+\.[0-9]+', description: 'The version to install, like 1.4.2'}
   hosts: {type: list, of: agent, labels: {role: web}, title: Machines}

@@ -1,5 +1,6 @@
 jobId: release-web
 description: Build a version and release it, machine by machine
+oneAtATime: true
 params:
   version: {pattern: '[0-9]+\.[0-9]+\.[0-9]+', description: 'The version, like 1.4.2'}
 workflow:
@@ -20,6 +21,7 @@ workflow:
     rollback:
       content: echo "$DTS_AGENT serves its previous version again"
       onEach: {reached: deploy}
+      atOnce: "25%"
       when: failure
 ---
 jobId: release-machine

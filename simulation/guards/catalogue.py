@@ -183,4 +183,18 @@ GUARDS: Mapping[str, Guard] = {
         tasks=[TaskKind(0.1)],
         lists=3,
     ),
+    "one-at-a-time": Guard(
+        stage=5,
+        prevents="I45",
+        edits=[Edit(SCRIPTS, "task.behind and RunOrder.must_wait(task)", "false")],
+        tasks=[TaskKind(0.1)],
+        lists=2,
+    ),
+    "newer-run": Guard(
+        stage=5,
+        prevents="I46",
+        edits=[Edit(SCRIPTS, "tonumber(number) > tonumber(own)", "false")],
+        tasks=[TaskKind(0.1)],
+        lists=2,
+    ),
 }

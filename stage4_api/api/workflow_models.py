@@ -104,6 +104,8 @@ class WorkflowTask(ApiModel):
     """Whether the task has failed, and its `allowFailure` has made that a warning of the workflow."""
     held: bool = False
     """Whether the task waits only because of `atOnce`."""
+    behind: str | None = None
+    """With `oneAtATime`: the run that the task waits for, like release#41."""
     child: str | None = None
     """The id of the workflow that the task started."""
     value: str | None = None

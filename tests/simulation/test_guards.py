@@ -72,8 +72,16 @@ def test_random_tasks_and_faults_find_a_missing_guard_too(name: str, first: int)
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize(("name", "seen"), [("items", "submit after SUCCESS"), ("list", "is not from its list")])
-def test_a_doubled_item_and_a_mixed_list_are_found(name: str, seen: str) -> None:
+@pytest.mark.parametrize(
+    ("name", "seen"),
+    [
+        ("items", "submit after SUCCESS"),
+        ("list", "is not from its list"),
+        ("one-at-a-time", "I45"),
+        ("newer-run", "I46"),
+    ],
+)
+def test_the_faults_of_lists_and_releases_are_found(name: str, seen: str) -> None:
     program = f"""
 from simulation.guards.catalogue import GUARDS
 from simulation.run import run_plan, simulation

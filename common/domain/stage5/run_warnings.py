@@ -18,7 +18,7 @@ OTHER_MACHINE, GUEST = "other-machine", "guest"
 SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
 CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
 ALLOWED_FAILURE = "allowed-failure"
-ROLLED_BACK, NEWER_RUN = "rolled-back", "newer-run"
+ROLLED_BACK, NEWER_RUN, RESTORED = "rolled-back", "newer-run", "restored"
 MOST = 10
 """The most warnings that an attempt reports, and that a workflow shows of one kind."""
 LONGEST = 1000
@@ -75,8 +75,14 @@ def clean_up_skipped(step: str, when: str) -> str:
 
 def newer_run(name: str) -> str:
     """Return the message about the retry of a rollout after a newer one."""
-    english = "the newer run {} has succeeded, so a retry of this run can put an older release on its machines"
+    english = "the newer run {} has reached its machines, so a retry of this run can put an older release on them"
     return phrase("run-warning.newer", english, name)
+
+
+def restored() -> str:
+    """Return the message about a rollout that was unfinished in a backup."""
+    english = "it was unfinished in a restored backup, and its machines may have changed since; start a new run"
+    return phrase("run-warning.restored", english)
 
 
 def without_advice(message: str) -> str:
@@ -92,8 +98,8 @@ def _message(record: Mapping[str, Any]) -> str:
         return clean_up_skipped(record["step"], record.get("when", "always"))
     if record["kind"] == ALLOWED_FAILURE:
         return phrase("run-warning.allowed", "{} failed, which its allowFailure permits", record["step"])
-    if record["kind"] in (STALE_VALUE, ROLLED_BACK, NEWER_RUN):
-        return _about_retry(record)
+    if record["kind"] in (STALE_VALUE, ROLLED_BACK, NEWER_RUN, RESTORED):
+        return _about_old_work(record)
     if "message" in record:
         message = str(record["message"])
         phrases = {
@@ -104,7 +110,13 @@ def _message(record: Mapping[str, Any]) -> str:
     return _about_agent(record)
 
 
-def _about_retry(record: Mapping[str, Any]) -> str:
+def _about_old_work(record: Mapping[str, Any]) -> str:
+    if record["kind"] == RESTORED:
+        return restored()
+    if record["kind"] == NEWER_RUN and (names := record.get("machines")):
+        english = "it ran on {} after the newer run {}, and may have replaced that release; start a new run"
+        listed = ", ".join(names[:MOST]) + (", …" if names[MOST:] else "")
+        return phrase("run-warning.replaced", english, listed, record["newer"])
     if record["kind"] == NEWER_RUN:
         return newer_run(record["newer"])
     if record["kind"] == ROLLED_BACK:

@@ -4,7 +4,7 @@ common/store/scripts/lib/judging.lua applies the same rule in the store; a test 
 """
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Literal
 
 from common.domain.stage5.run_warnings import Warnings
@@ -43,6 +43,8 @@ class WorkflowTaskState:
     """Its machine or item, if its step has `onEach` or `forEach`."""
     held: bool = False
     """Whether it waits only for a place under the `atOnce` of its step."""
+    behind: str = field(default="", kw_only=True)
+    """With `oneAtATime`: the run that it waits for, like release#41."""
     child: str = ""
     """The id of the workflow that it started, if it names a job that is one."""
     silent: bool = False

@@ -11,6 +11,11 @@ from common.domain.validation import DOCUMENT_CONFIG
 
 MOST_AT_ONCE, MOST_WAVES = 10_000, 10
 NOT_REACHED = "skipped: {} never began"
+OTHER_SKIPS = {
+    "skipped: nothing has begun since the retry": "skipped.idle-retry",
+    "skipped: two runs with oneAtATime wait for each other; start a new run": "skipped.deadlock",
+}
+"""The ids of errors that scripts write."""
 _PERCENT = r"^(100|[1-9][0-9]?)%$"
 _Width = Annotated[int, Field(ge=1, le=MOST_AT_ONCE)] | Annotated[str, StringConstraints(pattern=_PERCENT)]
 AtOnce = _Width | Annotated[list[_Width], Field(min_length=1, max_length=MOST_WAVES)]

@@ -163,7 +163,11 @@ def _fan_out(own: Entry | None, members: Sequence[Entry]) -> dict[str, Any]:
     if left:
         status = Status.PENDING if set(counts) == {"waiting"} else Status.RUNNING
     return {
-        **{name: first[name] for name in ("taskId", "when", "skipped", "waitsFor", "approval") if name in first},
+        **{
+            name: first[name]
+            for name in ("taskId", "when", "skipped", "waitsFor", "approval", "behind")
+            if name in first
+        },
         **({"failureAllowed": True} if failed and all(task.get("failureAllowed") for task in failed) else {}),
         "status": status,
         "needs": (own or first)["needs"],

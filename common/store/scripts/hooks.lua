@@ -26,6 +26,7 @@ local Machines = require 'stage5.machines'
 local MaxLost = require 'stage5.max_lost'
 local Needs = require 'lib.needs'
 local NewFiles = require 'stage5.new_files'
+local NewerRuns = require 'stage5.newer_runs'
 local Notifications = require 'stage5.notifications'
 local OldRuns = require 'stage5.old_runs'
 local ProjectIndexes = require 'stage5.project_indexes'
@@ -34,6 +35,7 @@ local Queue = require 'lib.queue'
 local Quotas = require 'stage5.quotas'
 local RetryPlans = require 'stage5.retry_plans'
 local Rollbacks = require 'stage5.rollbacks'
+local RunOrder = require 'stage5.run_order'
 local Runs = require 'stage5.runs'
 local Status = require 'lib.status'
 local Steps = require 'stage5.steps'
@@ -54,12 +56,12 @@ Hooks.fields.assign = { 'unapproved', 'job', 'unresolved', 'group', 'project', '
 Hooks.fields.cancel = { 'unresolved', 'ancestry' }
 Hooks.fields.requeue = { 'maxLost' }
 Hooks.fields.retry = { 'approval', 'job', 'jobOrigin', 'followed', 'step', 'began', 'startedAt', 'late', 'submittedBy',
-  'group', 'itemOf', 'files' }
+  'group', 'itemOf', 'files', 'failedStart' }
 Hooks.fields.start = { 'unapproved', 'job', 'project', 'onAgentLost' }
 Hooks.fields.settle = { 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed', 'ancestry' }
 Hooks.fields.claim = { 'stage5', 'project' }
 Hooks.fields.promote = { 'unapproved', 'unresolved', 'ancestry' }
-Hooks.fields.judge = { 'unapproved', 'group', 'unresolved', 'itemOf', 'parked', 'reached' }
+Hooks.fields.judge = { 'unapproved', 'group', 'unresolved', 'itemOf', 'parked', 'reached', 'behind', 'undoesSince' }
 Hooks.fields.need = { 'stub', 'outputLeft', 'deleted' }
 Hooks.fields.log = { 'outputLeft' }
 Hooks.fields.purge = { 'job', 'ancestry' }
@@ -174,6 +176,7 @@ function Hooks.created.task(task, all)
   end
   if task.job then
     Runs.note_schedulers(task)
+    task.behind = task.workflow and RunOrder.enter(task)
   end
   if task.unapproved then
     ApprovalRules.note_people(task.key)
@@ -219,7 +222,7 @@ end
 
 -- A feature that says no lets it wait elsewhere.
 function Hooks.may_queue.new_task(task, delayed)
-  if task.group then
+  if task.group or task.behind then
     Needs.wait_for_needs(delayed, task.key, task.id, nil, task.workflow)
   elseif task.unresolved then
     Steps.wait_for_server(task.id)
@@ -263,8 +266,12 @@ end
 function Hooks.may_queue.needs_met(task)
   if task.itemOf and hmget(space .. 'task:' .. task.itemOf, 'cancelRequested') then
     return false, { cancel = task.itemOf }
+  elseif task.undoesSince and not Rollbacks.retry_has_begun(task) then
+    return false, { why = 'nothing has begun since the retry' }
   elseif task.workflow and task.reached and not Beginnings.ever_began(space .. 'task:' .. task.reached) then
     return false, { ok = task.reached, why = '%s never began' }
+  elseif task.behind and RunOrder.must_wait(task) then
+    return RunOrder.hold_back(task)
   elseif task.group then
     return GroupPlaces.take_group_place(task.key, task.id, task.group)
   end
@@ -381,6 +388,9 @@ function Hooks.started.task(task, agent_name)
   if task.onAgentLost == 'wait' then
     Wait.extend(task.key, agent_name)
   end
+  if task.job then
+    NewerRuns.on_work(task.id, agent_name)
+  end
 end
 
 -- May add to the hash that the agent gets. Returns how many bytes of the answer's room it takes.
@@ -397,6 +407,11 @@ end
 
 -- May change the result, before a retry is decided.
 function Hooks.reported.result(task, result)
+  if result.reason == 'SPAWN_ERROR' and hmget(task.key, 'workflow') then
+    Beginnings.note_failed_start(task)
+  elseif string.find(task.id, '.', 1, true) and hmget(task.key, 'job') then
+    NewerRuns.on_work(task.id, task.agent)
+  end
   if result.returned == 'uploaded' then
     Values.take_uploaded(task.id, result)
   end
@@ -634,13 +649,20 @@ function Hooks.retried.task(task, call)
     RetryPlans.rejoin_group(task, call)
   end
   task.unresolved = task.workflow and Steps.resolve_again(task.key)
-  return task.group
+  if task.job and task.workflow then
+    NewerRuns.on_retry(task)
+    task.behind = RunOrder.enter(task)
+  end
+  return task.group or task.behind
 end
 
 -- `reopened` is the set of all tasks that the call has retried so far.
 function Hooks.retried.plan(plan, reopened)
   for id in pairs(plan.afresh or {}) do
     Rollbacks.start_afresh(space .. 'task:' .. id)
+  end
+  if plan.clean_ups then
+    Rollbacks.on_retried(plan, reopened)
   end
   if plan.kept[1] then
     Warnings.warn_of_stale_values(plan.kept, reopened)

@@ -170,6 +170,7 @@ def _task_cells(task: Mapping[str, Any], now: float) -> Sequence[Cell | str]:
 
 def _message(task: Mapping[str, Any]) -> str:
     waits = f"needs {task['waitsFor']}" if task["waitsFor"] else "waits for its turn" if task.get("held") else ""
+    waits = f"waits for {task['behind']}" if task.get("behind") else waits
     if task.get("approval") == "waiting":
         waits = f"waits for approval: dts approve {task['taskId']}"
     parts = (

@@ -37,6 +37,7 @@ from dts_tools.doctor.history.results import check_results, check_retry_waits
 from dts_tools.doctor.history.revocations import Revocations, check_revocations
 from dts_tools.doctor.history.rollbacks import RollbackCheck
 from dts_tools.doctor.history.run_numbers import check_run_numbers
+from dts_tools.doctor.history.run_order import RunOrderCheck
 from dts_tools.doctor.history.runs import check_runs
 from dts_tools.doctor.history.schedule_times import ScheduleHistory, check_schedule_times
 from dts_tools.doctor.history.secret_uses import check_secret_uses
@@ -132,6 +133,7 @@ class HistoryChecker:
         self._approved = ApprovedWork(terms.lookup, terms.now) if terms.lookup else None
         self._outermost = OutermostRuns(terms.lookup, terms.now) if terms.lookup else None
         self._families = FamilyCheck(terms.lookup, terms.now) if terms.lookup else None
+        self._order = RunOrderCheck(terms.lookup, terms.now) if terms.lookup else None
         have = {RecordKind.STORE} | ({RecordKind.JOURNAL} if journal is not None else set())
         self._have = have | ({RecordKind.CLIENT_LOG} if client_log else set())
         self._outcomes = {one.name: self._outcome(one) for one in INVARIANTS}
@@ -147,6 +149,8 @@ class HistoryChecker:
             self._outermost.note(life)
         if self._families:
             self._families.note(life)
+        if self._order:
+            self._order.note(life)
         whole = self._whole(life)
         self._check(whole, journaled=self._journal is not None and (self._terms.all_journaled or bool(whole.lines)))
 
@@ -207,6 +211,7 @@ class HistoryChecker:
         self._note(self._items.violations())
         self._note(self._outermost.violations() if self._outermost else ())
         self._note(self._families.violations() if self._families else ())
+        self._note(self._order.violations() if self._order else ())
         self._note(self._needs.violations(self._terms.now, self._terms.quiet))
         if left is not None:
             self._outcomes["I15"].checked, self._outcomes["I15"].unchecked = True, ""

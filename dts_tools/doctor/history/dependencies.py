@@ -49,7 +49,7 @@ class DependencyCheck:
             self._judged[life.task_id, life.created] = (
                 stored.needs,
                 entries,
-                stored.status is Status.PENDING and not stored.held,
+                stored.status is Status.PENDING and not (stored.held or stored.behind),
             )
         yield from _allowed_rightly(life, stored)
         if stored.needs or stored.group:

@@ -58,7 +58,7 @@ def _stuck(stored: StoredTask, agents: AvailableAgents) -> str:
         return "" if held == stored.boot else f"boot {stored.boot} of {stored.agent} has no lease"
     if stored.status is not Status.PENDING:
         return f"{stored.agent} has not started it, and it was not taken back"
-    if stored.held or stored.phase == OPEN:
+    if stored.held or stored.behind or stored.phase == OPEN:
         # That depends on other tasks: see step_waits.py.
         return ""
     if stored.phase and not stored.waits_for:

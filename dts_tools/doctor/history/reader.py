@@ -48,7 +48,7 @@ _FIELDS = (
     *("jobRevision", "approvalAfter", "trusted", "input", "maxLost"),
     *("createdAt", "step", UNRESOLVED, "group", "atOnce", "stopAfter", "held", "itemOf", "follows"),
     *("child", "childRound", "stepRound", "when", "waves", "reached", "cause", "allowFailure", "project"),
-    *("ancestry", "submittedBy", "submittedIn", "trustedAttempts"),
+    *("ancestry", "submittedBy", "submittedIn", "trustedAttempts", "behind", "undoesSince"),
 )
 _TEXTS = {
     "request_id": "requestId",
@@ -67,6 +67,8 @@ _TEXTS = {
     "submitted_in": "submittedIn",
     "follows": "follows",
     "reached": "reached",
+    "behind": "behind",
+    "undoes_since": "undoesSince",
     "when": "when",
     "project": "project",
 }

@@ -170,6 +170,10 @@ class StoredTask:
     """The attempt of `submitted_by`. A step may lack it, because its workflow has it."""
     trusted_attempts: int = 0
     """How many attempts it had before an operator's files made it untrusted."""
+    behind: str = field(default="", kw_only=True)
+    """With `oneAtATime`: the run that it waits for."""
+    undoes_since: str = field(default="", kw_only=True)
+    """For a rollback: when it has followed a retry."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,10 +4,13 @@ It does not look into child runs. For a step with a job, it finds only a rollbac
 """
 
 import math
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
+from common.domain.result import Reason
 from common.domain.status import Status, Verb
+from common.domain.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.invariants import I4, I41, Violation
 from dts_tools.doctor.history.records import Entry, StoredTask, TaskRecords
 
@@ -29,16 +32,19 @@ class RollbackCheck:
     def note(self, life: TaskRecords) -> None:
         """Record a task."""
         if (stored := life.stored) and not life.unreadable and _is_member(life.task_id, stored):
-            verbs = (Verb.START, Verb.RESOLVE, Verb.JUDGE, Verb.RETRY)
+            verbs = (Verb.START, Verb.RESOLVE, Verb.JUDGE, Verb.RETRY, Verb.REPORT)
             entries = [entry for entry in life.entries if entry.verb in verbs and entry.at < self.now]
             self._members.setdefault(stored.created, {})[life.task_id] = stored, entries
 
     def violations(self, before: float = math.inf) -> Iterator[Violation]:
         """Check the runs that were created before a time, and forget them."""
         for members in [self._members.pop(created) for created in list(self._members) if created < before]:
+            rollbacks = Counter(stored.reached for stored, _ in members.values())
             for task_id, (stored, entries) in members.items():
                 if stored.reached in members:
                     yield from _check(task_id, stored, entries, members[stored.reached][1])
+                    if stored.undoes_since and rollbacks[stored.reached] == 1:
+                        yield from _undone_twice(task_id, stored, entries, members[stored.reached][1])
                 for entry in entries:
                     if follows_rollback(task_id, stored, entry) and entry.before is Status.SUCCESS:
                         cause = members.get(entry.more["follows"])
@@ -53,14 +59,31 @@ def _check(task_id: str, stored: StoredTask, own: Sequence[Entry], rollout: Sequ
         if (entry.verb is Verb.START or entry.opens) and not _may_have_begun(rollout, entry.at):
             seen = f"it ran, although {stored.reached} never began"
         elif entry.more.get("because") == f"{stored.reached} never began":
-            if any(other.verb is Verb.START and other.at < entry.at for other in rollout):
+            since = max((end.at for end in own if end.after is Status.SUCCESS and end.at <= entry.at), default=0.0)
+            if any(since < start.at < entry.at for start in _real_starts(rollout)):
                 seen = f"it was skipped, although {stored.reached} had begun"
-        elif stored.when == "failure" and entry.verb is Verb.START:
+        elif stored.when == "failure" and entry in _real_starts(own):
             undone_at = entry.at
         elif undone_at and "follows" in entry.more and not any(undone_at <= at <= entry.at for at in retries):
             seen = f"it has rolled {stored.reached} back, but the retry did not redo that task"
         if seen:
             yield Violation(I41, task_id, seen, (entry.raw,))
+
+
+def _undone_twice(
+    task_id: str, stored: StoredTask, own: Sequence[Entry], rollout: Sequence[Entry]
+) -> Iterator[Violation]:
+    since = to_seconds_or_zero(stored.undoes_since)
+    undone_at = max((entry.at for entry in own if entry.after is Status.SUCCESS and entry.at <= since), default=0.0)
+    later = [entry for entry in rollout if entry.at >= undone_at]
+    for entry in own:
+        if (entry.verb is Verb.START or entry.opens) and entry.at > since and not _may_have_begun(later, entry.at):
+            yield Violation(I41, task_id, f"{stored.reached} has not begun since its last rollback", (entry.raw,))
+
+
+def _real_starts(entries: Sequence[Entry]) -> list[Entry]:
+    failed = {entry.attempt for entry in entries if entry.more.get("reason") == Reason.SPAWN_ERROR}
+    return [entry for entry in entries if entry.verb is Verb.START and entry.attempt not in failed]
 
 
 def _may_have_begun(entries: Sequence[Entry], at: float) -> bool:

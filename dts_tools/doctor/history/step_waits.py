@@ -58,7 +58,7 @@ class StepWaits:
             work.uncancelled_begun += uncancelled and (stored.status is not Status.PENDING or stored.phase == OPEN)
         if unfinished and stored.phase == OPEN:
             self._open[life.task_id] = stored, last
-        if unfinished and group and stored.held:
+        if unfinished and group and stored.held and not stored.behind:
             # The next wave waits for the last task of this one, although places are free.
             self._held.setdefault(group.step, (life.task_id, stored, 1 if group.waves else group.at_once or math.inf))
 

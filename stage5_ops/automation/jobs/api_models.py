@@ -184,6 +184,7 @@ class JobShown(JobFields):
     )
     hook: dict[str, Any] | None = None
     warnings: list[str] | None = Field(None, description="likely mistakes; only in the answer to a PUT")
+    one_at_a_time: bool | None = None
     any_input: bool = False
     keep: str | None = None
     runs: list[JobRunShown]

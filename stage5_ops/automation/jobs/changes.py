@@ -48,5 +48,7 @@ def admit_job(store: TaskStore, job_id: str, job: Job | None, way: Way, protecti
     own += [FROM_PARAMETER] if any(map(placeholders_of, job.tasks.values())) else []
     own += [DEFAULT] if job.after and any(to.has_default for to in job.after.references.values()) else []
     own += features_used((), (), [job])
+    # Older processes can't read `false` either, which turns the advice for a rollout off.
+    own += ["oneAtATime"] if job.one_at_a_time is False else []
     around = [part for part in (job.workflow, job.schedule) if part]
     admit(store, change(way, InvalidJob, list(job.tasks.values()), around, job_id, own))

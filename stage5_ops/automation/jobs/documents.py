@@ -111,3 +111,8 @@ class Started(RunId):
 def started_document(answer: str, run: RunRef) -> Started:
     """Return an answer that names a run."""
     return {"answer": answer, "taskId": run.id} if run.kind == "task" else {"answer": answer, "workflowId": run.id}
+
+
+def is_written(name: str, value: object) -> bool:
+    """Return whether a job's file needs this field of an answer. Two empty values have a meaning."""
+    return bool(value) or (name, value) in (("approval", {}), ("oneAtATime", False))

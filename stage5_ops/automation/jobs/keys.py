@@ -10,6 +10,8 @@ KEYS = {
     "after:ends": ("hash", "member of after:due -> the parameters and people of the run that has ended (JSON)"),
     "after:troubles": ("hash", "member of after:due -> why its last try failed"),
     "job:<id>:followers": ("set", "ids of the jobs that name this one in `after`"),
+    "job:<id>:line": ("zset", "ids of the unfinished runs with `oneAtATime`, by their numbers; 0 has the turn"),
+    "job:<id>:machines": ("hash", "machine -> the number of the newest run that worked there, and its outermost run"),
     "job:<id>:numbers": ("zset", "the members of `job:<id>:runs`, by their numbers"),
     "job:<id>:revisions": ("hash", "number -> an earlier or the current definition; `<number>:about` -> who and when"),
     "job:<id>:runs": ("zset", "`task:<id>` or `workflow:<id>` of the job's runs, by when they were created (ms)"),

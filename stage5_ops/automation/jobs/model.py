@@ -125,6 +125,7 @@ class Job(BaseModel):
     )
     approval: ApprovalField = Field(None, description="a second person must approve each run")
     hook: Hook | None = Field(None, description="lets signed requests of GitHub, GitLab and others start it")
+    one_at_a_time: bool | None = Field(None, description="each run waits until the earlier ones have ended")
     any_input: bool = Field(False, description="as a step, it takes the results of any task, also of untrusted ones")
     keep: str | None = Field(
         None, max_length=50, description="how long the archive keeps its runs, like 30d; the last ten always stay"
@@ -140,6 +141,13 @@ class Job(BaseModel):
         if self.schedule and self.timezone and self.timezone != self.schedule.timezone:
             english = "schedule.timezone: it is {0}, but the job has {1}; write `timezone: {1}` in the schedule too"
             raise ValueError(phrase("job.two-zones", english, self.schedule.timezone, self.timezone))
+        return self
+
+    @model_validator(mode="after")
+    def _order_needs_steps(self) -> Self:
+        if self.one_at_a_time and self.task:
+            english = "oneAtATime: it needs a `workflow`. For a single task, write `{}` in the task"
+            raise ValueError(phrase("job.one-task", english, "limits: {NAME: 1}"))
         return self
 
     @field_validator("keep", mode="before")

@@ -1,7 +1,7 @@
 """The part of this plug-in that schedules and workflows call if they name a job. Internal."""
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
@@ -21,7 +21,6 @@ from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from dts_client.status import Submitted
 from stage5_ops.automation.jobs.errors import InvalidParams
-from stage5_ops.automation.jobs.newer_runs import warn_of_newer_runs
 from stage5_ops.automation.jobs.references.checks import ANY_TIME, stored_jobs
 from stage5_ops.automation.jobs.references.empty_values import why_newly_empty
 from stage5_ops.automation.jobs.references.runs import resolve_workflow, scheduled_run, with_time
@@ -62,9 +61,6 @@ class Resolver(stage5.Jobs):
 
     def put_copy(self, workflow_id: str, stored: StoredWorkflow, by: str) -> Submitted:
         return self._put(workflow_id, partial(self._copy, stored), by)
-
-    def after_retry(self, task_ids: Sequence[str]) -> None:
-        warn_of_newer_runs(self._store, task_ids)
 
     def _was_removed(self, workflow_id: str, project: str) -> bool:
         """Return whether the workflow belongs to an earlier project with this id."""

@@ -179,10 +179,6 @@ class JobStore:
         """Record the trust of jobs that have none: by id, the digest of a trusted one, or ''."""
         self._scripts.call("decide_trust", "", [self._keys.job(one) for one in digests], list(digests.values()))
 
-    def warn_run(self, workflow_id: str, line: str) -> None:
-        """Add an encoded warning to a run, unless the run has it or has left Redis."""
-        self._scripts.call("warn_run", "", [self._store.keys.workflow(workflow_id)], [line])
-
     def _readable(self, job_id: str) -> Job | None:
         with suppress(InvalidJob):
             return stored.job if (stored := self.get(job_id)) else None
@@ -207,6 +203,7 @@ def summary_of(job: Job) -> Document:
         "keep": parse_duration(job.keep) if job.keep else None,
         # For earlier runs (common/store/scripts/stage5).
         **({"approval": strictest(job.approvals).rule("task"), "freeSteps": free} if job.approvals else {}),
+        **({"oneAtATime": True} if job.one_at_a_time else {}),
         **({"anyInput": True} if job.any_input else {}),
         **({"after": {"job": job.after.job, "when": job.after.when}} if job.after else {}),
     }

@@ -19,9 +19,11 @@ from common.domain.stage5.run_warnings import (
     NEWER_RUN,
     OTHER_MACHINE,
     RESTARTED,
+    RESTORED,
     ROLLED_BACK,
     STALE_VALUE,
     Warnings,
+    restored,
 )
 from common.domain.status import Status
 from common.domain.task import UNPLACEABLE, Task, TaskSpec
@@ -53,7 +55,7 @@ _WORKFLOW = (
 )  # fmt: skip
 _WORKFLOW_TASK = (
     "name", "taskId", "status", "needs", "when", "attempt", "agent", "startedAt", "finishedAt", "skipped", "waitsFor",
-    "approval", "warnings", "title", "held", "silent", "failureAllowed", "value", "counts", "page", "pages",
+    "approval", "warnings", "title", "held", "behind", "silent", "failureAllowed", "value", "counts", "page", "pages",
 )  # fmt: skip
 _JOB = frozenset({
     "jobId", "kind", "description", "params", "hasParams", "revision", "createdAt", "updatedAt", "next", "paused",
@@ -62,6 +64,7 @@ _JOB = frozenset({
 _OWN_WAITS = (
     "next-attempt",
     "delayed",
+    "behind",
     "undecided",
     "approval.operator",
     "approval.admin",
@@ -83,7 +86,8 @@ _WARNINGS = {
     CLEAN_UP_SKIPPED: phrase("runner.clean-up", "a clean-up or an alarm was skipped"),
     STALE_VALUE: phrase("runner.stale", "a step used a value from before a retry"),
     ROLLED_BACK: phrase("runner.rolled-back", "a retry did not redo machines that were rolled back"),
-    NEWER_RUN: phrase("runner.newer", "it was retried after a newer run had succeeded"),
+    NEWER_RUN: phrase("runner.newer", "it may have replaced the release of a newer run"),
+    RESTORED: restored(),
     LEFT_OUT: phrase("runner.left-out", "a machine was left out; an operator can see which one"),
     ARTIFACT_DROPPED: phrase("runner.artifact", "an artifact was not kept; an operator can see the details"),
     OTHER_MACHINE: phrase("runner.other-machine", "a step for one machine runs on another one"),

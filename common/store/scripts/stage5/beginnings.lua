@@ -1,30 +1,65 @@
--- Whether a task has ever begun, for rollbacks.
+-- Whether a task has begun, for rollbacks. A retry after a successful rollback forgets the earlier attempts.
 
 -- Decides by a task's fields. A server step has `startedAt` too, but no agent has started it.
-local function has_begun(began, started, plan)
-  return began or started and not string.find(plan or '', '^{"kind"')
+local function has_begun(began, started, plan, failed_start)
+  return began or started and started ~= failed_start and not string.find(plan or '', '^{"kind"')
 end
 
--- Returns whether an agent has ever started this task, or a task of one of its child runs.
+-- Returns whether an agent has started the command of this task, or of a task of one of its child runs.
 local function ever_began(task)
-  return has_begun(hmget(task, 'began', 'startedAt', 'step'))
+  return has_begun(hmget(task, 'began', 'startedAt', 'step', 'failedStart'))
+end
+
+-- Returns when a task, or a task of its child run, has last started; or ''.
+local function last_start(task)
+  local inner, started, failed_start, earlier = hmget(task, 'innerStart', 'startedAt', 'failedStart', 'earlierStart')
+  return inner or started ~= failed_start and started or earlier or ''
+end
+
+-- Called when an agent could not start a command, for example without its `cwd`. That start does not count, unless an
+-- earlier attempt since the last retry has run.
+local function note_failed_start(task)
+  local starts = 0
+  for _, text in ipairs(redis.pcall('LRANGE', task.history, 0, -1)) do
+    local entry = decoded(text)
+    local change = entry.verb == 'start' and 1 or entry.reason == 'SPAWN_ERROR' and -1 or 0
+    starts = entry.verb == 'retry' and 0 or starts + change
+  end
+  if starts == 1 and task.startedAt then
+    redis.call('HSET', task.key, 'failedStart', task.startedAt)
+  end
 end
 
 -- Called when a retry has deleted the `startedAt` of a workflow's task. `task` has the fields from before.
 local function keep_beginning(task)
-  if has_begun(task.began, task.startedAt, task.step) then
+  if has_begun(task.began, task.startedAt, task.step, task.failedStart) then
     redis.call('HSET', task.key, 'began', 1)
   end
+  if task.startedAt and task.startedAt ~= task.failedStart then
+    redis.call('HSET', task.key, 'earlierStart', task.startedAt)
+  end
+  redis.call('HDEL', task.key, 'failedStart', 'undoesSince')
 end
 
 -- Called when a child run ends, because it may leave Redis before a rollback is judged.
 local function pass_beginning_up(run, step)
+  if not hmget(step, 'unresolved') then
+    return
+  end
   local id, names = hmget(run, 'workflowId', 'tasks')
-  for name in string.gmatch(hmget(step, 'unresolved') and names or '', '%S+') do
-    if ever_began(space .. 'task:' .. id .. '.' .. name) then
-      return redis.call('HSET', step, 'began', 1)
+  local began, latest = false, hmget(step, 'innerStart') or ''
+  for name in string.gmatch(names or '', '%S+') do
+    local task = space .. 'task:' .. id .. '.' .. name
+    local started = last_start(task)
+    began, latest = began or ever_began(task), started > latest and started or latest
+    if began and latest >= (hmget(step, 'startedAt') or '') then
+      break
     end
   end
+  redis.call('HSET', step, 'innerStart', latest, unpack(began and { 'began', 1 } or {}))
 end
 
-return { ever_began = ever_began, keep_beginning = keep_beginning, pass_beginning_up = pass_beginning_up }
+return {
+  ever_began = ever_began, last_start = last_start, note_failed_start = note_failed_start, keep_beginning = keep_beginning,
+  pass_beginning_up = pass_beginning_up,
+}

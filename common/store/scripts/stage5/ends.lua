@@ -4,6 +4,7 @@ local Beginnings = require 'stage5.beginnings'
 local Cancels = require 'stage5.cancels'
 local Notifications = require 'stage5.notifications'
 local People = require 'stage5.people'
+local RunOrder = require 'stage5.run_order'
 local Status = require 'lib.status'
 local Steps = require 'stage5.steps'
 local Time = require 'lib.time'
@@ -172,6 +173,9 @@ local function on_end(task, id, after, notify, notifies, approval, followed)
   if followed or notifies == 'workflow' then
     local workflow = hmget(task, 'workflow')
     local status = not workflow and after or workflow_end(workflow)
+    if status and workflow then
+      RunOrder.leave(workflow)
+    end
     if status and followed then
       on_run_end(workflow and 'workflow:' .. workflow or 'task:' .. id, status)
     end

@@ -27,6 +27,16 @@ local function nesting_of(id)
   return workflow and nestings[workflow]
 end
 
+-- Returns the workflows around a task from the inside, each with its `id`, its `key`, and the `step` that leads to the task.
+local function runs_around(step)
+  local runs = {}
+  while step and nesting_of(step) do
+    local id = hmget(space .. 'task:' .. step, 'workflow')
+    runs[#runs + 1], step = { id = id, key = space .. 'workflow:' .. id, step = step }, nesting_of(step).parent
+  end
+  return runs
+end
+
 -- Returns how many tasks an outermost run has, with the items that its steps are about to create.
 local function task_count(nesting)
   local counted = tonumber(hmget(nesting.counter, 'taskCount') or '')
@@ -36,4 +46,4 @@ local function task_count(nesting)
   return counted or nesting.steps
 end
 
-return { family_key = family_key, nesting_of = nesting_of, task_count = task_count }
+return { family_key = family_key, nesting_of = nesting_of, runs_around = runs_around, task_count = task_count }

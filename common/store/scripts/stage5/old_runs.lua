@@ -21,6 +21,7 @@ local function on_remove_workflow(id)
   if job then
     redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', 'workflow:' .. id)
     redis.pcall('ZREM', space .. 'job:' .. job .. ':numbers', 'workflow:' .. id)
+    redis.pcall('ZREM', space .. 'job:' .. job .. ':line', id)
   end
 end
 

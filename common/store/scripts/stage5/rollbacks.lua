@@ -2,6 +2,7 @@
 -- With `when: failure` such a task is a rollback: once it has begun, the work of that other task counts as undone.
 local Beginnings = require 'stage5.beginnings'
 local Status = require 'lib.status'
+local Time = require 'lib.time'
 local Warnings = require 'stage5.warnings'
 
 -- Returns the id of the task that this one has rolled back, wholly or in part; or a false value.
@@ -42,6 +43,8 @@ end
 local function redo_undone(id, workflow, plan)
   local task = space .. 'task:' .. id
   local undone = undone_by(task)
+  plan.clean_ups = plan.clean_ups or {}
+  plan.clean_ups[id] = hmget(task, 'status') or nil
   if undone then
     plan.afresh, plan.redone_lists = plan.afresh or {}, plan.redone_lists or {}
     redo(plan, undone, id)
@@ -62,8 +65,8 @@ end
 -- Returns the machine of a task of an `onEach` step, and that step's name; or nothing.
 local each_by_run = {}
 local function machine_and_step(id, workflow)
-  each_by_run[workflow] = each_by_run[workflow] or decoded(hmget(space .. 'workflow:' .. workflow, 'each'))
   local step, number = string.match(string.sub(id, #workflow + 2), '^(.*)%.(%d+)$')
+  each_by_run[workflow] = each_by_run[workflow] or step and decoded(hmget(space .. 'workflow:' .. workflow, 'each'))
   local chosen = step and each_by_run[workflow][step]
   return chosen and chosen.agents[tonumber(number) + 1], step
 end
@@ -79,6 +82,40 @@ local function with_all_needs(ids)
     seen[needs], at = true, at + 1
   end
   return found
+end
+
+-- Called after a retry. `plan.clean_ups` has the earlier status of each task with `when: failure` that it has reached.
+-- A task whose rollbacks had all succeeded has nothing left to undo.
+local function on_retried(plan, reopened)
+  local undone = {}
+  for id, status in pairs(plan.clean_ups) do
+    local reached, workflow = hmget(space .. 'task:' .. id, 'reached', 'workflow')
+    if reopened[id] and workflow and machine_and_step(id, workflow) then
+      redis.call('HSET', space .. 'task:' .. id, 'undoesSince', Time.stamp)
+    end
+    if reached and reopened[reached] then
+      undone[reached] = undone[reached] ~= false and status == 'SUCCESS'
+    end
+  end
+  for id, wholly in pairs(undone) do
+    if wholly then
+      redis.call('HDEL', space .. 'task:' .. id, 'began')
+    end
+  end
+end
+
+-- Returns whether a task before this rollback has started since the retry that reopened it. Machines share the answer.
+local latest_starts = {}
+local function retry_has_begun(task)
+  if not latest_starts[task.needs] then
+    local latest = ''
+    for _, id in ipairs(with_all_needs({ task.id })) do
+      local started = Beginnings.last_start(space .. 'task:' .. id)
+      latest = started > latest and started or latest
+    end
+    latest_starts[task.needs] = latest
+  end
+  return latest_starts[task.needs] >= task.undoesSince
 end
 
 -- Called with the reopened followers of a retry. Looks for rollbacks with `onEach` but without `reached` that had begun.
@@ -124,5 +161,6 @@ end
 
 return {
   start_afresh = start_afresh, redo_undone = redo_undone, drop_from_kept = drop_from_kept,
+  machine_and_step = machine_and_step, on_retried = on_retried, retry_has_begun = retry_has_begun,
   check_plain_rollbacks = check_plain_rollbacks,
 }

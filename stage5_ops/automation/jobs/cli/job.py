@@ -260,8 +260,9 @@ def _bundle_id(found: "JobDocument", step: str) -> str:
 
 
 def _fields(found: Mapping[str, object], *names: str) -> dict[str, object]:
-    # An approval that has only defaults is empty, but must not get lost.
-    return {name: found[name] for name in names if found.get(name) or (name, found.get(name)) == ("approval", {})}
+    from stage5_ops.automation.jobs.documents import is_written
+
+    return {name: found[name] for name in names if is_written(name, found.get(name))}
 
 
 def _definition(found: "JobDocument") -> dict[str, object]:

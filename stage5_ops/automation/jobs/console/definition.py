@@ -10,7 +10,7 @@ from common.domain.phrases import phrase
 from common.domain.yaml_files import yaml_text
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.automation.jobs.console.lookup import find_job, is_editable, jobs_of
-from stage5_ops.automation.jobs.documents import JobDocument
+from stage5_ops.automation.jobs.documents import JobDocument, is_written
 from stage5_ops.automation.jobs.model import RESPONSE_FIELDS
 from stage5_ops.console.page_request import PageRequest
 from stage5_ops.console.setting_rows import DURATIONS
@@ -49,8 +49,7 @@ def show_definition(visit: PageRequest) -> Response:
 
 def as_yaml(visit: PageRequest, job: JobDocument) -> str:
     """Return the definition in an answer of the API as a file for `dts apply`, without what the user may not see."""
-    # An approval that has only defaults is empty, but must not get lost.
-    written = {name: value for name, value in job.items() if value or (name, value) == ("approval", {})}
+    written = {name: value for name, value in job.items() if is_written(name, value)}
     definition: dict[str, Any] = {
         name: deepcopy(value) for name, value in written.items() if name not in RESPONSE_FIELDS
     }

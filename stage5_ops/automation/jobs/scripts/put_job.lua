@@ -6,6 +6,7 @@
 local History = require 'lib.history'
 local JobSchedules = require 'stage5.job_schedules'
 local ProjectLists = require 'stage5.project_lists'
+local RunOrder = require 'stage5.run_order'
 local Schedules = require 'lib.schedules'
 local Shared = require 'shared'
 local Time = require 'lib.time'
@@ -58,6 +59,7 @@ end
 if admin == '1' then
   redis.call('HDEL', approvals, id)
 end
+RunOrder.on_put_job(id, decoded(summary).oneAtATime)
 Shared.index_follower(id, hmget(job, 'summary'), summary)
 local text, dropped = string.format('%d', number), string.format('%d', number - tonumber(kept_revisions))
 redis.call('HSET', job, 'revision', text, 'spec', spec, 'digest', digest, 'secrets', secrets, 'summary', summary,

@@ -201,8 +201,9 @@ def test_there_is_a_bad_history_for_each_invariant() -> None:
     # That for I37 is in tests/stage5/automation/jobs/test_numbers.py, and those for I38, I39 and I41 are beside I36.
     # Those for I40 are in tests/stage5/automation/jobs/rollouts/test_job_on_each.py.
     # Those for I42 are in test_machine_owners.py, and for I43 and I44 in tests/stage5/automation/descendants/.
+    # Those for I45 and I46 are in tests/stage5/automation/jobs/flows/test_run_order.py.
     # Those for I47 and I48 are in tests/stage5/automation/approvals/test_gates.py.
-    elsewhere = {"I16", "I17", "I47", "I48", *(f"I{number}" for number in range(19, 45))}
+    elsewhere = {"I16", "I17", *(f"I{number}" for number in range(19, 49))}
     assert shown | elsewhere == {invariant.name for invariant in INVARIANTS}
 
 

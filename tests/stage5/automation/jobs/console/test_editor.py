@@ -41,7 +41,9 @@ def test_the_example_becomes_a_job_and_replaces_none(browser: Browser, backend: 
     assert (second.status, stored(backend, "hello")["revision"]) == (409, 1)
 
 
-@pytest.mark.parametrize("job", [REPORT, RELEASE, {"task": {"content": "true", "notify": HOOK}}])
+@pytest.mark.parametrize(
+    "job", [REPORT, RELEASE, {"task": {"content": "true", "notify": HOOK}}, PLAIN | {"oneAtATime": False}]
+)
 def test_saving_without_a_change_makes_no_revision(
     browser: Browser, backend: ConsoleBackend, job: dict[str, Any]
 ) -> None:

@@ -47,7 +47,7 @@ def test_a_newer_rollout_is_named_before_the_retry_and_to_its_approver(
 ) -> None:
     flows = Flows(backend.store.redis)
     flows.put_flow("release", {"deploy": {"onEach": ["agent-1"], "approval": True}})
-    runs, note = [], "the newer run release#2 has succeeded"
+    runs, note = [], "the newer run release#2 has reached"
     for ok in (False, True, False):
         runs.append(run := flows.run("release"))
         flows.settle()
@@ -56,7 +56,7 @@ def test_a_newer_rollout_is_named_before_the_retry_and_to_its_approver(
     assert [note in browser.get(f"/workflows/{run}").text for run in runs] == [True, False, False]
     flows.service.retry_workflow(runs[0], ANN)
     flows.settle()
-    assert note in browser.get(f"/approvals/{runs[0]}.deploy.0").text
+    assert "the newer run release#3 has reached" in browser.get(f"/approvals/{runs[0]}.deploy.0").text
 
 
 def test_the_retry_button_says_that_a_rollback_awaits_approval(browser: Browser, backend: ConsoleBackend) -> None:

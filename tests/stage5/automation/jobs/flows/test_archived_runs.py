@@ -71,6 +71,19 @@ def test_a_retry_goes_on_in_an_archived_child_run_and_followers_start_once(offic
     assert (office.runs_of("inner"), len(office.runs_of("always"))) == ([child], 1)
 
 
+def test_a_retry_from_the_archive_waits_for_its_turn(office: Nesting) -> None:
+    office.flow("release", {"a": PLAIN}, oneAtATime=True)
+    first, second = office.start("release"), office.start("release")
+    office.finish(f"{first}.a", ok=False)
+    office.settle()
+    assert not office.store.redis.hexists(f"workflow:{first}", "spec")
+    office.post("ann", f"workflows/{first}/retry")
+    office.settle()
+    assert "waits for release#2" in office.browser("ann").get(f"/workflows/{first}").text
+    office.finish(f"{second}.a")
+    office.finish(f"{first}.a")
+
+
 def test_a_retried_child_run_asks_again_before_it_gets_its_secret(office: Nesting) -> None:
     office.flow("release", {"a": SHIP}, approval={})
     office.post("ann", "workflows", workflowId="w", tasks={"go": {"job": "release"}})

@@ -91,7 +91,7 @@ def test_the_failed_machine_gets_a_new_child_run_after_a_plain_rollback(flows: F
 @pytest.mark.parametrize(
     ("deploy", "failing", "count"), [(DEPLOY, "", 1), (DEPLOY, "deploy.0", 0), ({"shards": 2}, "", 0)]
 )
-def test_only_a_rollout_warns_of_a_newer_success(
+def test_only_a_rollout_warns_of_a_newer_run_on_its_machines(
     flows: Flows, step: str, deploy: dict[str, Any], failing: str, count: int
 ) -> None:
     flows.put_flow("release", {"deploy": deploy})
@@ -100,7 +100,7 @@ def test_only_a_rollout_warns_of_a_newer_success(
     flows.run("release")
     play(flows, failing)
     for _ in range(2):
-        assert retry_command(flows, run, step).count("the newer run release#2 has succeeded") == count
+        assert retry_command(flows, run, step).count("the newer run release#2") == count
         play(flows, "deploy.1")
     assert len(warnings(flows, run)) == count
 

@@ -44,7 +44,7 @@ def test_each_retry_redoes_the_machines_that_were_rolled_back(flows: Flows, turn
     assert play(flows, "deploy.1") == "deploy.0 deploy.1 undo.0 undo.1"
     assert [flows.task(f"w.undo.{number}").spec.labels["dts.agent"] for number in range(3)] == MACHINES
     assert flows.error("w.undo.2") == "skipped: w.deploy.2 never began"
-    assert retry(flows, "deploy.0", "undo.0") == "deploy.0 undo.0 undo.1"
+    assert retry(flows, "deploy.0", "undo.0") == "deploy.0 undo.0"
     assert retry(flows) == "deploy.0 deploy.1 deploy.2"
     assert flows.store.workflow_status("w") == "SUCCESS"
 

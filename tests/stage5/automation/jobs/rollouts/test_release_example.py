@@ -77,4 +77,4 @@ workflow:
         site.dts("run", "release", "--wait").check_returncode()
         said = site.dts("workflow", "retry", "release#1").stderr
     assert "Warning: undo ran on web1" in said
-    assert "Warning: the newer run release#2 has succeeded" in said
+    assert "Warning: the newer run release#2 has reached" in said

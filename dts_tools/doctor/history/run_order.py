@@ -1,0 +1,124 @@
+"""Checks that an older run of a job never silently undoes a newer one: I45 and I46. Internal."""
+
+import math
+from collections import defaultdict
+from collections.abc import Iterator
+from functools import lru_cache
+from typing import NamedTuple
+
+from common.domain.formatting import json_object
+from common.domain.stage5.run_warnings import NEWER_RUN
+from common.domain.status import Verb
+from common.domain.timestamps import to_seconds_or_zero
+from dts_tools.doctor.history.invariants import I45, I46, Violation
+from dts_tools.doctor.history.records import TaskRecords
+from dts_tools.doctor.history.trust import Lookup
+
+
+class _Period(NamedTuple):
+    """The time from the creation or retry of a task or run to its end. What has not happened is infinite."""
+
+    opened: float
+    began: float = math.inf
+    ended: float = math.inf
+
+
+class _Start(NamedTuple):
+    at: float
+    number: int
+    outermost: str
+    task_id: str
+
+
+class RunOrderCheck:
+    """Gets the tasks in Redis. Ignores changes after `now`, and those of releases without these rules."""
+
+    def __init__(self, lookup: Lookup, now: float) -> None:
+        self._lookup, self._now = lru_cache(maxsize=1000)(lookup), now
+        self._periods = defaultdict[str, list[_Period]](list)
+        """By run, with those of its child runs."""
+        self._starts = defaultdict[tuple[str, str], list[_Start]](list)
+        """By job and machine."""
+
+    def note(self, life: TaskRecords) -> None:
+        """Record a task."""
+        runs, machines = self._runs_around(life), set()
+        starts = [entry for entry in life.entries if entry.verb is Verb.START and entry.at < self._now]
+        for run, step in runs.items():
+            fields = ("job", "jobNumber", "each", "inLineSince", "onMachinesSince")
+            job, number, each, in_line, since = self._lookup(f"workflow:{run}", *fields)
+            if in_line:
+                self._periods[run] += self._periods_of(life)
+            if since and step.removeprefix(f"{run}.").partition(".")[0] in json_object(each):
+                machines.add(self._lookup(f"task:{step}", "title")[0])
+            for entry in starts if since and number.isdecimal() else ():
+                if entry.boot[0] in machines and entry.at >= to_seconds_or_zero(since):
+                    self._starts[job, entry.boot[0]].append(_Start(entry.at, int(number), [*runs][-1], life.task_id))
+
+    def violations(self) -> Iterator[Violation]:
+        """Compare the runs of each job."""
+        lines = defaultdict[str, list[tuple[_Period, int, str]]](list)
+        for run, periods in self._periods.items():
+            job, number, since = self._lookup(f"workflow:{run}", "job", "jobNumber", "inLineSince")
+            in_line = (period for period in _merged(periods) if period.opened >= to_seconds_or_zero(since))
+            lines[job] += [(period, int(number), run) for period in in_line if number.isdecimal()]
+        for line in lines.values():
+            yield from _check_line(sorted(line))
+        for (job, machine), starts in self._starts.items():
+            newest = min(starts)
+            for start in sorted(starts):
+                if start.number >= newest.number:
+                    newest = start
+                elif start.outermost != newest.outermost and not self._is_warned(start.outermost):
+                    seen = f"it started on {machine} after {job}#{newest.number}, and its run has no warning"
+                    yield Violation(I46, start.task_id, seen)
+
+    def _is_warned(self, run: str) -> bool:
+        spec, warnings = self._lookup(f"workflow:{run}", "spec", "warnings")
+        records = map(json_object, warnings.splitlines())
+        return not spec or any(record.get("kind") == NEWER_RUN and record.get("machines") for record in records)
+
+    def _runs_around(self, life: TaskRecords) -> dict[str, str]:
+        """Return each run around a job's task, from the inside, with its step that leads to the task."""
+        runs, step = dict[str, str](), life.task_id
+        run = life.stored.workflow if life.stored and life.stored.job else ""
+        while run and run not in runs:
+            runs[run] = step
+            (step,) = self._lookup(f"workflow:{run}", "parent")
+            run = step and self._lookup(f"task:{step}", "workflow")[0]
+            if step and not run:
+                # The outermost run has left Redis, with its warnings.
+                return {}
+        return runs
+
+    def _periods_of(self, life: TaskRecords) -> list[_Period]:
+        periods: list[_Period] = []
+        for entry in (entry for entry in life.entries if entry.at < self._now):
+            if not periods or entry.verb is Verb.RETRY:
+                periods.append(_Period(entry.at))
+            elif entry.verb is Verb.ASSIGN or entry.opens:
+                periods[-1] = periods[-1]._replace(began=min(periods[-1].began, entry.at))
+            elif entry.after.final:
+                periods[-1] = periods[-1]._replace(ended=min(periods[-1].ended, entry.at))
+        return periods
+
+
+def _merged(periods: list[_Period]) -> list[_Period]:
+    merged: list[_Period] = []
+    for period in sorted(periods):
+        if merged and period.opened < (last := merged[-1]).ended:
+            merged[-1] = _Period(last.opened, min(last.began, period.began), max(last.ended, period.ended))
+        else:
+            merged.append(period)
+    return merged
+
+
+def _check_line(line: list[tuple[_Period, int, str]]) -> Iterator[Violation]:
+    unfinished: list[tuple[_Period, int, str]] = []
+    for period, number, run in line:
+        unfinished = [earlier for earlier in unfinished if earlier[0].ended > period.opened]
+        for other, its_number, other_run in unfinished:
+            overlaps = max(period.began, other.began) < min(period.ended, other.ended)
+            if overlaps or (its_number < number and other.opened < period.opened and period.began < other.ended):
+                yield Violation(I45, run, f"it began before {other_run} had ended")
+        unfinished.append((period, number, run))
