@@ -1,5 +1,7 @@
 """FunctionTask: a submitted call, whose result can be waited for."""
 
+import os
+import threading
 import time
 from dataclasses import fields
 from functools import cache
@@ -15,6 +17,7 @@ from dts_client.times import Duration, seconds
 from dts_client.workflows import LOOK_EVERY, read_steps, went_well
 
 R_co = TypeVar("R_co", covariant=True)
+_waiting = threading.Lock()
 _STORED_STATUS = vars(Task)["status"]
 """The slot that the property `FunctionTask.status` hides."""
 
@@ -89,13 +92,21 @@ class FunctionTask(Task, Generic[R_co]):
         client, pause = self._client or default_client(), 0.01
         end = float("inf") if timeout is None else time.monotonic() + seconds(timeout)
         while True:
-            # A request that waits would occupy one of the loop's few threads, and could not be cancelled.
-            # The test mode needs one, to report a task that can't end.
-            task = await asyncio.to_thread(client.wait, self.task_id, 2 if hooks.answer else 0)
+            task = await asyncio.to_thread(self._look, client, end - time.monotonic())
             if task.status.final or (left := end - time.monotonic()) <= 0:
                 return await asyncio.to_thread(self._value, task, timeout)
             pause = min(pause * 1.5, LOOK_EVERY, left)
             await asyncio.sleep(pause)  # noqa: TID251
+
+    def _look(self, client: Client, left: float) -> Task:
+        # A request that waits occupies one of the loop's few threads, and can't be cancelled. But the server needs one
+        # from a parent to find a deadlock, and the test mode needs one to report a task that can't end.
+        if left > 2 and "TASK_API_URL" in os.environ and _waiting.acquire(blocking=False):
+            try:
+                return client.wait(self.task_id, 2)
+            finally:
+                _waiting.release()
+        return client.wait(self.task_id, 2 if hooks.answer else 0)
 
     def __eq__(self, other: object) -> bool:
         return _fields_of(self) == _fields_of(other) if isinstance(other, Task) else NotImplemented

@@ -68,7 +68,7 @@ def _wait(context: Context, request: Request, task: Document, deadline: float) -
     with context.resting() as rests:
         if rests:
             progress = Progress(Status(task["status"]), task["updatedAt"], task["attempt"])
-            context.follower.wait(task["taskId"], progress, left)
+            context.follower.wait(task["taskId"], progress, min(left, context.longest_rest))
         return rests
 
 

@@ -76,7 +76,7 @@ def _wait_for_output(context: Context, task_id: str, wanted: requests.ReadLog, s
                 page = context.service.read_log(task_id, attempt, wanted.offset, 64).read_as(wanted.encoding)
                 if page.next_offset > page.offset:
                     return progress
-            rest = _next_rest(rest, hinted=hinted)
+            rest = min(_next_rest(rest, hinted=hinted), context.longest_rest)
             with context.resting() as rests:
                 if not rests:
                     return progress
@@ -238,7 +238,7 @@ class _Stream:
         if progress is None:
             self._context.clock.wait(self._context.stopping, self._rest)
         else:
-            watch.wait(progress, self._rest)
+            watch.wait(progress, min(self._rest, self._context.longest_rest))
 
 
 def _event(name: str, position: Position, data: Mapping[str, Any]) -> bytes:

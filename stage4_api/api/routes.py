@@ -74,6 +74,8 @@ class Context:
     stopping: threading.Event = field(default_factory=threading.Event)
     project: str = ""
     """Internal. The project that the request has chosen, or the only one in which its caller can submit."""
+    longest_rest: float = field(default=float("inf"), kw_only=True)
+    """Internal. A request that waits reads its task again after at most so many seconds."""
     placing: PlacementCheck = field(init=False)
 
     def __post_init__(self) -> None:
@@ -136,7 +138,7 @@ class Context:
             return False
         with self.resting() as rests:
             if rests:
-                self.follower.wait_for_end(task_id, left)
+                self.follower.wait_for_end(task_id, min(left, self.longest_rest))
             return rests
 
 

@@ -14,7 +14,7 @@ from common.domain.phrases import id_of, phrase, values_of
 from dts_client.status import RunWarning
 
 LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "restarted"
-OTHER_MACHINE, GUEST = "other-machine", "guest"
+OTHER_MACHINE, GUEST, SUBTASK_FAILED = "other-machine", "guest", "subtask-failed"
 SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
 CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
 ALLOWED_FAILURE = "allowed-failure"
@@ -96,8 +96,8 @@ def _message(record: Mapping[str, Any]) -> str:
         return phrase("in-field", "{}: {}", record["inner"], _message({**record, "inner": ""}))
     if record["kind"] == CLEAN_UP_SKIPPED:
         return clean_up_skipped(record["step"], record.get("when", "always"))
-    if record["kind"] == ALLOWED_FAILURE:
-        return phrase("run-warning.allowed", "{} failed, which its allowFailure permits", record["step"])
+    if record["kind"] in (ALLOWED_FAILURE, SUBTASK_FAILED):
+        return _about_failure(record)
     if record["kind"] in (STALE_VALUE, ROLLED_BACK, NEWER_RUN, RESTORED):
         return _about_old_work(record)
     if "message" in record:
@@ -108,6 +108,14 @@ def _message(record: Mapping[str, Any]) -> str:
         }
         return phrases.get(record["kind"], message)
     return _about_agent(record)
+
+
+def _about_failure(record: Mapping[str, Any]) -> str:
+    if record["kind"] == ALLOWED_FAILURE:
+        return phrase("run-warning.allowed", "{} failed, which its allowFailure permits", record["step"])
+    count, ids = record["count"], record["ids"]
+    english = "{} of its subtasks did not succeed: {}. `dts retry ID` runs one again"
+    return phrase("family.failed", english, count, ", ".join([*ids, "…"][:count]))
 
 
 def _about_old_work(record: Mapping[str, Any]) -> str:

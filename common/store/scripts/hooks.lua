@@ -39,6 +39,7 @@ local RunOrder = require 'stage5.run_order'
 local Runs = require 'stage5.runs'
 local Status = require 'lib.status'
 local Steps = require 'stage5.steps'
+local SubtaskWarnings = require 'stage5.subtask_warnings'
 local Time = require 'lib.time'
 local Timers = require 'stage5.timers'
 local Trust = require 'stage5.trust'
@@ -56,7 +57,7 @@ Hooks.fields.assign = { 'unapproved', 'job', 'unresolved', 'group', 'project', '
 Hooks.fields.cancel = { 'unresolved', 'ancestry' }
 Hooks.fields.requeue = { 'maxLost' }
 Hooks.fields.retry = { 'approval', 'job', 'jobOrigin', 'followed', 'step', 'began', 'startedAt', 'late', 'submittedBy',
-  'group', 'itemOf', 'files', 'failedStart' }
+  'group', 'itemOf', 'files', 'failedStart', 'subtaskWarning' }
 Hooks.fields.start = { 'unapproved', 'job', 'project', 'onAgentLost' }
 Hooks.fields.settle = { 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed', 'ancestry' }
 Hooks.fields.claim = { 'stage5', 'project' }
@@ -534,11 +535,12 @@ end
 ---- ended: a task with the field `linked` has ended, or only its attempt
 
 function Hooks.ended.task(task, after)
-  if task.ancestry and Status.final[after] then
-    Cancels.close_descendant(task)
-  end
   if after == 'FAILED' and hmget(task.key, 'allowFailure') then
     Allowed.allow_failure(task.key, task.id)
+  end
+  if task.ancestry and Status.final[after] then
+    Cancels.close_descendant(task)
+    SubtaskWarnings.on_end(task, after)
   end
   if task.itemsMade then
     Items.skip_waiting_items(task.id, after, Ending.settle)
@@ -637,6 +639,9 @@ function Hooks.retried.task(task, call)
   end
   if task.workflow or task.late then
     Runs.follow_late_run(task.id, task.workflow)
+  end
+  if task.subtaskWarning then
+    Warnings.add_warnings(task.key, task.subtaskWarning)
   end
   if task.submittedBy then
     Descendants.open_descendant(task.id, task.submittedBy)

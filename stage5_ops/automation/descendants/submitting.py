@@ -7,11 +7,12 @@ from dataclasses import replace
 from functools import cached_property
 
 from common.clock import SystemClock
-from common.domain.errors import NeedsAdmin, NotAllowed
+from common.domain.errors import NeedsAdmin, NotAllowed, Unready
 from common.domain.ids import IdGenerator
 from common.domain.notify import NotifyValue
 from common.domain.stage5.job_run import Origin
 from common.domain.stage5.trust import Submitter, Trust, trust_of
+from common.domain.status import Answer
 from common.domain.task import Submission, TaskSpec
 from common.domain.tracing import called_by, caller
 from common.domain.workflows.workflow import Workflow
@@ -22,6 +23,7 @@ from common.service.store_service import StoreService
 from dts_client.inheritance import OWN_ID, child_task, child_workflow
 from dts_client.status import Submitted
 from stage5_ops.automation.descendants.family_store import descends
+from stage5_ops.automation.descendants.resuming import cancelled_children
 from stage5_ops.automation.descendants.token_store import AttemptTokens, Proof
 from stage5_ops.base.runs import Kind, RunRef
 from stage5_ops.base.store.runs import read_runs
@@ -64,7 +66,9 @@ class StoreSubmitting(Operations):
             children = [Submission.of(**child_task(parent, SUBMISSION.write(task))) for task in submissions]
             self._check_ids(proof, [child.task_id or "" for child in children])
             marked = _note_priorities(trust, {task.task_id or "": task for task in submissions})
-            return self._service.submit_all([child.with_trust(marked) for child in children], by)
+            answers = self._service.submit_all([child.with_trust(marked) for child in children], by)
+            self._resume(proof, by, tasks=[found.task_id for found in answers if found.answer is Answer.SAME])
+            return answers
 
     @changes(None, None, forms=_FORMS, result=SUBMITTED)
     def submit_child_workflow(self, proof: Proof, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
@@ -73,7 +77,19 @@ class StoreSubmitting(Operations):
             child = Workflow.of(child_workflow(parent, WORKFLOW.write(workflow) | {"workflowId": workflow_id}))
             self._check_ids(proof, [workflow_id])
             marked = _note_priorities(trust, workflow.tasks)
-            return self._service.submit_workflow(workflow_id, child.with_trust(marked), by)
+            found = self._service.submit_workflow(workflow_id, child.with_trust(marked), by)
+            self._resume(proof, by, workflows=[workflow_id] if found.answer is Answer.SAME else [])
+            return found
+
+    def _resume(self, proof: Proof, by: str, tasks: Sequence[str] = (), workflows: Sequence[str] = ()) -> None:
+        """Retry the cancelled ones of these children. Raises Unready, after which a parent repeats its request."""
+        if ids := list(cancelled_children(self._store, proof.task_id, tasks, workflows)):
+            answers = self._service.retry(ids, by)
+            if (parent := self._store.get(proof.task_id)) and parent.cancel_requested:
+                # That cancel may have come just before the retry.
+                self._store.cancel([proof.task_id], by)
+            if {Answer.STALE_STATE, Answer.FULL} & set(answers):
+                raise Unready("a cancelled child is still stopping, or has no room in the queue; submit it again soon")
 
     def _check_ids(self, proof: Proof, ids: Sequence[str]) -> None:
         """Refuse ids that would hide other work. The store lets a task have that of a workflow, or of an old task."""

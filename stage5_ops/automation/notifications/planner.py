@@ -16,7 +16,15 @@ from common.domain.errors import CorruptTask, InvalidSchedule
 from common.domain.ids import IdGenerator
 from common.domain.notify import Notify, NotifyValue, secret_of
 from common.domain.stage5.projects import DEFAULT_PROJECT, OF_PROJECT, project_of_name
-from common.domain.stage5.run_warnings import ALLOWED_FAILURE, GUEST, LEFT_OUT, Warnings, task_warnings, without_advice
+from common.domain.stage5.run_warnings import (
+    ALLOWED_FAILURE,
+    GUEST,
+    LEFT_OUT,
+    SUBTASK_FAILED,
+    Warnings,
+    task_warnings,
+    without_advice,
+)
 from common.domain.status import Answer, Status
 from common.domain.timestamps import to_seconds
 from common.domain.workflows.dependencies import workflow_status
@@ -199,8 +207,8 @@ class NotificationPlanner(Service):
 
     def _warned(self, end: EndEvent, counter: FailureCounter, schedule: str, plan: _Plan) -> list[Notify]:
         """Return who gets the warnings of a run, and add to the plan what to store about them."""
-        # The project has accepted the loan, so running as a guest is no reason for a message.
-        warnings = tuple(warning for warning in end.warnings if warning.kind != GUEST)
+        # A project has accepted its loans, and a subtask has sent its own message.
+        warnings = tuple(warning for warning in end.warnings if warning.kind not in (GUEST, SUBTASK_FAILED))
         keys, new = self._store.keys, bool(warnings)
         workflow_id, own_job = end.data.get("workflow"), self._project_of(end.job) == end.project
         if end.status is not Status.CANCELLED and (schedule or (end.job and not workflow_id and own_job)):

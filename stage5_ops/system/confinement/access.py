@@ -10,6 +10,7 @@ from stage4_api.api.access import RunnerRules
 from stage4_api.api.routes import Context
 from stage5_ops.automation.descendants.submitting import StoreSubmitting
 from stage5_ops.automation.descendants.token_store import Proof
+from stage5_ops.automation.descendants.wait_store import RENEW_EVERY
 from stage5_ops.system.confinement.attempts import ATTEMPT_ROUTES, AttemptService
 from stage5_ops.system.confinement.service import ConfinedService
 from stage5_ops.system.confinement.streams import ProjectStreams
@@ -46,7 +47,8 @@ class Rules(RunnerRules):
         if token and token.task_id:
             if project not in ("", token.grants[0].project):
                 raise NeedsAdmin("a task can use only its own project; leave out --project and DTS_PROJECT")
-            return replace(context, service=AttemptService(context.service, Proof(token.task_id, token.digest)))
+            of_attempt = AttemptService(context.service, Proof(token.task_id, token.digest))
+            return replace(context, service=of_attempt, longest_rest=RENEW_EVERY)
         own = rights.projects(Role.OPERATOR) or frozenset()
         service = ConfinedService(context.service, rights, project, token.name if token else "")
         return replace(context, service=service, project=project or (min(own) if len(own) == 1 else ""))

@@ -1,10 +1,15 @@
 """Internal. The routes and operations that the token of an attempt may use. All others are refused."""
 
+import re
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from common.domain.errors import NeedsAdmin
+from flask import request
+
+from common.domain.errors import NeedsAdmin, UnknownMethod
+from common.domain.status import Status
 from common.domain.task import Submission
 from common.domain.workflows.workflow import Workflow
 from common.service.operations import Document, Operation
@@ -12,9 +17,11 @@ from common.service.store_service import OPERATIONS
 from common.service.tasks import ServiceProxy, TaskService
 from dts_client.inheritance import ONLY_DESCENDANTS
 from dts_client.status import Submitted
+from stage4_api.api.problems import NOT_FINAL, Problem
 from stage5_ops.automation.descendants.submitting import StoreSubmitting
 from stage5_ops.automation.descendants.token_store import Proof
 from stage5_ops.system.confinement.service import NOTHING
+from stage5_ops.system.problems.deadlocks import StoreDeadlocks
 from stage5_ops.system.runners import views
 
 _OF_TASK = ("", "/log", "/log/raw", "/log/stream", "/history", "/attempts", "/explain", "/artifacts")
@@ -37,6 +44,10 @@ class AttemptService(ServiceProxy):
 
     def __init__(self, service: TaskService, proof: Proof) -> None:
         self._service, self._submitting, self._proof = service, StoreSubmitting.on(service), proof
+        self._reads = bool(request) and request.method == "GET"
+        self._waits = self._reads and bool(
+            request.path.endswith("/log/stream") or re.search('wait="?[1-9]', request.headers.get("Prefer", ""))
+        )
 
     def submit_all(self, submissions: Sequence[Submission], by: str) -> list[Submitted]:
         return self._submitting.submit_children(self._proof, submissions, by)
@@ -62,4 +73,16 @@ class AttemptService(ServiceProxy):
         ids = [first] if isinstance(first, str) else list(first)
         allowed = self._submitting.attempt_may_read(self._proof, operation.project, ids)
         ids = [thing if descends else NOTHING for thing, descends in zip(ids, allowed, strict=True)]
-        return getattr(self._service, operation.name)(ids[0] if isinstance(first, str) else ids, *others)
+        found = getattr(self._service, operation.name)(ids[0] if isinstance(first, str) else ids, *others)
+        if self._reads and _is_unfinished(operation, found):
+            # Task-managers before 0.16.0 lack the operation.
+            with suppress(UnknownMethod):
+                if why := StoreDeadlocks.on(self._service).check_wait(self._proof.task_id, self._waits):
+                    raise Problem(NOT_FINAL, why)
+        return found
+
+
+def _is_unfinished(operation: Operation, found: Any) -> bool:
+    if operation.name == "progress":
+        return any(progress and not progress.status.final for progress in found)
+    return operation.name in ("document", "workflow", "workflow_steps") and found and not Status(found["status"]).final

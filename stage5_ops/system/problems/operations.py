@@ -16,6 +16,7 @@ from common.service.operations import From, Operations, changes, reads
 from common.store.tasks import TaskStore
 from stage5_ops.base.problems import LONGEST_SILENCE, Problem, ProblemKind, ProblemList, split_id
 from stage5_ops.base.project_refusals import only_for_server
+from stage5_ops.system.problems.deadlocks import StoreDeadlocks
 from stage5_ops.system.problems.project_view import FOR_ALL, problems_of
 from stage5_ops.system.problems.rpc_form import PROBLEM_LIST
 from stage5_ops.system.problems.store import ABANDONED, ProblemStore, silencing_ids
@@ -103,4 +104,4 @@ class StoreProblems(Operations):
         return replace(listed, problems=[unchecked, *listed.problems])
 
 
-OPERATIONS = [StoreProblems]
+OPERATIONS = [StoreProblems, StoreDeadlocks]

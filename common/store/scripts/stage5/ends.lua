@@ -79,7 +79,8 @@ local function pass_warnings_up(run, step)
     for line in string.gmatch(status == 'SUCCESS' and lines or '', '[^\n]+\n') do
       local named, kind = Warnings.as_inner_warning(line, name)
       counts[kind] = (counts[kind] or 0) + 1
-      Warnings.add_warnings(step, counts[kind] <= 10 and named or '')
+      -- The step has its own warning about subtasks.
+      Warnings.add_warnings(step, counts[kind] <= 10 and kind ~= 'subtask-failed' and named or '')
     end
   end
 end

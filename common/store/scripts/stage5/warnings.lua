@@ -33,20 +33,23 @@ local function warn_of_step(task)
   end
 end
 
--- Takes that line back when the step is retried.
-local function withdraw_step_warning(task)
-  local line, workflow = hmget(task, 'runWarning', 'workflow')
-  if not line then
-    return
-  end
-  local run = space .. 'workflow:' .. workflow
+-- Removes a line from the warnings of a task or workflow.
+local function withdraw(run, line)
   local known = hmget(run, 'warnings') or ''
   local first, last = string.find(known, line, 1, true)
-  redis.call('HDEL', task, 'runWarning')
   if known == line then
     redis.call('HDEL', run, 'warnings')
   elseif first then
     redis.call('HSET', run, 'warnings', string.sub(known, 1, first - 1) .. string.sub(known, last + 1))
+  end
+end
+
+-- Takes the `runWarning` of a step back when the step is retried.
+local function withdraw_step_warning(task)
+  local line, workflow = hmget(task, 'runWarning', 'workflow')
+  if line then
+    redis.call('HDEL', task, 'runWarning')
+    withdraw(space .. 'workflow:' .. workflow, line)
   end
 end
 
@@ -141,7 +144,7 @@ local function remember_warnings(owner, task, first)
 end
 
 return {
-  mark_job_of = mark_job_of, add_warnings = add_warnings, warn_of_step = warn_of_step,
+  mark_job_of = mark_job_of, add_warnings = add_warnings, warn_of_step = warn_of_step, withdraw = withdraw,
   withdraw_step_warning = withdraw_step_warning, withdraw_left_out = withdraw_left_out,
   warn_of_stale_values = warn_of_stale_values, as_inner_warning = as_inner_warning, was_interrupted = was_interrupted,
   on_restart = on_restart, concerns_warnings = concerns_warnings, remember_warnings = remember_warnings,

@@ -36,6 +36,8 @@ from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from common.store.writing import Limits, ScriptObserver, decode_answers
 from dts_client.status import Submitted
+from stage5_ops.base.store.runs import read_workflows
+from stage5_ops.base.store.tasks import StoredTask, read_tasks
 from stage5_ops.history.archive.moving.link import Link
 from stage5_ops.history.archive.moving.restorer import Restorer
 from stage5_ops.history.archive.opening import Archive, open_archive
@@ -210,6 +212,7 @@ class ArchivedStore(ReadingStore):
         # All that needs the archive comes first, so that an error means that nothing was retried.
         statuses = self._archived_statuses(task_ids)
         blocked = set() if self._restorer.bring_back(task_ids, for_retry=True) else self._blocked(task_ids)
+        self._bring_back_ancestors(task_ids)
         answers = call(task_ids)
         for _ in range(TRIES):
             left = [at for at, answer in enumerate(answers) if answer == ARCHIVED and task_ids[at] not in blocked]
@@ -225,6 +228,19 @@ class ArchivedStore(ReadingStore):
             elif answer == ARCHIVED or (answer == Answer.NOT_FOUND and task_id in blocked):
                 answers[at] = Answer.STALE_STATE
         return decode_answers(answers)
+
+    def _bring_back_ancestors(self, task_ids: Sequence[str]) -> None:
+        """The next end of a subtask can change the warnings of its ancestors, so they must be in Redis."""
+        seen, fields = set[str](), (StoredTask.submitted_by, StoredTask.workflow_id)
+        while task_ids:
+            tasks = read_tasks(self, task_ids, *fields, strict=False)
+            run_ids = list({task.workflow_id for task in tasks} - {""})
+            runs = read_workflows(self, run_ids, StoredWorkflow.submitted_by, StoredWorkflow.parent)
+            above = {task.submitted_by for task in tasks} | {run.submitted_by for run in runs}
+            steps = {run.parent for run in runs if seen and run.parent}
+            if task_ids := list((above | steps) - seen - {""}):
+                self._restorer.bring_back(task_ids)
+                seen.update(task_ids)
 
     def _blocked(self, task_ids: Sequence[str]) -> set[str]:
         """Bring the tasks back one by one. Returns those whose workflow's ids belong to newer tasks."""

@@ -1,7 +1,7 @@
 """What takes up the slots of agents, for problems, `--explain` and the page of a run. Internal."""
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from common.domain.phrases import Phrase, in_sequence, phrase
@@ -27,10 +27,24 @@ class Holders:
     text: str
 
 
+def held_tasks(store: TaskStore, agents: Iterable[str]) -> list[Waiting]:
+    """Return the tasks of these agents, oldest first."""
+    ids = [task_id for held in map(SurveyStore(store).held_ids, agents) for task_id in held]
+    return sorted(map(Waiting.of, store.summaries(ids)), key=_began)
+
+
+def stalled_quota(store: TaskStore, project: str, agents: Iterable[str], now: float, seconds: float) -> Holders | None:
+    """Return the tasks that a project has on these agents, unless one of them has started within so many seconds."""
+    tasks = [held for held in held_tasks(store, agents) if held.task.project == project]
+    if not tasks or now - _began(tasks[-1]) < seconds:
+        return None
+    text = "The quota maxRunning is used up by {}, the oldest for {}."
+    return Holders(tasks, phrase("found.quota-held", text, _counted(tasks), _duration(now - _began(tasks[0]))))
+
+
 def read_holders(store: TaskStore, full: Sequence[AgentLoad], now: float, project: str) -> Holders:
     """The text is like "web2 is full: 4 runs of heartbeat, the oldest for 9 minutes"."""
-    ids = [task_id for load in full[:NAMED] for task_id in SurveyStore(store).held_ids(load.name)]
-    tasks = sorted(map(Waiting.of, store.summaries(ids) if ids else ()), key=_began)
+    tasks = held_tasks(store, [load.name for load in full[:NAMED]])
     foreign = {
         load.name: {held.task.project for held in tasks if held.task.agent == load.name} - {project}
         for load in full[:NAMED]

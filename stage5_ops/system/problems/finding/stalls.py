@@ -10,12 +10,13 @@ from common.domain.timestamps import from_seconds
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.finding.agents import AgentCheck
-from stage5_ops.system.problems.finding.holders import read_holders
+from stage5_ops.system.problems.finding.holders import Holders, read_holders, stalled_quota
 from stage5_ops.system.problems.finding.store import AgentLoad, SurveyStore
 from stage5_ops.system.problems.finding.survey import Survey, listed
 from stage5_ops.system.problems.finding.waiting import Waiting, holding_up
 
 KINDS = (Kind.AGENT_FULL, Kind.QUEUE_STALLED)
+QUOTA = "maxRunning"
 SHORTEST_IDLE = 30.0
 """Agents with a free slot get at least so many seconds to start a task, because the leader may have set it aside."""
 
@@ -36,6 +37,9 @@ class StallCheck:
             yield from (problem for problem in survey.known.values() if problem.kind in KINDS)
             return
         lines = self._lines(survey)
+        if lines and survey.store.running_quota(survey.project):
+            yield from self._at_quota(survey, [waiting for line in lines.values() for waiting in line])
+            return
         self._waits_since = {names: min(self._waits_since.get(names, survey.now), survey.now) for names in lines}
         borrowed = self._agents.fleet.borrowed_by(survey.project)
         loads = {load.name: load for load in SurveyStore(survey.store).loads(sorted(set().union(*lines)), borrowed)}
@@ -57,12 +61,24 @@ class StallCheck:
             elif problem := _full(survey, subject, agents, tasks, since):
                 yield holding_up(survey, problem, tasks)
 
+    def _at_quota(self, survey: Survey, tasks: Sequence[Waiting]) -> Iterator[Problem]:
+        """All tasks of a project at its quota form one line, which waits for no particular agent."""
+        since, after = min(self._waits_since.get((), survey.now), survey.now), survey.settings.problem_after
+        self._waits_since = {(): since}
+        if survey.now - since < after and not survey.earlier(Kind.QUEUE_STALLED, QUOTA):
+            return
+        holders = stalled_quota(survey.store, survey.project, self._agents.fleet.agents, survey.now, after)
+        if holders and not _in_one_run(survey, holders, tasks):
+            oldest = holders.tasks[0]
+            text = "If the oldest hangs, end it with `{}`, and shorten its `timeout`. Otherwise ask for a higher quota."
+            advice, page = phrase("found.quota-do", text, oldest.run.cancel_command), oldest.run.page
+            problem = Problem(Kind.QUEUE_STALLED, QUOTA, holders.text, advice, since=from_seconds(since), page=page)
+            yield holding_up(survey, problem, tasks)
+
     def _lines(self, survey: Survey) -> dict[tuple[str, ...], list[Waiting]]:
         ready_for, taken = cache(self._agents.fleet.ready_for), cache(SurveyStore(survey.store).places_taken)
-        lines, at_quota = defaultdict(list), cache(survey.store.running_quota)
+        lines = defaultdict(list)
         for waiting in self._agents.placeable:
-            if at_quota(waiting.task.project):
-                continue
             # A task leaves the queue for its limit only when an agent has room for it.
             task = waiting.task
             if all(taken(stored_key(task.project, key)) < places for key, places in task.spec.limits.items()):
@@ -81,9 +97,7 @@ def _full(
             "ones away. With two or more slots (DTS_SLOTS), guests never get the last free one."
         )
         return Problem(Kind.AGENT_FULL, subject, summary, phrase("team.full-do", text), since=from_seconds(since))
-    one_of_each = {waiting.run: waiting.task.task_id for waiting in (*holders.tasks, *tasks)}
-    # The long items of one run wait for their turns, and hold up nobody else.
-    if not holders.tasks or SurveyStore(survey.store).in_one_run(list(one_of_each.values())):
+    if not holders.tasks or _in_one_run(survey, holders, tasks):
         return None
     oldest = holders.tasks[0]
     text = (
@@ -95,6 +109,12 @@ def _full(
         text = "{} To keep its schedule from filling the slot again, first run `dts schedule pause {}`."
         advice = phrase("found.full-pause", text, advice, oldest.schedule)
     return Problem(Kind.AGENT_FULL, subject, summary, advice, since=from_seconds(since), page=oldest.run.page)
+
+
+def _in_one_run(survey: Survey, holders: Holders, tasks: Sequence[Waiting]) -> bool:
+    """The long items of one run wait for their turns, and hold up nobody else."""
+    one_of_each = {waiting.run: waiting.task.task_id for waiting in (*holders.tasks, *tasks)}
+    return SurveyStore(survey.store).in_one_run(list(one_of_each.values()))
 
 
 def _idle(agents: Sequence[AgentLoad], since: float) -> Problem:

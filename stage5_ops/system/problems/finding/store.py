@@ -56,6 +56,7 @@ class AgentLoad(NamedTuple):
     name: str
     full: bool
     last_start: float
+    slots: int
 
 
 class Suspect(NamedTuple):
@@ -123,7 +124,7 @@ class SurveyStore:
         keys = [key for agent in agents for key in (self._keys.agent(agent), self._keys.held_tasks(agent))]
         rows = self._scripts.call("loads", "", keys, []) if agents else []
         return [
-            AgentLoad(name, held >= (guest_limit(slots) if name in borrowed else slots), at / 1000)
+            AgentLoad(name, held >= (guest_limit(slots) if name in borrowed else slots), at / 1000, slots)
             for name, (held, slots, at) in zip(agents, rows, strict=True)
         ]
 

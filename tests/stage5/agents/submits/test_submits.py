@@ -126,3 +126,22 @@ def check_worker(shop: Any, admin: Client, labels: dict[str, str]) -> None:
     pids, tokens = zip(*map(admin.result_of, calls), strict=True)
     assert (len(set(pids)), len(set(tokens))) == (1, 2)
     assert [admin.log(call) for call in calls] == ["***\n"] * 2
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("folder")
+def test_each_way_to_wait_for_a_blocked_child_ends_with_the_reason(tmp_path: Path) -> None:
+    start = "import asyncio, dts_client as d; c = d.Client(); t = c.submit('true', limits={'KEY': 1}); "
+    call = "d.submittable(limits={'KEY': 1})(__import__('platform').system).submit()"
+    scripts = ["c.wait(t)", "list(c.follow(t.task_id))", f"asyncio.run({call}.aget())"]
+    ways = [f'{sys.executable} -c "{start}{script}"' for script in scripts]
+    ways += [f"dts submit {option} --limit KEY=1 true" for option in ("--wait", "--follow")]
+    with Site(tmp_path, {"DTS_SLOTS": "6", "DTS_ENV_PASSTHROUGH": "PYTHONPATH"}) as site:
+        site.server.start()
+        with site.client() as client:
+            parents = [
+                client.submit(way.replace("KEY", f"k{at}") + " 2>&1", submits=True, limits={f"k{at}": 1})
+                for at, way in enumerate(ways)
+            ]
+            for parent in parents:
+                assert "waiting parents hold the limit" in str(client.wait(parent, 60).result), parent.spec.content

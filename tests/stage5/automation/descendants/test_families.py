@@ -236,3 +236,51 @@ def test_tasks_that_fail_during_the_cancel_of_their_family_are_cancelled(familie
 
     assert families.states("root", "t1", "t99", "its-child") == ["CANCELLED", "CANCELLED", "CANCELLED", "FAILED"]
     assert pass_cancels_on(families.store, "manager-1")
+
+
+def warned(families: Families, *task_ids: str) -> list[str]:
+    return [warning.message.partition(". ")[0] for task_id in task_ids for warning in families.task(task_id).warnings]
+
+
+def test_all_ancestors_warn_of_a_failed_subtask_until_it_succeeds(families: Families) -> None:
+    families.put_flow("inner", {"parent": SUBMITS})
+    families.submit({"step": {"job": "inner"}})
+    (parent,) = families.ready()
+    families.start(parent)
+    families.chain("child", "early", below=parent)
+    families.add_flow("child", "late", {"each": EACH, "optional": {"allowFailure": True}})
+    families.end("early", ok=False)
+    families.end("child", parent)
+    families.settle()
+    for task_id in families.ready():
+        families.finish(task_id, ok=False)
+    assert warned(families, "w.step", parent, "child") == ["2 of its subtasks did not succeed: early, late.each"] * 3
+
+    families.store.retry(["early", "late.each"], BOB)
+    families.finish("early", ok=False)
+    families.finish_all()
+    assert warned(families, "w.step") == ["1 of its subtasks did not succeed: early"]
+    families.store.retry(["early"], BOB)
+    families.finish_all()
+    assert warned(families, "w.step", parent, "child") == []
+
+
+def test_the_warning_outlasts_a_retry_of_the_parent_and_ends_in_the_archive(
+    redis: Redis, local_archive: Archive, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("tests.stage5.console.conftest.TaskStore", partial(ArchivedStore, archive=local_archive))
+    families = Families(redis)
+    mover = Mover(families.store, local_archive, "m1", STUB_LEAVES)
+
+    def all_leave() -> bool:
+        mover.settle()
+        return not redis.exists("task:root", "task:middle", "task:last")
+
+    families.chain("root", "middle", "last")
+    families.end("last", "root", ok=False)
+    families.end("middle")
+    for retried, expected in (("root", ["1 of its subtasks did not succeed: last"]), ("last", [])):
+        families.store.retry([retried], BOB)
+        families.finish_all()
+        until(all_leave)
+        assert warned(families, "root") == expected

@@ -83,11 +83,13 @@ def test_tasks_that_no_free_agent_starts_are_a_problem_until_a_cause_is_known(sy
     assert later(system, 400) == ["no-leader"]
 
 
-def test_tasks_that_wait_for_their_quota_are_no_stall(system: Watched) -> None:
+def test_hanging_work_that_fills_a_quota_is_reported(system: Watched) -> None:
     add_projects(system.store, "default", maxRunning=1)
-    system.run()
+    (hanging,) = system.run()
     system.submit()
-    assert later(system, 3600) == []
+    assert later(system, 200) == []
+    assert later(system, 200) == ["queue-stalled:maxRunning"]
+    assert f"dts cancel {hanging.task_id}" in system.only("queue-stalled:maxRunning").advice
     add_projects(system.store, "default", maxRunning=2)
     assert later(system, 3600) == ["queue-stalled"]
 
