@@ -9,6 +9,7 @@ from typing import Any
 
 from common.clock import Clock
 from common.domain.errors import DtsError
+from common.domain.tracing import as_server
 from stage5_ops.base.runs import shown_state
 from stage5_ops.console.alarms import Alarm, is_lost, is_stopping, late, outage
 from stage5_ops.console.caching_service import Stale
@@ -60,7 +61,7 @@ class Glance:
         with self._lock:
             self._asked = self._clock.monotonic()
             if self._thread is None and not self._stopping.is_set():
-                self._thread = threading.Thread(target=self._run, name="console-samples", daemon=True)
+                self._thread = threading.Thread(target=as_server(self._run), name="console-samples", daemon=True)
                 self._thread.start()
             return self._read()
 

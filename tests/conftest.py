@@ -32,6 +32,7 @@ from dts_tools.lab.servers.redis import redis_binary
 from tests.stage5.shared import *  # noqa: F403  fixtures
 from tests.support.archives import *  # noqa: F403  fixtures
 from tests.support.caches import cache_templates, cache_url_rules
+from tests.support.callers import require_callers
 from tests.support.forks import load_more
 from tests.support.needs import skip_or_fail
 from tests.support.patience import LIMITS, PATIENCE
@@ -313,6 +314,7 @@ def pytest_collection() -> Generator[None, object, object]:
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
+    require_callers()
     if worker := getattr(session.config, "workerinput", None):
         cache_templates(Path(worker["templates"]))
     # Hypothesis would parse all loaded modules for constants. That takes seconds, and changes its fixed examples.

@@ -5,12 +5,16 @@ https://www.w3.org/TR/trace-context/
 
 import re
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, replace
+from typing import ParamSpec, TypeVar
 
 from common.domain.rights import Rights
+
+P = ParamSpec("P")
+T = TypeVar("T")
 
 _FORM = re.compile(r"(?!ff)([0-9a-f]{2})-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})(-.*)?")
 _MEMBER = re.compile(r"[a-z0-9][a-z0-9_*/@-]{0,255}=[ -+\--<>-~]{1,256}")
@@ -57,7 +61,29 @@ class Caller:
         return self
 
 
-caller: ContextVar[Caller] = ContextVar("caller", default=Caller())  # noqa: B039 - it can't be changed
+SERVER = Caller()
+"""This process itself. It may use all projects, and counts as an admin where it can write to the store."""
+
+
+class _CurrentCaller:
+    """A context variable, so a new thread has no caller. Start its work with `as_server` or `as_caller`."""
+
+    required = False
+    """True in task-apis and task-managers. In other programs, a thread without a caller acts as SERVER."""
+
+    def __init__(self) -> None:
+        variable = ContextVar[Caller | None]("caller", default=None)
+        self.peek, self.set, self.reset = variable.get, variable.set, variable.reset
+
+    def get(self) -> Caller:
+        """Raises RuntimeError if a caller is required, and none is set. `peek` returns None instead."""
+        who = self.peek()
+        if who is None and self.required:
+            raise RuntimeError(f"this thread has no caller; wrap its work in as_caller or as_server of {__name__}")
+        return who or SERVER
+
+
+caller = _CurrentCaller()
 """Who caused what this thread does."""
 
 
@@ -69,6 +95,16 @@ def called_by(who: Caller) -> Iterator[None]:
         yield
     finally:
         caller.reset(token)
+
+
+def as_caller(work: Callable[P, T], who: Caller | None = None) -> Callable[P, T]:
+    """Return a function that does the work, in any thread, for `who` or else for the present caller."""
+    return called_by(who or caller.get())(work)
+
+
+def as_server(work: Callable[P, T]) -> Callable[P, T]:
+    """Return a function that does the work for this process itself, and not for a request."""
+    return as_caller(work, SERVER)
 
 
 def parse_traceparent(text: str) -> str:

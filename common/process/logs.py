@@ -111,7 +111,7 @@ def log_by_outcome(to: logging.Logger, what: str, tasks: Iterable[tuple[str, str
 @contextmanager
 def request_context(request_id: str, who: Caller | None = None) -> Iterator[None]:
     """Answer a request in the block: `who` sent it, and all lines that this thread logs have its id."""
-    earlier, earlier_caller = request.set(request_id), caller.set(who or Caller())
+    earlier, earlier_caller = request.set(request_id), caller.set(who)
     try:
         yield
     finally:
@@ -223,8 +223,8 @@ def line_fields(record: logging.LogRecord) -> dict[str, Any]:
         found["traces"] = theirs
     elif trace := traces.get(found.get("task_id", "")):
         found["trace_id"] = trace
-    elif traceparent := caller.get().traceparent:
-        found["trace_id"] = trace_id_of(traceparent)
+    elif (who := caller.peek()) and who.traceparent:
+        found["trace_id"] = trace_id_of(who.traceparent)
     return found
 
 

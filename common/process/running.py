@@ -13,6 +13,7 @@ from queue import SimpleQueue
 from typing import Protocol, runtime_checkable
 
 from common.domain.errors import BadSetting, Unavailable
+from common.domain.tracing import as_server, caller
 from common.process import logs, memory
 from common.process.events import ForwardingEvent, forward
 from common.process.service import until_tick
@@ -89,6 +90,7 @@ class Drainable(Protocol):
         ...
 
 
+@as_server
 def run(boot: Callable[[], Lifecycle], signals: Signals) -> None:
     """Run boots until `signals.stop` is set. A lost boot is ended and replaced by a new one."""
     # The modules stay until the end, so that the collector can skip them.
@@ -122,6 +124,7 @@ def setup_logging(settings: Settings, role: str, *, log_form: logs.Format = "tex
 
 def start(settings: Settings, log: logging.Logger, role: str = "", *, log_form: logs.Format = "text") -> Signals:
     """Start a process: set up logging and signals, and wait for a usable Redis. Raises UnsafeServer."""
+    caller.required = role in ("api", "manager")
     signals = prepare(settings, log, role, log_form=log_form)
     wait_for_redis(settings, signals, log)
     return signals

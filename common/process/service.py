@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from common.clock import Clock
 from common.domain.errors import DtsError, Unavailable
+from common.domain.tracing import as_server
 
 PAUSE_AFTER_ERROR = 0.5
 """Seconds before a failed step is repeated."""
@@ -116,7 +117,7 @@ class _Runner:
         self._service = service
         self._clock = clock
         self._log = logging.getLogger(f"dts.{service.name}")
-        self._thread = threading.Thread(target=self._repeat, name=service.name, daemon=True)
+        self._thread = threading.Thread(target=as_server(self._repeat), name=service.name, daemon=True)
         self._last_error = ""
 
     def start(self) -> None:

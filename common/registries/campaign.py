@@ -14,6 +14,7 @@ from typing import Protocol
 
 from common.clock import Clock
 from common.domain.term import Term
+from common.domain.tracing import as_server
 from common.registries.expiry import LostEvent
 from common.registries.periodic import PeriodicThread
 
@@ -60,7 +61,7 @@ class _Term(Term):
     def __init__(self, leader: str, held: Leadership, clock: Clock, lead: Callable[["_Term"], None]) -> None:
         super().__init__(leader, held.epoch, LostEvent(held.until, clock))
         self.resigned = False
-        self.thread = threading.Thread(target=lead, args=(self,), name=f"term {held.epoch}", daemon=True)
+        self.thread = threading.Thread(target=as_server(lead), args=(self,), name=f"term {held.epoch}", daemon=True)
 
 
 class Campaign:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from common.clock import Clock
 from common.domain.errors import DtsError, Unavailable
+from common.domain.tracing import as_server
 
 PAUSE_AFTER_ERROR = 0.2
 """Seconds before a failed step is repeated."""
@@ -27,7 +28,7 @@ class PeriodicThread:
         self._ending, self._woken, self._abandoned = threading.Event(), threading.Event(), threading.Event()
         self._last_error = ""
         self._name = name
-        self._thread = threading.Thread(target=self._repeat, name=name, daemon=True)
+        self._thread = threading.Thread(target=as_server(self._repeat), name=name, daemon=True)
 
     def start(self) -> None:
         self._thread.start()

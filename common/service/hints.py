@@ -9,6 +9,7 @@ from typing import Protocol
 
 from common.clock import Clock
 from common.domain.errors import DtsError
+from common.domain.tracing import as_server
 from common.store.reading import Progress
 
 log = logging.getLogger("dts.hints")
@@ -51,7 +52,7 @@ class HintListener:
         hint = f"{kind}:{task_id}"
         with self._lock:
             if not self._listening:
-                threading.Thread(target=self._listen, name="hints", daemon=True).start()
+                threading.Thread(target=as_server(self._listen), name="hints", daemon=True).start()
                 self._listening = True
             # Last, because nothing would remove it if the thread can't start.
             self._events.setdefault(hint, set()).add(woken)

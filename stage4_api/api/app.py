@@ -14,11 +14,12 @@ from typing import Any, Protocol
 import flask
 from flask import Flask, Response, g, request
 from werkzeug.routing import Rule
+from werkzeug.wsgi import ClosingIterator
 
 from common.clock import Clock
 from common.domain.errors import NeedsAdmin
 from common.domain.ids import IdGenerator
-from common.domain.tracing import Caller, caller
+from common.domain.tracing import Caller, as_caller, caller
 from common.process.logs import request as request_id
 from common.process.plugins import plugin_modules
 from common.process.settings import Settings
@@ -280,6 +281,7 @@ def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins:
             if name not in given:
                 headers.add(name, value)
         headers.add("X-Request-Id", g.request_id)
+        _keep_caller(response)
         if log.isEnabledFor(logging.DEBUG):
             spent = 1000 * (time.perf_counter() - g.begun)
             log.debug("%s %s %d %.1f ms", request.method, request.path, response.status_code, spent)
@@ -289,11 +291,20 @@ def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins:
     def forget(_: BaseException | None) -> None:
         # Reset the context variables, because this thread will handle other requests.
         request_id.set("")
-        caller.set(Caller())
+        caller.set(None)
         hides_urls.set(False)
         shows_urls_of.set(frozenset())
 
     _allow_origins(app, origins)
+
+
+def _keep_caller(response: Response) -> None:
+    """Let a stream act for the caller of its request. The server reads it after the request has ended."""
+    if response.direct_passthrough or not response.is_streamed:
+        return
+    read = as_caller(partial(next, response.iter_encoded(), None))
+    close = getattr(response.response, "close", None)
+    response.response = ClosingIterator(iter(read, None), close and as_caller(close))
 
 
 def _check_path(path: str) -> None:

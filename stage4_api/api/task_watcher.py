@@ -13,6 +13,7 @@ from typing import Generic, TypeVar
 from common.clock import Clock
 from common.domain.batches import batches
 from common.domain.errors import DtsError
+from common.domain.tracing import as_server
 from common.service.hints import HintListener
 from common.service.tasks import TaskService
 from common.store.reading import Progress
@@ -82,7 +83,7 @@ class TaskWatcher(Generic[T]):
                 waiter.woken.set()
             elif self._thread is None:
                 # Start the thread only now, because a process that forks after its start would lose the thread.
-                self._thread = threading.Thread(target=self._run, name="follower", daemon=True)
+                self._thread = threading.Thread(target=as_server(self._run), name="follower", daemon=True)
                 self._thread.start()
         try:
             yield waiter

@@ -5,6 +5,7 @@ import socket
 from collections.abc import Sequence
 
 from common.contracts import Registration, Registry
+from common.domain.tracing import caller
 from common.process.plugins import plugin_modules
 from common.process.service import UNTIL_WOKEN, Service
 from common.rpc.providers import TASK_MANAGER, register_provider
@@ -29,7 +30,11 @@ def rpc_services(resources: Resources, methods: Methods) -> Sequence[Service]:
 
 def plugin_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
     """Return the background services of all plug-ins. Raises BadSetting."""
-    return [one for module in plugin_modules("services") for one in module.manager_services(resources, store)]
+    modules = plugin_modules("services")
+    if not all(module.__name__.startswith("stage5_ops.") for module in modules):
+        # The services of other packages may use the store from threads of their own, which name no caller.
+        caller.required = False
+    return [one for module in modules for one in module.manager_services(resources, store)]
 
 
 class ProviderRegistration(Service):

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 
 from common.clock import Clock
 from common.domain.errors import DtsError, Unavailable
+from common.domain.tracing import as_server
 from common.process.tokens import Token, hash_secret
 from common.service.tasks import TaskService
 from stage4_api.api.access import StoredTokens
@@ -87,7 +88,7 @@ class TokenCache(StoredTokens):
             if now - self._recorded.get(token.digest, _NEVER) < USE_INTERVAL:
                 return
             self._recorded[token.digest] = now
-        threading.Thread(target=self._record_use, args=(token,), name="token-use", daemon=True).start()
+        threading.Thread(target=as_server(self._record_use), args=(token,), name="token-use", daemon=True).start()
 
     def _find(self, lookup: Callable[[_Copy], Token | None], *, refused_before: bool = False) -> Token | None:
         with self._changed:
@@ -121,7 +122,7 @@ class TokenCache(StoredTokens):
         """Start a call, unless one began in the last `interval` seconds. Call it with the lock."""
         now = self._clock.monotonic()
         if now - self._asked >= interval and self._calls < MAX_CALLS:
-            threading.Thread(target=self._read, args=(now,), name="tokens", daemon=True).start()
+            threading.Thread(target=as_server(self._read), args=(now,), name="tokens", daemon=True).start()
             self._asked, self._calls = now, self._calls + 1
 
     def _read(self, asked: float) -> None:

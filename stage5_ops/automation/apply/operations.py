@@ -17,7 +17,7 @@ from common.domain.phrases import Phrase, values_of
 from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.stage5.scope import in_scope
 from common.domain.status import Answer
-from common.domain.tracing import acting_as
+from common.domain.tracing import acting_as, as_caller
 from common.process.failpoints import failpoint
 from common.process.tokens import Role
 from common.service.audit import audit_entry
@@ -135,13 +135,11 @@ class StoreApply(Operations):
                     if group := list(takewhile(_puts_schedule, steps[done:])):
                         results = list(map(_problem_of, group, put_schedules(caller, group)))
                     elif steps[done]["kind"] == "project":
-                        # Its checks need the caller, whom only this thread knows.
                         group = [steps[done]]
-                        with acting_as(admin=caller.admin):
-                            results = [self._carry_out(steps[done], caller)]
+                        results = [self._carry_out(steps[done], caller)]
                     else:
                         group = [step for step in steps[done : done + AT_ONCE] if step["rank"] == steps[done]["rank"]]
-                        results = list(threads.map(partial(self._carry_out, caller=caller), group))
+                        results = list(threads.map(partial(as_caller(self._carry_out), caller=caller), group))
                     problems = list(filter(None, results))
                     made, group = [step for step, problem in zip(group, results, strict=False) if not problem], []
                     entries += [_entry(step, by) for step in made]
@@ -165,7 +163,8 @@ class StoreApply(Operations):
     def _carry_out(self, step: Step, caller: Caller) -> str:
         kind = KINDS[step["kind"]]
         try:
-            answer = kind.write(caller, step)
+            with acting_as(admin=caller.admin):
+                answer = kind.write(caller, step)
         except Rejected as error:
             return f"{kind.name} {step['id']}: {error}"
         return _problem_of(step, answer)

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple, Protocol
 
 from common.clock import Clock
 from common.domain.errors import DtsError
+from common.domain.tracing import as_server
 from common.process.failpoints import failpoint
 from common.process.service import Service
 from common.store.tasks import TaskStore
@@ -82,7 +83,9 @@ class Notifier(Service):
             taken = self._store.deliver(free, HELD, self._by, project) if free else []
             self._backlog[project] = len(taken) == free
             for stored in map(StoredNotification, taken):
-                thread = threading.Thread(target=self._keep_sending, args=[stored], name="notification", daemon=True)
+                thread = threading.Thread(
+                    target=as_server(self._keep_sending), args=[stored], name="notification", daemon=True
+                )
                 self._threads[thread] = project
                 thread.start()
         return REST

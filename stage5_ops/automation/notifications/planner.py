@@ -27,6 +27,7 @@ from common.domain.stage5.run_warnings import (
 )
 from common.domain.status import Answer, Status
 from common.domain.timestamps import to_seconds
+from common.domain.tracing import as_caller
 from common.domain.workflows.dependencies import workflow_status
 from common.domain.workflows.expansion import name_of
 from common.domain.workflows.steps import failed_steps
@@ -162,7 +163,7 @@ class NotificationPlanner(Service):
             if time.monotonic() >= until:
                 break
         with ThreadPoolExecutor(READERS, self.name) as readers:
-            yield from readers.map(self._plan, left)
+            yield from readers.map(as_caller(self._plan), left)
 
     def _plan(self, note: str) -> _Plan:
         try:

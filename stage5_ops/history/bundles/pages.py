@@ -7,6 +7,7 @@ from contextvars import Context
 from flask import Response, request
 
 from common.domain.errors import DtsError
+from common.domain.tracing import as_caller
 from common.service.operations import role_of
 from dts_client.bundle_changes import bundles_by_step, changed_files
 from dts_client.bundle_format import ID
@@ -55,7 +56,7 @@ def _text(visit: PageRequest, bundle_id: str, path: str) -> str | None:
         return b"".join(found[1]) if found and found[0].size <= LARGEST_TEXT else None
 
     # Outside the request's context, or the console would cache up to 64 MiB of pieces.
-    data = Context().run(read)
+    data = Context().run(as_caller(read))
     return None if data is None or b"\0" in data else data.decode(errors="backslashreplace")
 
 

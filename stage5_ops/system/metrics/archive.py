@@ -8,6 +8,7 @@ from prometheus_client import CollectorRegistry, Gauge
 
 from common.clock import Clock
 from common.domain.overview import Health
+from common.domain.tracing import as_server
 from common.store.tasks import TaskStore
 from stage5_ops.base.failing_services import describe
 from stage5_ops.base.overview import ArchiveState, FullCluster
@@ -36,7 +37,9 @@ class Prober:
         """Start a probe, unless the last one still runs."""
         if self._asked_at is None:
             self._asked_at = began = self._clock.monotonic()
-            threading.Thread(target=self._probe, args=[began], name=f"probe-{self.part.name}", daemon=True).start()
+            threading.Thread(
+                target=as_server(self._probe), args=[began], name=f"probe-{self.part.name}", daemon=True
+            ).start()
 
     def health(self) -> Health:
         """Return the last result. Thread-safe."""

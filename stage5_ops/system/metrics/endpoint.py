@@ -14,6 +14,7 @@ from prometheus_client.exposition import choose_encoder
 from common.clock import Clock
 from common.contracts import Registration, Registry
 from common.domain.errors import BadSetting
+from common.domain.tracing import as_server
 from common.process.linux import is_linux
 from common.process.service import UNTIL_WOKEN, Service
 from common.process.settings import Settings
@@ -100,7 +101,7 @@ class _CachedText:
         with self._lock:
             until, text = self._texts.get(content_type, (0.0, b""))
             if self._clock.monotonic() >= until:
-                text = encode(self._own)
+                text = as_server(encode)(self._own)
                 self._texts[content_type] = (self._clock.monotonic() + FRESH, text)
         return content_type, text
 

@@ -62,7 +62,8 @@ class AgentApi:
         if not path.startswith("/agent/") or (path == JOIN.path and self._private(environ)):
             return self._others(environ, start_response)
         begun, call = time.perf_counter(), CALLS.get(path)
-        status, body, keep = self._outcome(call, environ)
+        with called_by(Caller(admin=False, exposed=call is START and not is_confidential(environ))):
+            status, body, keep = self._outcome(call, environ)
         # gunicorn ignores the header Connection from applications.
         if not keep and (close := getattr(getattr(start_response, "__self__", None), "force_close", None)):
             close()
@@ -83,9 +84,6 @@ class AgentApi:
                 body = _read(call, environ)
                 # Only now: after an earlier refusal, the unread body would have to be skipped.
                 keep = "gunicorn.socket" not in environ or parts.limits.may_keep(agent, environ["gunicorn.socket"])
-                if call is START and not is_confidential(environ):
-                    with called_by(Caller(exposed=True)):
-                        return 200, self._answer(call, agent, digest, body), keep
                 return 200, self._answer(call, agent, digest, body), keep
         except Refused as refused:
             if refused.code in STRANGERS:

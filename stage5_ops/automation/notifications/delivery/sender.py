@@ -13,6 +13,7 @@ from common.domain.errors import BadSetting, DtsError
 from common.domain.notify import HIDDEN, MAIL, NO_CHAT_ID, Notify, is_hidden, list_receivers, secret_of
 from common.domain.notify_headers import HIDDEN_URL
 from common.domain.notify_options import KNOWN, detect_format, notify_from_options
+from common.domain.tracing import as_caller
 from common.process.settings import Settings
 from stage5_ops.automation.notifications.delivery.addresses import parse_networks
 from stage5_ops.automation.notifications.delivery.formats import chat_error, render_body, with_link
@@ -139,7 +140,7 @@ class NotificationSender:
     def _test_defaults(self, webhook_id: str, body: Mapping[str, Any]) -> str:
         with ThreadPoolExecutor(len(self._defaults)) as pool:
             tests = [
-                pool.submit(self._send, f"{webhook_id}-{number}", Receiver(one.url, one.headers), body)
+                pool.submit(as_caller(self._send), f"{webhook_id}-{number}", Receiver(one.url, one.headers), body)
                 for number, one in enumerate(self._defaults, 1)
             ]
         answers, errors = [], []

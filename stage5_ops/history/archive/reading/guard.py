@@ -7,6 +7,7 @@ from concurrent.futures import Future
 from typing import TypeVar
 
 from common.domain.errors import Unanswered, Unready
+from common.domain.tracing import as_caller
 
 T = TypeVar("T")
 
@@ -28,6 +29,7 @@ class Guard:
 
     def call(self, read: Callable[[], T]) -> T:
         """Return the value of a function that changes nothing. Raises its errors, and Unready if it is too slow."""
+        read = as_caller(read)
         until = time.monotonic() + (IN_TROUBLE if self._slow else WITHIN)
         if self._slots.acquire(timeout=until - time.monotonic() + 0.001):
             future = Future[T]()

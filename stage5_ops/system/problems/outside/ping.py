@@ -7,6 +7,7 @@ from urllib.parse import urlsplit
 
 from common.contracts import Registry
 from common.domain.term import Term
+from common.domain.tracing import as_server
 from common.process.service import Service
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.delivery.addresses import parse_networks
@@ -43,7 +44,7 @@ class Ping(Service):
                 self._log(f"is not requested, because {self._last_obstacle}")
             return RECHECK_INTERVAL
         # The end of a term must not wait for a slow answer.
-        threading.Thread(target=self._request, name="ping-request", daemon=True).start()
+        threading.Thread(target=as_server(self._request), name="ping-request", daemon=True).start()
         return INTERVAL
 
     def _obstacle(self) -> str:
