@@ -46,8 +46,17 @@ class ApiClient:
 
     def release(self, job_id: str, job: Job, request_id: str) -> str:
         """Store a job with a workflow, start it, and return the id of the run. It can be repeated. Internal."""
-        self._request("put_job", (job_id, job, "client"))
-        return str(self._request("run_job", (job_id, {}, "client", request_id))["workflowId"])
+        self.put_job(job_id, job)
+        return str(self._request("run_job", (job_id, {}, "client/ann", request_id))["workflowId"])
+
+    def put_job(self, job_id: str, job: Job) -> None:
+        """Store a job as an admin. Internal."""
+        self._request("put_job", (job_id, job, "client/ann", "", None, True))
+
+    def approve_all(self) -> None:
+        """Approve the open requests as a second person. Internal."""
+        for request in self._request("approvals", (100,))["approvals"]:
+            self._request("approve_task", (request["taskId"], "client/bob", "", request["askedAt"]))
 
     def _request(self, method: str, arguments: Any) -> Any:
         self._turn += 1

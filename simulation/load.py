@@ -17,7 +17,7 @@ from dts_tools.doctor.history.records import ClientCall
 from simulation.clients import ApiClient
 from simulation.lists import list_workflow
 from simulation.plan import TaskKind
-from simulation.rollouts import rollout_job
+from simulation.rollouts import CHILD, child_job, rollout_job
 from simulation.threads import WALL, now
 
 CLIENTS = 4
@@ -116,20 +116,29 @@ class Load:
         self.busy -= 1
 
     def run_releases(self, client: ApiClient, job_id: str) -> None:
-        """Run a client that starts two runs of a rollout, and retries or cancels some of their tasks. Internal."""
+        """Run a client that starts two runs of a rollout, and approves, retries or cancels their tasks. Internal."""
         self.busy += 1
         random, job, runs = self._random, rollout_job(self._random), list[str]()
         while len(runs) < 2:
             now.loop.sleep(random.random() * self.over)
             with suppress(DtsError):
+                client.put_job(CHILD, child_job(random))
                 runs.append(client.release(job_id, job, f"release-{len(runs)}"))
         for _ in range(LIST_RETRIES):
+            with suppress(DtsError):
+                client.approve_all()
+                client.put_job(CHILD, child_job(random))
             run = random.choice(runs)
             names = [f"{run}.{name}" for name in ("check", "deploy.0", "deploy.1", "deploy.2", "undo.0")]
             if random.random() < CANCELLED:
                 self._request("cancel", names[1:2], partial(self._cancelled, names[1:2]))
             self._retry(random.choice((names, names, [random.choice(names)])))
         self.busy -= 1
+        # Later requests must not keep the simulation waiting until they expire.
+        while True:
+            now.loop.sleep(RETRY_WITHIN)
+            with suppress(DtsError):
+                client.approve_all()
 
     def _retry(self, task_ids: Sequence[str]) -> None:
         """Retry those that have failed a moment later, which also repeats their tasks with `when: always`."""

@@ -197,4 +197,18 @@ GUARDS: Mapping[str, Guard] = {
         tasks=[TaskKind(0.1)],
         lists=2,
     ),
+    "ask-again": Guard(
+        stage=5,
+        prevents="I47",
+        edits=[Edit(SCRIPTS, "Gates.rule_for(task, workflow, not with_step)", "nil")],
+        tasks=[TaskKind(0.1)],
+        lists=2,
+    ),
+    "approved-revision": Guard(
+        stage=5,
+        prevents="I48",
+        edits=[Edit(FLOWS, "machine or root.has_decisions", "machine")],
+        tasks=[TaskKind(0.1)],
+        lists=2,
+    ),
 }

@@ -79,6 +79,8 @@ def test_random_tasks_and_faults_find_a_missing_guard_too(name: str, first: int)
         ("list", "is not from its list"),
         ("one-at-a-time", "I45"),
         ("newer-run", "I46"),
+        ("ask-again", "I47"),
+        ("approved-revision", "I48"),
     ],
 )
 def test_the_faults_of_lists_and_releases_are_found(name: str, seen: str) -> None:
