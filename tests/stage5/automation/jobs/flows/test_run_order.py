@@ -7,6 +7,7 @@ import pytest
 
 from common.domain.result import Reason, failure
 from common.domain.status import Answer
+from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.hosting.backup.store.hold import HoldControl
@@ -104,6 +105,15 @@ def test_a_run_from_before_the_field_is_waited_for(flows: Flows) -> None:
     numbers = order(flows)
     flows.let_time_pass()
     assert numbers + order(flows) == "12"
+
+
+def test_followers_take_turns(flows: Flows) -> None:
+    flows.put_flow("build", {"a": {}})
+    put_ordered(flows, {"a": {}, "b": {"needs": "a"}}, after={"job": "build"})
+    for _ in range(2):
+        flows.finish(f"{flows.run('build')}.a")
+        Followers(flows.store, "manager-1").step()
+    assert order(flows) == "1122"
 
 
 def test_child_runs_take_turns(flows: Flows) -> None:

@@ -48,6 +48,22 @@ def test_a_run_that_waits_for_an_approval_is_no_problem(system: Watched) -> None
     assert (system.store.counts()[Status.PENDING], system.problems()) == (1, [])
 
 
+def test_a_scheduled_run_waits_for_its_turn_and_is_no_problem(system: Watched) -> None:
+    add_keyring(system.store, None)
+    jobs, steps = StoreJobs.on(system.service), {"a": PLAIN, "b": {"forEach": [1], **PLAIN}}
+    with acting_as(admin=True):
+        jobs.put_job("ship", Job.of({"workflow": {"tasks": {"a": PLAIN}}, "oneAtATime": True}), "admin", admin=True)
+        jobs.run_job("ship", {}, "admin")
+        jobs.put_job("ship", Job.of({"workflow": {"tasks": steps}, "oneAtATime": True}), "admin", admin=True)
+    skip_a_time(system, job="ship")
+    (first,) = system.start(ready_ids(system), "db1", "b")
+    for system.ahead in (0, 1800):
+        assert (ready_ids(system), system.problems()) == ([], [])
+    system.end(first, Result(Status.SUCCESS))
+    system.store.promote("leader")
+    assert [task_id[:4] for task_id in ready_ids(system)] == ["sync"]
+
+
 @pytest.mark.parametrize("case", ["task", "later step", "replaced"])
 def test_a_run_behind_a_limit_is_a_problem_only_while_its_holder_hangs(system: Watched, case: str) -> None:
     system.machine("nas")
