@@ -134,6 +134,9 @@ def _not_outlasted(cluster: Cluster) -> Iterator[str]:
         own = [fault for fault in plan.faults if fault.target == name or fault.point]
         if plan.joins(name) and all(fault.kind in ("cut", "jump") for fault in own):
             for task in member.machine.killed:
+                history = cluster.servers["redis"].call("LRANGE", cluster.keys.history(task.task_id), 0, -1)
+                if any('"verb":"cancel"' in raw and f'"attempt":{task.attempt},' in raw for raw in history):
+                    continue
                 later = any(one == task.task_id and attempt > task.attempt for one, attempt in starts)
                 if task.spec.on_agent_lost == "wait" and task.spec.retries == 0 and later and plan.healed < WAIT_BOUND:
                     yield f"outlast {task.task_id}: attempt {task.attempt} was killed on {name}, and the task ran again"
