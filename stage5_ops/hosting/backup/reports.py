@@ -103,6 +103,7 @@ def restored_report(
     machines = sorted(restored.machines.items())
     notes = [
         "Tokens and agents that were revoked after the backup have access again, until you revoke them again.",
+        "Run numbers continue from the backup, so a new run can have the same name (JOB#8) as a run that is lost.",
         "Machines have the owners and loans of the backup; repeat each later `dts agent give` and `dts agent unshare`.",
         *(
             f"  {name} belongs to {machine.owner}"

@@ -12,6 +12,7 @@ _OF_DIRECTORIES = (
     "server:keys",
     "server:names",
     "problems:servers",
+    "problems:forgotten",
     "join:server",
     "secrets:key",
     "secrets:managers",

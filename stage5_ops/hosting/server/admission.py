@@ -12,7 +12,8 @@ from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.base.data_directory import DataDirectory
-from stage5_ops.hosting.server.shared_keys import RPC_SECRET, SharedKeys, fingerprints
+from stage5_ops.hosting.server.member.membership import Forgotten
+from stage5_ops.hosting.server.shared_keys import CA_FILES, RPC_SECRET, SharedKeys, fingerprints
 from stage5_ops.hosting.server.store import ServerStore
 from stage5_ops.system.problems.servers_store import ExpectedServers
 
@@ -38,6 +39,8 @@ class Admission:
         """Check data and keys, create missing keys, and return this server's name, which is unique in the store."""
         with redis_errors():
             installation = self._installation()
+            if self._directory.state().id in self._servers.forgotten():
+                raise Forgotten(self._directory)
             self._check_keys(installation)
             name = self._name()
         url = "" if self._embedded else self._settings.redis_url
@@ -75,7 +78,9 @@ class Admission:
         )
 
     def _check_keys(self, installation: str) -> None:
-        if not self._store.has_fingerprints():
+        if self._shared.supersedes(self._store.fingerprints()):
+            self._store.forget_fingerprints()
+        if not self._store.fingerprints():
             self._shared.create_missing()
         keys = self._shared.read()
         if self._settings.rpc_secret:
@@ -86,6 +91,9 @@ class Admission:
             self._store.replace_fingerprint(RPC_SECRET, ours[RPC_SECRET])
         stored = self._store.record_fingerprints(ours)
         if different := sorted(name for name, fingerprint in stored.items() if ours.get(name) != fingerprint):
+            if keys.keys() & CA_FILES:
+                # A damaged CA has advice of its own.
+                self._shared.open_ca()
             raise BadSetting(self._other_keys(different))
         if self._settings.rpc_secret:
             self._shared.set_rpc_secret(self._settings.rpc_secret)

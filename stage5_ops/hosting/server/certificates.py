@@ -26,6 +26,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from common.domain.errors import BadSetting
+from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.base.files import sync, write_private
 
 CA_CERTIFICATE, CA_KEY = "ca.pem", "ca.key"
@@ -40,7 +41,6 @@ LOOKUP_WITHIN = 0.5
 HOST_NAME = re.compile(r"(?=.{1,253}$)(\*\.)?[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*")
 UNREADABLE = (ValueError, TypeError, UnsupportedAlgorithm)
 _WRITE_ADVICE = "check the free space, and who owns the directory"
-_NEW_CA = "get a new CA: move the folder away, run `dts server keys reset`, and run `dts login` again on all clients"
 
 
 @dataclass(frozen=True)
@@ -55,7 +55,7 @@ class CertificateAuthority:
     @classmethod
     def open(cls, folder: Path, now: datetime | None = None) -> "CertificateAuthority":
         """Read the CA, or create one if the folder is missing or empty. A damaged CA is never replaced."""
-        advice = f"Copy the file from another server, or {_NEW_CA}"
+        advice = f"Copy the file from another server, or {_new_ca_advice(folder)}"
         try:
             if not folder.exists() or not any(folder.iterdir()):
                 _create(folder, now or datetime.now(UTC))
@@ -89,7 +89,7 @@ class CertificateAuthority:
         if not begins <= now < ends:
             raise BadSetting(
                 f"the CA in {self.path.parent} is valid only from {begins:%Y-%m-%d} to {ends:%Y-%m-%d}. Correct this "
-                f"machine's clock, or {_NEW_CA}"
+                f"machine's clock, or {_new_ca_advice(self.path.parent)}"
             )
         wanted = list(dict.fromkeys(_subject_name(name) for name in names if name not in ("0.0.0.0", "::")))  # noqa: S104
         if self._is_current(file, wanted, now):
@@ -141,6 +141,14 @@ def machine_names() -> list[str]:
         if one.family in (socket.AF_INET, socket.AF_INET6) and not ipaddress.ip_address(one.address).is_link_local
     ]
     return list(dict.fromkeys([*filter(HOST_NAME.fullmatch, names), *addresses, "localhost", "127.0.0.1", "::1"]))
+
+
+def _new_ca_advice(folder: Path) -> str:
+    return (
+        f"get a new CA: stop all servers, delete only {CA_CERTIFICATE} and {CA_KEY} in {folder}, run `dts server keys "
+        f"reset{DataDirectory(folder.parent).option}`, and start this server first. Then clients must run `dts login` "
+        "again, and agents must join again (`dts agent token`)"
+    )
 
 
 @cache

@@ -12,7 +12,7 @@ from common.domain.errors import BadSetting
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.groups import Group
 from dts_tools.cli.options import json_option
-from dts_tools.output.console import print_json
+from dts_tools.output.console import print_json, print_note
 from stage5_ops.base.data_option import data_option, default_path
 from stage5_ops.base.untrusted_option import untrusted_option
 from stage5_ops.hosting.backup.commands import resume
@@ -165,10 +165,10 @@ def repair(data: Path | None, as_json: bool) -> None:
 @json_option
 @data_option
 def forget(name: str, data: Path | None, as_json: bool) -> None:
-    """Stop reporting the server NAME as lost redundancy. It is expected again from its next start.
+    """Stop reporting the server NAME as lost redundancy.
 
     Run this on one of the remaining servers. `dts status` names those that are away. A member of a cluster must be
-    stopped first; the other members then remove it from their Sentinels.
+    stopped first; it can return only with `dts server token`. Any other server is expected again from its next start.
 
     \b
     Examples:
@@ -199,6 +199,8 @@ def forget(name: str, data: Path | None, as_json: bool) -> None:
             names = ", ".join(expected.name for expected in servers.all()) or "none"
             raise NotFound(f"there is no server {name!r}. Servers that share this store: {names}")
         record_audit(Backend(store, redis, SystemClock()), "server.forget", [name])
+        if sum(bool(member.private_address) for member in servers.all()) == 2:
+            print_note(f"Two servers have no failover. To add a third one, run: dts server token{directory.option}")
     _report(f"the server {name} is no longer expected", {"forgotten": name}, as_json)
 
 
@@ -287,15 +289,26 @@ def reset(data: Path | None, as_json: bool) -> None:
     """
     from common.process.settings import Settings
     from common.store.keys import Keys
-    from common.transports.redis.client import connect, redis_errors
+    from common.transports.redis.client import connect
+    from common.transports.redis.url import uses_sentinels
     from stage5_ops.base.data_directory import DataDirectory
+    from stage5_ops.hosting.server.shared_keys import SharedKeys
     from stage5_ops.hosting.server.store import ServerStore
 
-    given = Settings.load()
-    store = nullcontext(given) if given.redis_url else DataDirectory(data).store()
-    with store as settings, connect(settings.redis_url) as redis, redis_errors():
-        removed = ServerStore(redis, Keys(settings.namespace)).forget_fingerprints()
-    _report("the store will accept the keys of the next server that starts", {"reset": removed}, as_json)
+    given, directory = Settings.load(), DataDirectory(data)
+    opened = nullcontext(given) if given.redis_url else directory.store()
+    with opened as settings, connect(settings.redis_url) as redis:
+        store = ServerStore(redis, Keys(settings.namespace))
+        state = None if given.redis_url or uses_sentinels(settings.redis_url) else directory.state()
+        if not (state and state.peers) or state.sole_primary:
+            done, text = store.forget_fingerprints(), "the store will accept the keys of the next server that starts"
+        else:
+            # The store of a stopped cluster can't be changed, and no member can start alone.
+            SharedKeys(directory.keys).supersede(store.fingerprints())
+            copy = f"ssh THIS-SERVER dts server keys export{directory.option} | dts server keys import"
+            text = f"the store will accept this server's keys. Before each other one starts, run there: {copy}"
+            done = True
+    _report(text, {"reset": done}, as_json)
 
 
 def _report(text: str, document: dict[str, Any], as_json: bool) -> None:

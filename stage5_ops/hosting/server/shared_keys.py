@@ -5,6 +5,7 @@ import hashlib
 import json
 import re
 import secrets
+import tempfile
 import time
 from collections.abc import Mapping
 from pathlib import Path
@@ -17,6 +18,8 @@ from stage5_ops.base.files import PARTIAL, sync, write_private
 
 RPC_SECRET = "rpc-secret"  # noqa: S105  a file's name
 CA_FILES = ("ca.pem", "ca.key")
+SUPERSEDED = "superseded"
+"""The file with the fingerprints of earlier keys. A store that still has those accepts the present keys."""
 EXPORT_PREFIX = "dts-keys-1:"
 _NAME = re.compile(r"[a-z0-9][a-z0-9._-]{0,63}")
 
@@ -85,7 +88,26 @@ class SharedKeys:
         found = parse_keys(keys.get(SECRET_KEYS, b""), f"{SECRET_KEYS} in the input")
         add_keys(self.path / SECRET_KEYS, lambda _: found)
 
+    def supersede(self, stored: Mapping[str, str]) -> None:
+        """Let these keys, and their exports, replace those with the `stored` fingerprints. Raises BadSetting."""
+        self.create_missing()
+        write_private(self.path / SUPERSEDED, json.dumps(stored, sort_keys=True).encode())
+
+    def supersedes(self, stored: Mapping[str, str]) -> bool:
+        return self.read().get(SUPERSEDED) == json.dumps(stored, sort_keys=True).encode()
+
     def _create_ca(self) -> None:
+        if (names := self.read().keys()) and not names & CA_FILES:
+            # A CA is created only in an empty folder.
+            with tempfile.TemporaryDirectory(PARTIAL, dir=self.path.parent) as folder:
+                new = SharedKeys(Path(folder))
+                new.open_ca()
+                for name, content in new.read().items():
+                    write_private(self.path / name, content)
+        self.open_ca()
+
+    def open_ca(self) -> None:
+        """Check the CA, or create it if there are no keys. Raises BadSetting."""
         from stage5_ops.hosting.server.certificates import CertificateAuthority
 
         CertificateAuthority.open(self.path)

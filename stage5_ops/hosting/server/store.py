@@ -56,10 +56,10 @@ class ServerStore:
             self._redis.set(self._own.installation, installation, nx=True)
         return self.installation()
 
-    def has_fingerprints(self) -> bool:
-        """Return whether a server has recorded the fingerprints of its keys."""
+    def fingerprints(self) -> dict[str, str]:
+        """Return the fingerprints that a server has recorded, by the names of its keys."""
         with redis_errors():
-            return bool(self._redis.exists(self._own.fingerprints))
+            return {str(name): str(value) for name, value in self._redis.hgetall(self._own.fingerprints).items()}
 
     def record_fingerprints(self, fingerprints: Mapping[str, str]) -> dict[str, str]:
         """Store these unless the store has some, and return the stored ones. So only one server is first."""

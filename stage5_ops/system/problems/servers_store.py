@@ -25,6 +25,7 @@ class ExpectedServers:
 
     def __init__(self, store: TaskStore) -> None:
         self._redis, self._key = store.redis, ProblemKeys(store.keys).servers
+        self._forgotten = ProblemKeys(store.keys).forgotten
 
     def add(self, directory_id: str, server: ExpectedServer) -> None:
         """Record the server of a data directory. If its machine was renamed, the old name is no longer expected."""
@@ -40,12 +41,19 @@ class ExpectedServers:
         return next((item for item in self._by_directory().items() if item[1].private_address == private_address), None)
 
     def forget(self, name: str) -> bool:
-        """Stop expecting a server until it starts again. Returns False if none has this name."""
-        ids = [directory_id for directory_id, server in self._by_directory().items() if server.name == name]
-        if ids:
-            with redis_errors():
-                self._redis.hdel(self._key, *ids)
-        return bool(ids)
+        """Stop expecting a server. Returns False if none has this name."""
+        found = {directory_id: server for directory_id, server in self._by_directory().items() if server.name == name}
+        with redis_errors():
+            for directory_id, server in found.items():
+                if server.private_address:
+                    self._redis.hset(self._forgotten, directory_id, name)
+                self._redis.hdel(self._key, directory_id)
+        return bool(found)
+
+    def forgotten(self) -> dict[str, str]:
+        """Return the names of a cluster's former members, by the ids of their data directories."""
+        with redis_errors():
+            return {str(key): str(name) for key, name in self._redis.hgetall(self._forgotten).items()}
 
     def _by_directory(self) -> dict[str, ExpectedServer]:
         with redis_errors():

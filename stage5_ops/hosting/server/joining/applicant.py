@@ -18,7 +18,7 @@ from stage5_ops.agents.joined.client import GatewayClient
 from stage5_ops.agents.joined.http import HttpConnection
 from stage5_ops.base.agent_api.protocol import A, WrongServer
 from stage5_ops.base.cluster import PrivateAddress, own_private_address
-from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.base.data_directory import DataDirectory, State
 from stage5_ops.hosting.server.addresses import Address
 from stage5_ops.hosting.server.joining.ports import FIREWALL, private_ports, unreachable
 from stage5_ops.hosting.server.joining.protocol import JOIN, OFFER, Application, Handover, Offer, ServerCall
@@ -119,6 +119,8 @@ class Applicant:
     def _save(self, offer: Offer, handover: Handover, private: str) -> None:
         SharedKeys(self.directory.keys).replace(parse_export(handover.keys.encode()))
         self.directory.update(
+            # A cluster refuses the id of a forgotten member. Any other member gets its id back when it starts.
+            id=(State() if private else self.directory.state()).id,
             installation=offer.installation,
             namespace=offer.namespace,
             redis_url="" if private else handover.settings.get("DTS_REDIS_URL", ""),

@@ -8,6 +8,7 @@ This file reads the states and acts; decisions.py has the rules.
 import logging
 import threading
 import time
+from math import inf
 from typing import Self
 
 from common.domain.errors import DtsError, Unready
@@ -17,6 +18,7 @@ from stage5_ops.base.valkey import Valkey, has_files
 from stage5_ops.hosting.server.member import decisions
 from stage5_ops.hosting.server.member.configuration import Configuration
 from stage5_ops.hosting.server.member.decisions import Cluster, Protection
+from stage5_ops.hosting.server.member.membership import Forgotten
 from stage5_ops.hosting.server.member.node_store import Nodes, ValkeyState, View
 
 log = logging.getLogger("dts.store")
@@ -64,7 +66,7 @@ class Member:
         if obstacle := decisions.start_obstacle(views, self._cluster, has_data=has_data, sole_primary=sole):
             self._warn(f"the store waits: {obstacle}")
             return False
-        epoch, primary, _ = max(views)
+        epoch, primary, *_ = max(views)
         self._primary_in, self._logged = epoch if primary == self._address else None, ""
         self._valkey.arguments = self._files.valkey(primary, sole=sole)
         role = "the primary" if primary == self._address else f"a replica of {primary}"
@@ -72,19 +74,29 @@ class Member:
         return True
 
     def step(self) -> None:
-        """Check both processes, if that is due. Each member that does not answer blocks it for half a second."""
+        """Check both processes, if that is due. Each member that does not answer blocks it for half a second.
+
+        Raises Forgotten once, and checks nothing after that.
+        """
         if time.monotonic() < self.due:
             return
         try:
             self._keep_sentinel()
             # In this order, a view never shows a promotion that the state lacks.
-            if (view := self._nodes.view(self._address)) and (own := self._nodes.valkey(self._address)):
+            view = self._nodes.view(self._address)
+            if view and view.blind:
+                log.warning("the clock has stepped back, so the Sentinel starts again; it would notice no failure")
+                self._restart_sentinel()
+            elif view and (own := self._nodes.valkey(self._address)):
                 if own.is_primary:
                     self._check_primary(own, view)
                 else:
                     self._check_replica(own, view)
                 if own.is_primary or own.linked:
                     self._learn_peers()
+        except Forgotten:
+            self.due = inf
+            raise
         except (DtsError, OSError) as error:
             self._warn(f"this server can't take part in its cluster: {error}")
         self.due = time.monotonic() + INTERVAL
@@ -102,6 +114,8 @@ class Member:
         self._sentinel.log_output(logging.INFO)
         if self._sentinel.process and self._sentinel.process.poll() is None:
             return
+        if not self._valkey.process:
+            self._check_membership(self._peers)
         view = self._files.saved_view()
         if view is None:
             alone = self._state.sole_primary
@@ -112,6 +126,15 @@ class Member:
         self._address.sentinel.listen().close()
         self._sentinel.arguments = self._files.sentinel(view, self._peers)
         self._sentinel.start()
+
+    def _restart_sentinel(self) -> None:
+        self._sentinel.stop()
+        self._keep_sentinel()
+
+    def _check_membership(self, members: list[PrivateAddress]) -> None:
+        state = self._directory.state()
+        if any(self._nodes.has_forgotten(member, state.namespace, state.id) for member in members):
+            raise Forgotten(self._directory)
 
     def _check_primary(self, own: ValkeyState, view: View) -> None:
         if self._primary_in is None:
@@ -153,6 +176,8 @@ class Member:
             self._valkey.stop()
             return
         primary = self._nodes.valkey(view.primary)
+        if primary:
+            self._check_membership([view.primary])
         if not own.linked:
             allowed = decisions.may_copy(own, view, primary, self._cluster)
             self._nodes.allow_copying(self._address, view.primary if allowed else None)
@@ -169,8 +194,10 @@ class Member:
         if str(self._address) in members and (peers := sorted(members - {str(self._address)})) != self._state.peers:
             self._update(peers=peers)
             # A running Sentinel never forgets a member, and needs up to ten seconds to find a new one.
-            self._sentinel.stop()
-            self._keep_sentinel()
+            self._restart_sentinel()
+        elif self._nodes.missed_sentinels(self._address) - {peer.sentinel for peer in self._peers}:
+            # A former member has run for a moment. As a voter, it would raise the majority that a failover needs.
+            self._restart_sentinel()
 
     def _hand_over(self) -> None:
         """Stop Valkey before the failover, so that it can't confirm a change that the new primary lacks."""

@@ -16,6 +16,16 @@ LISTEN_FOR = 2.0
 """Sentinels try to reach a missing member once a second."""
 
 
+class Forgotten(BadSetting):
+    """The server of this directory was removed from its cluster."""
+
+    def __init__(self, directory: DataDirectory) -> None:
+        super().__init__(
+            "this server was removed from its cluster with `dts server forget`, so stop its service. To add it again, "
+            f"move {directory.path} away, run `dts server token` on another server, and run the printed command here"
+        )
+
+
 def member_address(directory: DataDirectory, settings: Settings, given: str | None) -> PrivateAddress | None:
     """Return the given or the remembered address; None outside of a cluster. Changes nothing. Raises BadSetting."""
     state = directory.state() if directory.exists() else State()

@@ -12,6 +12,7 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from common.transports.redis.replication import PROGRESS, PROGRESS_DATABASE
 from stage5_ops.base.cluster import SERVICE, PrivateAddress
+from stage5_ops.system.problems.finding.sentinel_store import is_blind
 from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedServers
 
 ANSWER_WITHIN = 0.5
@@ -48,6 +49,8 @@ class View(NamedTuple):
     epoch: int
     primary: PrivateAddress
     failing_over: bool = False
+    blind: bool = False
+    """Whether the Sentinel notices no failure, because its clock has stepped back."""
 
 
 class Nodes:
@@ -86,7 +89,19 @@ class Nodes:
         if not (answers := self._send(self._client(member.sentinel), commands)):
             return None
         state, (host, port) = answers
-        return View(int(state["config-epoch"]), PrivateAddress(host, int(port)), "failover" in str(state["flags"]))
+        failing_over = "failover" in str(state["flags"])
+        return View(int(state["config-epoch"]), PrivateAddress(host, int(port)), failing_over, is_blind(state))
+
+    def missed_sentinels(self, member: PrivateAddress) -> set[PrivateAddress]:
+        """Return the Sentinels that the member's Sentinel counts as voters, but can't reach."""
+        (peers,) = self._send(self._client(member.sentinel), [("SENTINEL SENTINELS", SERVICE)]) or [[]]
+        return {PrivateAddress(peer["ip"], int(peer["port"])) for peer in peers if "s_down" in peer["flags"]}
+
+    def has_forgotten(self, member: PrivateAddress, namespace: str, directory_id: str) -> bool:
+        """Return whether this Valkey lists a data directory as a former member; False if it is away."""
+        with suppress(Unavailable):
+            return directory_id in ExpectedServers(TaskStore(self._client(member), Keys(namespace))).forgotten()
+        return False
 
     def servers(self, member: PrivateAddress | str, namespace: str) -> list[ExpectedServer]:
         """Return the members in this Valkey's list of servers; none if it is away."""

@@ -25,6 +25,7 @@ class MemberState(StrEnum):
     PRIMARY = "primary"
     REPLICA = "replica"
     BEHIND = "not in sync"
+    BLIND = "clock stepped back"
     AWAY = "away"
 
 
@@ -56,6 +57,8 @@ class Roster:
                 "Check the service dts-server there, and the network. "
                 "`dts docs deployment#when-a-server-fails` says how to replace a server."
             )
+        if blind := [server.name for server, state in self.states.items() if state is MemberState.BLIND]:
+            return f"The clock of {', '.join(blind)} has stepped back, which prevents a failover. Restart dts there."
         return "The servers are copying the data, or choosing a primary. If that lasts, read their logs."
 
 
@@ -86,6 +89,8 @@ def _state(nodes: Nodes, server: ExpectedServer, members: int) -> MemberState:
     view = nodes.view(address) or nodes.view(address)
     if not (valkey and view):
         return MemberState.BEHIND if valkey or view else MemberState.AWAY
+    if view.blind:
+        return MemberState.BLIND
     if valkey.is_primary:
         return MemberState.PRIMARY
     return MemberState.REPLICA if valkey.linked and (valkey.promotable or members < NEEDED) else MemberState.BEHIND

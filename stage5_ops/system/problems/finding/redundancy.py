@@ -54,21 +54,25 @@ def lost(survey: Survey, sentinels: SentinelPoller | None) -> Iterator[Problem]:
 
 
 class PairCheck:
-    """Finds a cluster that stays at two servers. Its time starts again with the task-manager."""
+    """Finds a cluster that has shrunk to two servers, or stays at two. Its time starts again with the task-manager."""
 
     def __init__(self) -> None:
         self._since = inf
 
     def find(self, survey: Survey) -> Iterator[Problem]:
-        members = {server.private_address for server in ExpectedServers(survey.store).all()} - {""}
+        servers = ExpectedServers(survey.store)
+        members = {server.name for server in servers.all() if server.private_address}
         if len(members) != 2:
             self._since = inf
             return
         self._since = min(self._since, survey.now)
-        if survey.now - self._since >= SETUP_TIME or survey.earlier(Kind.REDUNDANCY_LOST, PAIR):
+        forgotten = sorted({*servers.forgotten().values()} - members)
+        # The problem of a forgotten server goes on, because its end would be sent as a repair.
+        known = next((name for name in (PAIR, *forgotten) if survey.earlier(Kind.REDUNDANCY_LOST, name)), "")
+        if known or forgotten or survey.now - self._since >= SETUP_TIME:
             summary = phrase("found.pair", "The cluster has only two servers, so one failure may stop everything.")
             advice = phrase("found.pair-do", "Run `dts server token` on one of them, and join a third machine.")
-            yield Problem(Kind.REDUNDANCY_LOST, PAIR, summary, advice, page="/system")
+            yield Problem(Kind.REDUNDANCY_LOST, known or PAIR, summary, advice, page="/system")
 
 
 def _problem(subject: str, facts: Iterable[str], advice: Iterable[str]) -> Iterator[Problem]:
@@ -92,6 +96,8 @@ def _losses_of(member: ExpectedServer, redis: RedisLosses | None) -> RedisLosses
     return redis._replace(
         replicas=[valkey] if valkey in redis.replicas else [],
         sentinels=[sentinel] if sentinel in redis.sentinels else [],
+        # A member restarts such a Sentinel within a second.
+        blind=(),
     )
 
 
@@ -121,12 +127,18 @@ def _facts(servers: Sequence[ExpectedServer], redis: RedisLosses | None) -> Iter
         yield phrase("found.replicas-away", text, listed(redis.replicas))
     if redis.sentinels:
         yield phrase("found.sentinels-away", "Sentinels that are away: {}.", listed(redis.sentinels))
-    if (redis.replicas or redis.sentinels) and not redis.can_fail_over:
+    if redis.blind:
+        text = "Sentinels that notice no failure, because their clock has stepped back: {}."
+        yield phrase("found.sentinels-blind", text, listed(redis.blind))
+    if (redis.replicas or redis.sentinels or redis.blind) and not redis.can_fail_over:
         yield phrase("found.no-failover", "If the Redis master fails now, everything stops.")
 
 
 def _advice(servers: Sequence[ExpectedServer], redis: RedisLosses | None) -> Iterator[str]:
-    yield phrase("found.redundancy-do", "Check their machines and the network, and start them again.")
+    if redis and redis.blind:
+        yield phrase("found.sentinels-blind-do", "Restart these Sentinels, one at a time: {}.", listed(redis.blind))
+    if servers or (redis and (redis.replicas or redis.sentinels)):
+        yield phrase("found.redundancy-do", "Check their machines and the network, and start them again.")
     if servers:
         text = "If {} is gone for good, run `dts server forget {}` on another server."
         yield phrase("found.servers-away-do", text, servers[0].name, shlex.quote(servers[0].name))

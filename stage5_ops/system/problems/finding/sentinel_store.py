@@ -18,6 +18,8 @@ class RedisLosses(NamedTuple):
     replicas: Sequence[str]
     sentinels: Sequence[str]
     can_fail_over: bool
+    blind: Sequence[str] = ()
+    """The Sentinels whose clock has stepped back."""
 
 
 class _View(NamedTuple):
@@ -27,11 +29,20 @@ class _View(NamedTuple):
     quorum: int
     replicas: Mapping[str, bool]
     peers: Mapping[str, bool]
+    blind: bool
 
-    def rank(self) -> tuple[int, int, int]:
+    def rank(self) -> tuple[bool, int, int, int]:
         """A Sentinel that is cut off reaches few of the others, and a new one doesn't know those that are away."""
         working = [*self.replicas.values(), *self.peers.values()]
-        return self.epoch, sum(working), len(working)
+        return not self.blind, self.epoch, sum(working), len(working)
+
+
+def is_blind(master: Mapping[str, Any]) -> bool:
+    """Return whether this answer to SENTINEL MASTER has times in the future.
+
+    The Sentinel's clock has then stepped back. It notices no failure until the clock has caught up, or it restarts.
+    """
+    return any(int(master.get(age, 0)) < 0 for age in ("last-ok-ping-reply", "info-refresh"))
 
 
 def read_losses(url: SentinelUrl) -> RedisLosses:
@@ -44,8 +55,10 @@ def read_losses(url: SentinelUrl) -> RedisLosses:
     # The URL and the Sentinels may have different names for one process, so the lists can't be merged.
     sentinels, replicas = max(silent, _away(best.peers), key=len), _away(best.replicas)
     total = max(len(views), len(best.peers) + 1)
-    can_elect = total - len(sentinels) >= max(best.quorum, total // 2 + 1)
-    return RedisLosses(url.service, replicas, sentinels, can_elect and (not replicas or any(best.replicas.values())))
+    blind = tuple(address for address, view in views.items() if view and view.blind)
+    can_elect = total - len({*sentinels, *blind}) >= max(best.quorum, total // 2 + 1)
+    has_replica = not replicas or any(best.replicas.values())
+    return RedisLosses(url.service, replicas, sentinels, can_elect and has_replica, blind)
 
 
 def _ask(url: SentinelUrl, host: str, port: int) -> _View | None:
@@ -55,7 +68,7 @@ def _ask(url: SentinelUrl, host: str, port: int) -> _View | None:
     with suppress(exceptions.RedisError), client:
         master = client.execute_command("SENTINEL MASTER", url.service)
         replicas, peers = (_members(client, kind, url.service) for kind in ("SLAVES", "SENTINELS"))
-        return _View(int(master["config-epoch"]), int(master["quorum"]), replicas, peers)
+        return _View(int(master["config-epoch"]), int(master["quorum"]), replicas, peers, is_blind(master))
     return None
 
 

@@ -19,7 +19,7 @@ def test_schedules_history_and_tokens_are_there_and_nothing_starts_until_the_res
         old.succeeds("schedule", "add", "hello", "--every", "1h", "echo hello")
         old.succeeds("submit", "--task-id", "before", "--wait", "echo before")
         old.succeeds("backup", file, "--data", old.data)
-        new.succeeds("restore", file, "--data", new.data)
+        assert "Run numbers continue from the backup" in new.succeeds("restore", file, "--data", new.data)
         new.start()
         assert f"dts server resume --data {new.data}" in new.log + new.errors
         new.succeeds("login", new.url, "--token-file", old.data / "admin-token")

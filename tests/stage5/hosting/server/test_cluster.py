@@ -1,6 +1,7 @@
 """Servers that replicate their own store."""
 
 import json
+import re
 import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
@@ -19,6 +20,7 @@ from stage5_ops.base.cluster import PrivateAddress
 from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.hosting.server.addresses import Address, advertised_url
 from stage5_ops.hosting.server.certificates import CertificateAuthority
+from stage5_ops.hosting.server.member import roster
 from stage5_ops.hosting.server.member.commands import list_servers
 from stage5_ops.hosting.server.member.membership import member_address
 from stage5_ops.hosting.server.member.rpc_certificate import RpcCertificate
@@ -26,12 +28,20 @@ from stage5_ops.system.problems.finding.space import server_disks
 from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedServers
 from tests.stage5.hosting.server.members import MemberProcess, new_members, settled
 from tests.stage5.hosting.server.running import ServerProcess
+from tests.support.stepping_clock import SteppingClock
 
 
 @pytest.fixture
 def machines(tmp_path: Path) -> Iterator[list[MemberProcess]]:
     with ExitStack() as stack:
         yield new_members(stack, tmp_path, 4)
+
+
+@pytest.fixture
+def third_clock(machines: list[MemberProcess], tmp_path: Path) -> SteppingClock:
+    clock = SteppingClock(tmp_path)
+    machines[2].env["LD_PRELOAD"] = clock.library
+    return clock
 
 
 @pytest.fixture
@@ -63,6 +73,11 @@ def words(member: MemberProcess) -> set[str]:
 def servers(member: MemberProcess) -> list[ExpectedServer]:
     with member.store() as store:
         return ExpectedServers(store).all()
+
+
+def problems(member: MemberProcess) -> str:
+    with member.client() as client:
+        return " ".join(problem["summary"] for problem in client.problems() if problem["kind"] != "disk-full")
 
 
 @pytest.mark.long
@@ -267,6 +282,83 @@ def test_the_last_member_becomes_one_server_by_a_backup(three: list[MemberProces
         single.succeeds("restore", "last.backup", "--data", last.data)
         single.start("--no-agent").succeeds("server", "resume", "--data", last.data)
         assert single.client().get("kept")
+
+
+@pytest.mark.needs("cc")
+@pytest.mark.timed
+def test_the_primary_is_replaced_after_a_clock_has_stepped_back(
+    third_clock: SteppingClock, three: list[MemberProcess], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    first, second, third = three
+    monkeypatch.setattr(roster, "SETTLE_WITHIN", 0)
+    with third.frozen(only_supervisor=True):
+        third_clock.step_back()
+        until(lambda: "has stepped back" in roster.read_roster(first.directory).verdict(""))
+    until(lambda: roster.read_roster(first.directory).is_redundant, within=60)
+    first.kill()
+    write(second, "after the failover")
+    assert third.log.count("has stepped back") == 1
+
+
+@pytest.mark.long
+@pytest.mark.timed
+def test_a_forgotten_server_stays_out_and_is_missed_until_a_third_one_joins(three: list[MemberProcess]) -> None:
+    first, second, third = three
+    name = next(server.name for server in servers(first) if server.private_address == third.address)
+    with third.frozen():
+        assert "no failover" in first.succeeds("server", "forget", name, "--data", first.data)
+        until(lambda: first.directory.state().sole_primary, within=60)
+    assert third.process
+    assert third.process.wait(90) == 2
+    assert "`dts server token`" in third.refused()
+    assert "the store starts" not in third.log
+    until(lambda: "only two servers" in problems(first), within=60)
+    # Its Sentinel has run for a moment, and must not count as a voter.
+    until(lambda: [len(member.known_to_sentinel()) for member in (first, second)] == [2, 2], within=60)
+
+    third.data.rename(third.home / "old")
+    third.join(first)
+    settled(first, second, third.start())
+    until(lambda: not problems(first), within=60)
+
+
+@pytest.mark.long
+@pytest.mark.timed
+def test_a_stopped_cluster_gets_a_new_ca(three: list[MemberProcess]) -> None:
+    first, second, third = three
+    for member in (third, second, first):
+        member.kill()
+    for name in ("ca.pem", "ca.key"):
+        (second.directory.keys / name).unlink()
+    assert "keys import" in second.succeeds("server", "keys", "reset", "--data", second.data)
+    keys = second.succeeds("server", "keys", "export", "--data", second.data)
+    first.succeeds("server", "keys", "import", "--data", first.data, given=keys)
+    first.launch()
+    second.start()
+    assert "keys import" in third.refused()
+    third.succeeds("server", "keys", "import", "--data", third.data, given=keys)
+    settled(first.wait_until_ready(), second, third.start())
+    until(lambda: not problems(first), within=60)
+
+
+@pytest.mark.long
+def test_the_advice_for_a_damaged_ca_keeps_the_secrets(tmp_path: Path) -> None:
+    with ServerProcess(tmp_path) as server:
+        options = ("--no-agent", "--listen", "0.0.0.0:0", "--name", "localhost")
+        login = ("--ca", server.data / "keys/ca.pem", "--token-file", server.data / "admin-token")
+        server.succeeds("login", server.start(*options).url, *login)
+        server.succeeds("secret", "set", "password", given="a long password")
+        server.stop()
+        secret_keys = (server.data / "keys/secret-keys").read_bytes()
+        (server.data / "keys/ca.key").write_text("damaged")
+        advice = re.search(r"delete only (\S+) and (\S+) in (\S+), run `dts (.*?)`", server.refused(*options))
+        assert advice, server.errors
+        for name in advice.group(1, 2):
+            Path(advice[3], name).unlink()
+        server.succeeds(*advice[4].split())
+        server.succeeds("login", server.start(*options).url, *login)
+        assert (server.data / "keys/secret-keys").read_bytes() == secret_keys
+        assert "password" not in server.run("status").stdout
 
 
 @pytest.mark.parametrize(

@@ -28,6 +28,7 @@ from tests.stage5.hosting.server.running import QUICK, ServerProcess
 from tests.stage5.system.problems.finding.conftest import Watched
 from tests.support.sentinels import PROFILES, SERVICE, SentinelGroup, sentinel_group
 from tests.support.servers import USUAL
+from tests.support.stepping_clock import SteppingClock
 
 LOST = "redundancy-lost"
 
@@ -111,6 +112,17 @@ def test_a_cluster_of_two_is_a_problem_after_an_hour_and_until_a_third_server_jo
     assert system.finder.find(only=["two-servers"]) == []
 
 
+def test_forgetting_one_of_three_servers_does_not_end_its_problem(system: Watched) -> None:
+    form_cluster(system, 3, running="ab")
+    known = system.finder.find()
+    ExpectedServers(system.store).forget("c")
+    (problem,) = system.finder.find(known)
+    assert (problem.id, "only two servers" in problem.summary) == (f"{LOST}:c", True)
+    assert [problem.id for problem in system.finder.find([])] == [f"{LOST}:two-servers"]
+    ExpectedServers(system.store).forget("b")
+    assert system.finder.find() == []
+
+
 def test_a_missing_answer_neither_begins_nor_ends_the_problem(system: Watched) -> None:
     servers = lose_second_server(system)
     known = system.reported()
@@ -142,6 +154,24 @@ def test_dead_and_frozen_members_are_found_until_they_return_or_are_forgotten(gr
         with closing(sentinel.client()) as client:
             client.execute_command("SENTINEL RESET", SERVICE)  # type: ignore[no-untyped-call]
     await_losses(shorter_url, [], [], can_fail_over=True)
+
+
+@pytest.mark.needs("cc")
+def test_a_sentinel_whose_clock_has_stepped_back_is_reported_until_it_restarts(
+    system: Watched, group: SentinelGroup, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    clock, sentinel = SteppingClock(tmp_path), group.sentinels[0]
+    poller = cast(SentinelPoller, SimpleNamespace(latest=lambda _: (read_losses(parse_sentinel_url(group.url)), "")))
+    finder = ProblemFinder(system.store, Settings(), lambda: system.cluster, sentinels=poller)
+    monkeypatch.setenv("LD_PRELOAD", clock.library)
+    sentinel.stop()
+    sentinel.start()
+    clock.step_back()
+    advice = f"Restart these Sentinels, one at a time: 127.0.0.1:{sentinel.port}."
+    until(lambda: [problem.advice for problem in finder.find()] == [advice], within=60)
+    sentinel.stop()
+    sentinel.start()
+    until(lambda: not finder.find(), within=60)
 
 
 @pytest.mark.long
