@@ -59,6 +59,8 @@ from stage5_ops.agents.values.wiring import support_values
 from stage5_ops.automation.descendants.gate import TokenGate
 from stage5_ops.automation.jobs.flows.run_variables import add_run_variables
 from stage5_ops.base.overview import full_cluster
+from stage5_ops.base.settings.record import SettingsRecord
+from stage5_ops.base.settings.sync import SettingsSync
 from stage5_ops.base.work_watch import WorkWatch
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.parts import parts_of
@@ -143,7 +145,8 @@ def compose_scheduler(
         ]
         return [resources.paced(service) for service in services]
 
-    return scheduler_process(resources, duties, *first).announcing(STAGE_5_FEATURES)
+    sync = SettingsSync(leader.store, f"scheduler {resources.member}", SettingsRecord.of_scheduler(settings))
+    return scheduler_process(resources, duties, sync, *first).announcing(STAGE_5_FEATURES)
 
 
 def compose_manager(
@@ -162,7 +165,7 @@ def compose_manager(
     """
     # Imported here, because the other processes need no calendars, late runs or webhooks.
     from stage5_ops.automation.late_runs.overview import with_late_runs
-    from stage5_ops.automation.notifications.delivery.sender import NotificationSender
+    from stage5_ops.automation.notifications.delivery.sender import NotificationSender, default_receivers
     from stage5_ops.automation.notifications.operations import StoreReceivers
     from stage5_ops.automation.webhooks.metrics import HookMetrics
     from stage5_ops.system.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
@@ -197,6 +200,7 @@ def compose_manager(
         store, resources.ids, finder.with_disks(problems.added_to(state)), name, letters, groups=groups
     )
     services = [
+        SettingsSync(store, f"manager {name}", SettingsRecord.of_manager(settings, default_receivers(settings))),
         *first,
         MetricsRecorder(store),
         keyring,

@@ -2,7 +2,7 @@
 
 import random
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Any, Generic, TypeVar
 
@@ -168,6 +168,11 @@ class TaskWriter(TaskReader):
                 "Retry it through the API, or set DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES"
             )
         return decode_answers(answers)
+
+    def change_limits(self, **changes: Any) -> Limits:
+        """Change fields of the limits, and return the earlier limits. Internal."""
+        earlier, self._limits = self._limits, replace(self._limits, **changes)
+        return earlier
 
     @property
     def pending_bound(self) -> int:

@@ -23,6 +23,8 @@ class ProblemKind(StrEnum):
     ON_HOLD = "on-hold"
     NO_LEADER = "no-leader"
     REDUNDANCY_LOST = "redundancy-lost"
+    SETTING_DIFFERS = "setting-differs"
+    SETTING_MISSING = "setting-missing"
     CLOCK_JUMPED = "clock-jumped"
     DISK_FULL = "disk-full"
     MEMORY_FULL = "memory-full"

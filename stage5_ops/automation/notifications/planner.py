@@ -141,6 +141,10 @@ class NotificationPlanner(Service):
         self._notifications, self._runs = NotificationStore(store), RunReader(store)
         self._defaults = DefaultReceivers(store, [default] if isinstance(default, Notify) else default or ())
 
+    def use_defaults(self, receivers: Sequence[Notify]) -> None:
+        """Replace the server's default receivers, between two steps. Internal."""
+        self._defaults = DefaultReceivers(self._store, receivers)
+
     def step(self) -> float:
         notes = self._notifications.notable(BATCH_SIZE)
         self._defaults = DefaultReceivers(self._store, self._defaults.of_server)

@@ -1,7 +1,7 @@
 """The background services of notifications, which every task-manager runs."""
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from common.process.service import UNTIL_WOKEN, Service
@@ -13,6 +13,8 @@ from stage5_ops.automation.notifications.notifier import REST, Notifier
 from stage5_ops.automation.notifications.planner import NotificationPlanner
 from stage5_ops.automation.notifications.rate_limiter import ChatRateLimiter
 from stage5_ops.automation.notifications.store import NotificationStore
+from stage5_ops.base.settings.record import SettingsRecord
+from stage5_ops.base.settings.store import SharedSettings
 from stage5_ops.base.work_watch import WatchedService
 
 log = logging.getLogger("dts.notifications")
@@ -25,8 +27,17 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
     sender = NotificationSender(
         settings, resources.clock, reveal=reveal, admit=ChatRateLimiter(notifications, by).admit
     )
-    planner = NotificationPlanner(store, by, resources.ids, default_receivers(settings), output=settings.notify_output)
+    planner = NotificationPlanner(store, by, resources.ids, output=settings.notify_output)
     service = Notifications(notifications, planner, Notifier(store, sender, by, resources.clock))
+    own = default_receivers(settings)
+    record = SettingsRecord.of_manager(settings, own)
+
+    def takes_turn() -> bool:
+        shared = SharedSettings(store, f"manager {by}", record)
+        planner.use_defaults(shared.receivers(own))
+        return not shared.has_better_sender()
+
+    service.takes_turn = takes_turn
     return [service, ReceiverCheck(store, sender)] if settings.notify_url else [service]
 
 
@@ -56,10 +67,14 @@ class Notifications(WatchedService):
     def __init__(self, store: NotificationStore, planner: NotificationPlanner, notifier: Notifier) -> None:
         super().__init__(*store.work_keys())
         self._store, self._planner, self._notifier = store, planner, notifier
+        self.takes_turn: Callable[[], bool] = lambda: True
+        """Called before each round with work. False leaves that work to another task-manager."""
 
     def step(self) -> float:
         if not self._store.any_work():
             return UNTIL_WOKEN if self.may_rest else REST
+        if not self.takes_turn():
+            return REST
         try:
             rest = self._planner.step()
         finally:

@@ -1,16 +1,21 @@
 """The background services of the archive, which every task-manager with an archive runs. Internal."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 
+from common.domain.errors import Unavailable
 from common.domain.versions import ARCHIVE, STAGE_5_FEATURES
 from common.process.service import Service
 from common.startup.member import RegisteredProcess
 from common.startup.resources import Resources
 from common.store.tasks import TaskStore
+from stage5_ops.base.settings.record import SettingsRecord
+from stage5_ops.base.settings.store import SharedSettings
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.moving.archiver import Archiver
 from stage5_ops.history.archive.reading.needs import NeedsRestorer
 from stage5_ops.history.archive.store.binding import check_binding
+from stage5_ops.history.archive.store.place import check_place
 
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
@@ -22,7 +27,17 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
     # Imported here, because it needs SQLAlchemy.
     from stage5_ops.history.archive.moving.mover import Mover, Timing
 
-    archiver = Archiver(Mover(store, archive, resources.member, Timing.of(resources.settings)), resources.clock)
+    settings, name = resources.settings, resources.member
+    with suppress(Unavailable):
+        check_place(store, archive, settings, name)
+    mover, record = Mover(store, archive, name, Timing.of(settings)), SettingsRecord.of_manager(settings)
+
+    def follow_settings() -> bool:
+        check_place(store, archive, settings, name)
+        return mover.follow(SharedSettings(store, f"manager {name}", record))
+
+    archiver = Archiver(mover, resources.clock)
+    archiver.follow_settings = follow_settings
     return [archiver, NeedsRestorer(store, archive)]
 
 

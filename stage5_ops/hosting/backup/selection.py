@@ -13,6 +13,7 @@ _OF_DIRECTORIES = (
     "server:names",
     "problems:servers",
     "problems:forgotten",
+    "settings:processes",
     "join:server",
     "secrets:key",
     "secrets:managers",

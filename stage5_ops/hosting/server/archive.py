@@ -19,8 +19,11 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from stage5_ops.base.children import supervise_fork
 from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.base.settings.record import SettingsRecord, with_default
+from stage5_ops.base.settings.store import SharedSettings
 from stage5_ops.history.archive.opening import Archive, opened_archive
 from stage5_ops.history.archive.store.binding import bound_id, check_binding, check_whole
+from stage5_ops.history.archive.store.place import check_place
 
 log = logging.getLogger("dts.server")
 
@@ -67,9 +70,7 @@ def with_archive(
     else:
         directory.update(archive={})
         return settings
-    return (
-        settings if "retention" in settings.model_fields_set else settings.model_copy(update={"retention": RETENTION})
-    )
+    return with_default(settings, "retention", RETENTION)
 
 
 def refuse_if_archived(directory: DataDirectory, store: TaskStore) -> None:
@@ -81,17 +82,19 @@ def refuse_if_archived(directory: DataDirectory, store: TaskStore) -> None:
         )
 
 
-def log_archive(directory: DataDirectory, settings: Settings, *, shared_store: bool) -> None:
+def log_archive(directory: DataDirectory, settings: Settings, store: TaskStore, *, shared_store: bool) -> None:
     """Log where history is kept, and what limits follow from that."""
     own = settings.archive_url == directory.own_archive()["archive_url"]
     if not settings.archive_url:
+        shared = SharedSettings(store, f"scheduler {settings.scheduler}", SettingsRecord.of_scheduler(settings))
         how = "; `dts docs archive` says how to keep more" if shared_store else ""
-        log.warning("no archive: ended tasks are deleted after %g days%s", settings.retention / 86_400, how)
+        log.warning("no archive: ended tasks are deleted after %g days%s", shared.retention("retention") / 86_400, how)
     elif own and shared_store:
         log.warning("the archive is in %s, so no other server can use this Redis", directory.archive)
     else:
+        shared = SharedSettings(store, f"manager {settings.manager}", SettingsRecord.of_manager(settings))
         place = directory.archive if own else "DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES"
-        log.info("ended tasks are archived in %s for %g days", place, settings.archive_retention / 86_400)
+        log.info("ended tasks are archived in %s for %g days", place, shared.retention("archive_retention") / 86_400)
 
 
 def _check_own(directory: DataDirectory) -> None:
@@ -128,6 +131,7 @@ def _admit_external(directory: DataDirectory, settings: Settings, keys: Keys, bo
         with suppress(Unavailable):
             check_whole(redis, keys, archive)
             check_binding(redis, keys, archive)
+            check_place(TaskStore(redis, keys), archive, settings, settings.manager)
 
 
 def _move(own: Archive, target: Archive, store: TaskStore) -> None:

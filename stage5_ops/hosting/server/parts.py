@@ -33,6 +33,7 @@ from stage5_ops.access.secrets.gate import SecretGate
 from stage5_ops.access.secrets.keyring import Keyring
 from stage5_ops.base.data_directory import SECRET_KEYS, DataDirectory
 from stage5_ops.base.failing_services import FailureReporter
+from stage5_ops.base.settings.record import with_default
 from stage5_ops.base.valkey import Valkey
 from stage5_ops.hosting.server.cgroups import enter_agent_group
 from stage5_ops.hosting.server.direct_waiting import DirectWaiting
@@ -79,7 +80,7 @@ def roles(
 
 def with_console(settings: Settings, url: str) -> Settings:
     """Return the settings for a part that sends messages. The API knows a better address: that of each request."""
-    return settings.model_copy(update={"console_url": settings.console_url or url})
+    return with_default(settings, "console_url", url)
 
 
 def _run_manager_and_scheduler(settings: Settings, client: Client, host: Host) -> None:

@@ -35,7 +35,7 @@ TICKS = {
     # These have work only after a change in the store.
     **dict.fromkeys(("assigner", "intake", "judge", "schedules", "steps", "manager", "log-writer"), 32.0),
     **dict.fromkeys(("work-watch", "descendants", "replaced", "crashing", "commands", "silent", "warm"), 32.0),
-    **dict.fromkeys(("pulse", "inventory", "joined-inventory", "unstarted", "log-figures"), 32.0),
+    **dict.fromkeys(("pulse", "inventory", "joined-inventory", "unstarted", "log-figures", "settings"), 32.0),
 }
 """The seconds between two steps of each resting service. They divide each other, so that services wake together."""
 

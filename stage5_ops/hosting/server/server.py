@@ -31,6 +31,7 @@ from stage5_ops.automation.notifications.delivery.sender import default_receiver
 from stage5_ops.base.data_directory import SECRET_KEYS, SERVER, DataDirectory
 from stage5_ops.base.files import write_private
 from stage5_ops.base.kept_untrusted import keep_untrusted
+from stage5_ops.base.settings.record import with_default
 from stage5_ops.base.valkey import Valkey
 from stage5_ops.hosting.server.addresses import Address, rpc_host
 from stage5_ops.hosting.server.admission import Admission, check_store_kind
@@ -173,6 +174,7 @@ class Server:
             refuse_if_archived(self._directory, store)
         # With an external Redis there may be several servers, which can't share an archive in one data directory.
         create = alone and self._options.archive
+        settings = with_default(settings, "manager", name)
         archived = with_archive(self._directory, settings, store, create=create, go_on=supervisor.goes_on)
         self._first_token(store)
         if not settings.secret_keys:
@@ -181,7 +183,6 @@ class Server:
             log.warning("this Redis can lose confirmed tasks in a power cut; `dts docs deployment` has its settings")
         self._settings = archived
         self._complete_settings(name)
-        log_archive(self._directory, archived, shared_store=bool(self._private) or not self._embedded)
 
     def _register(self, store: TaskStore) -> None:
         """Store what agents need to join, enroll the local one, and let the other servers expect this one."""
@@ -201,6 +202,7 @@ class Server:
 
     def _agree(self, store: TaskStore) -> None:
         agree_on_brokers(self._settings, store)
+        log_archive(self._directory, self._settings, store, shared_store=bool(self._private) or not self._embedded)
 
     def _check_hold(self, store: TaskStore) -> None:
         """Warn if the store was restored and starts nothing. Raises BadSetting if that restore has not finished."""

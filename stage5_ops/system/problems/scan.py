@@ -26,6 +26,7 @@ from stage5_ops.automation.notifications.delivery.sender import default_receiver
 from stage5_ops.base.failing_services import describe
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.problems import Problem, ProblemKind, ProblemList, split_id
+from stage5_ops.base.settings.store import SharedSettings
 from stage5_ops.system.problems.grouping import MOST, MOST_WITHOUT_PROJECTS, grouped
 from stage5_ops.system.problems.messages import Message, ProblemMessages
 from stage5_ops.system.problems.store import Entry, ProblemStore, Scan
@@ -65,7 +66,8 @@ class ProblemScan(Service):
     def __init__(self, store: TaskStore, find: Find, settings: Settings, clock: Clock, by: str) -> None:
         """Raises BadSetting."""
         self._store, self._find, self._clock, self._by = store, find, clock, by
-        self._problems, self._messages = ProblemStore(store), ProblemMessages(store, default_receivers(settings))
+        self._receivers = default_receivers(settings)
+        self._problems, self._messages = ProblemStore(store), ProblemMessages(store, self._receivers)
         self._ids, self._delay = IdGenerator(clock), settings.problem_after
         self._every = min(EVERY, max(FRESH, self._delay / 4))
         self._lock = threading.Lock()
@@ -90,6 +92,7 @@ class ProblemScan(Service):
 
     def scan(self) -> bool:
         """Find the problems, and store them with their messages. Returns False if another change came first."""
+        self._messages = ProblemMessages(self._store, SharedSettings(self._store).receivers(self._receivers))
         before = self._without_removed_projects(self._problems.read())
         scan, messages = self._reported(self._advanced(before, self._search(before, 0.0)))
         if messages:

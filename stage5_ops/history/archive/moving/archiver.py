@@ -49,6 +49,8 @@ class Archiver(WatchedService):
         self._mover, self._clock = mover, clock
         self.refused: Callable[[], object] = lambda: None
         """Called if the archive turns out not to be the store's, so that the process can stop."""
+        self.follow_settings: Callable[[], bool] = lambda: False
+        """Called with each check of the archive, so before any deletion. Returns whether a retention has changed."""
         self._scan = scan = max(0.1, min(LOCK_SECONDS / 2, mover.timing.retention / 2))
         self._attach = _Duty(self._check_archive, 30.0)
         self._count = _Duty(lambda: mover.count() > 0, 0.0)
@@ -105,6 +107,9 @@ class Archiver(WatchedService):
         self._mover.link.archive.tables.archive_id()
         keep_others_out(store.redis, store.keys)
         self._mover.attach()
+        if self.follow_settings():
+            for duty in self._duties:
+                duty.due = 0.0
         if not self._attached:
             self._mover.raise_numbers()
         # Another task-manager may have stored an error of its own meanwhile.

@@ -1,7 +1,7 @@
 """Internal. Mover: each step on a task's way through the archive, as a method that handles one batch."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, NamedTuple, Self
 
 from common.domain.batches import batches
@@ -10,6 +10,8 @@ from common.process.failpoints import failpoint
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
 from common.store.writing import milliseconds
+from stage5_ops.base.settings.record import IN_STORE
+from stage5_ops.base.settings.store import SharedSettings
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 from stage5_ops.history.archive.moving.counts import Recount, counted_under, deleting, project_starts
 from stage5_ops.history.archive.moving.link import BATCH, Link, workflow_records
@@ -73,6 +75,20 @@ class Mover:
     def attach(self) -> None:
         """Make this the store's archive. Raises BadSetting if it has another."""
         self.link.archive_id = bind(self.link.store.redis, self.link.store.keys, self.link.archive)
+
+    def follow(self, shared: SharedSettings) -> bool:
+        """Use the retentions that count for all servers. Returns whether they have changed."""
+        store, tables, earlier = self.link.store, self.link.archive.tables, self.timing
+
+        def has_older(seconds: float) -> bool:
+            return Retention(tables, seconds).would_delete(self.link.progress.now_ms(), job_keeps(store))
+
+        tasks, audit, entries = map(shared.retention, IN_STORE)
+        archive = shared.retention("archive_retention", has_older)
+        self.timing = replace(earlier, retention=tasks, archive=archive, audit=audit, audit_entries=int(entries))
+        if archive != earlier.archive:
+            self._retention = Retention(tables, archive)
+        return self.timing != earlier
 
     def raise_numbers(self) -> None:
         """Make sure that no new run gets the number of an archived one."""

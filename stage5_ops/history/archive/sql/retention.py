@@ -75,6 +75,16 @@ class Retention:
             ]
         return Expired([[_entry(row) for row in group] for group in groups], more=bool(self._owners))
 
+    def would_delete(self, now_ms: int, keeps: Keeps) -> bool:
+        """Return whether anything is too old, apart from the runs of jobs with a `keep`."""
+        with self._database.reading() as connection:
+            if (connection.scalar(sa.select(sa.func.min(audit.c.at_ms))) or now_ms) < _before(now_ms, self._seconds):
+                return True
+        for_ever = {job: now_ms / 1000 if keep else None for job, keep in keeps.items()}
+        while (found := self.expired(now_ms, for_ever)).more and not found.groups:
+            pass
+        return bool(found.groups)
+
     def delete(self, groups: Sequence[Sequence[ListEntry]], now_ms: int) -> list[ListEntry]:
         """Delete the rows of the groups that have not changed since `expired`, and return those."""
         if not groups:

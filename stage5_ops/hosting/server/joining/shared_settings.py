@@ -11,14 +11,14 @@ from common.domain.errors import BadSetting
 from common.process.environment import FILE, PREFIX, read_variable
 from common.process.settings import Settings
 from stage5_ops.base.files import write_private
+from stage5_ops.base.settings.record import COMPARED, RETENTIONS
 
 _SHARED = (
-    *("redis_*", "zookeeper*", "kafka*", "archive_*", "notify_*", "smtp_*", "oidc_*", "audit_*", "log_*"),
-    *("durability", "namespace", "lease", "joined_lease", "session", "heartbeat", "forget", "rpc_timeout"),
-    *("strategy", "strategies", "pending_bound", "run_budget", "max_lost", "retention", "problem_after"),
-    *("artifacts_size", "artifacts_files", "artifacts_wait"),
-    *("console_url", "ping_url", "prometheus_url", "grafana_url"),
-    *("api_threads", "api_body", "api_drain", "api_keepalive", "api_rate", "api_origins", "api_proxies"),
+    *COMPARED,
+    *RETENTIONS,
+    # Machines may have their own values of these, or other checks compare them.
+    *("redis_*", "zookeeper*", "kafka*", "archive_*", "oidc_*", "log_*", "namespace"),
+    *("api_threads", "api_drain", "api_keepalive", "api_proxies"),
 )
 _TLS = [f"{part}_{file}" for part in ("redis", "zookeeper", "kafka", "rpc") for file in ("ca", "certificate", "key")]
 _FILES = (*_TLS, "smtp_ca", "api_tokens")

@@ -34,13 +34,17 @@ from stage5_ops.system.problems.finding.fleet import FleetReader
 from stage5_ops.system.problems.finding.notifications import NotificationCheck
 from stage5_ops.system.problems.finding.owners import for_project, is_of_server, with_work_of
 from stage5_ops.system.problems.finding.schedules import ScheduleCheck, SuspectReader
+from stage5_ops.system.problems.finding.settings import find_settings
 from stage5_ops.system.problems.finding.survey import Survey
 from stage5_ops.system.problems.finding.waiting import WaitingReader
 
 log = logging.getLogger("dts.problems")
 
 _ORDER = {kind: rank for rank, kind in enumerate(Kind)}
-_OF_SERVER = ("hold", "cluster", "clock", "steps", "memory", "archive", "certificates", "redundancy", "two-servers")
+_OF_SERVER = (
+    *("hold", "cluster", "clock", "steps", "memory", "archive", "settings"),
+    *("certificates", "redundancy", "two-servers"),
+)
 """These checks run once, together with those of `default`. All others run for each project."""
 
 
@@ -90,6 +94,7 @@ class ProblemFinder:
             Check("disks", lambda survey: space.disks(survey, agents.fleet, self._disks), [Kind.DISK_FULL]),
             Check("memory", space.memory, [Kind.MEMORY_FULL]),
             Check("archive", cluster.archive, [Kind.ARCHIVE_FAILING, Kind.ARCHIVE_BEHIND]),
+            Check("settings", find_settings, [Kind.SETTING_DIFFERS, Kind.SETTING_MISSING]),
             Check("bundles", bundles.lost_files, [Kind.FILES_LOST]),
             Check("notifications", self._notifications.find, [Kind.NOTIFICATIONS_FAILING]),
             Check("hooks", hooks.invalid_deliveries, [Kind.HOOK_FAILING]),

@@ -1,0 +1,122 @@
+"""SharedSettings: the records of all servers, what the store remembers, and the values that follow. Internal."""
+
+import json
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from common.domain.errors import Unavailable
+from common.domain.formatting import json_object
+from common.domain.notify import Notify
+from common.domain.status import Status
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.base.settings.record import SettingsRecord
+
+RECORDS, REMEMBERED, SERVERS = "settings:processes", "settings:remembered", "problems:servers"
+UNKNOWN = 10**12 + 1
+"""The retention of a store that has older data than the default allows, and remembers no value. Nothing is so old."""
+MARGIN = 86_400
+"""By how many seconds or entries data must exceed the default for that, because deletion can lag behind."""
+STREAM_NODE = 100
+"""Redis trims a stream in nodes of so many entries."""
+
+
+class SharedSettings:
+    """Reads the store once, when it is created. Raises Unavailable.
+
+    A record counts while its process runs. That of a `dts server` counts until the server is forgotten.
+    """
+
+    def __init__(self, store: TaskStore, process: str = "", own: SettingsRecord | None = None) -> None:
+        """`process` is like "manager m1". Its record `own` counts even if it can't be stored."""
+        self._store, self._process, redis, space = store, process, store.redis, store.keys.namespace
+        with redis_errors():
+            self._stored = {str(name): text for name, text in redis.hgetall(space + RECORDS).items()}
+            self.remembered = {str(name): json.loads(text) for name, text in redis.hgetall(space + REMEMBERED).items()}
+            self.running, expected = {process}, set()
+            if self._stored.keys() - {process}:
+                now, announced = store.now() * 1000, redis.hgetall(store.keys.announced_features)
+                self.running |= {str(name) for name, text in announced.items() if json.loads(text)["expires"] > now}
+                expected = {json_object(text).get("name") for text in redis.hvals(space + SERVERS)}
+            if own and own.retentions and not own.digests and redis.exists(store.keys.archive_id):
+                # With an archive, schedulers delete nothing.
+                own = own._replace(retentions={})
+        self.records = {
+            name: SettingsRecord._make(json.loads(text)[: len(SettingsRecord._fields)])
+            for name, text in self._stored.items()
+            if name != process and (name in self.running or name.partition(" ")[2] in expected)
+        } | ({process: own} if own and (own.retentions or own.digests) else {})
+
+    def retention(self, name: str, has_older: Callable[[float], bool] | None = None) -> float:
+        """Return the longest value of any server. Unless all have set one, the remembered value counts, too.
+
+        `has_older` returns whether a value would delete something. It is called if nothing is remembered or set.
+        """
+        longest = max((value for value, _ in self.values(name).values()), default=UNKNOWN)
+        if has_older and name not in self.remembered and not self._chosen(name):
+            with_history = has_older(longest + MARGIN)
+            with suppress(Unavailable):
+                self.remember(name, UNKNOWN if with_history else 0)
+        return max(longest, self._chosen(name))
+
+    def values(self, name: str) -> dict[str, tuple[float, bool]]:
+        """Return each process's value of a retention, and whether somebody has set it."""
+        return {process: one.retentions[name] for process, one in self.records.items() if name in one.retentions}
+
+    def store_retention(self, name: str) -> float:
+        """Return the value of one of IN_STORE for a store without an archive."""
+        return self.retention(name, partial(self._has_older, name))
+
+    def receiver_rules(self) -> list[dict[str, Any]]:
+        """Return the `receivers` of the server with the most, or the remembered ones if none has DTS_NOTIFY_URL."""
+        given = [record for _, record in sorted(self.records.items()) if record.receivers is not None]
+        rules = max(given, key=lambda one: list(one.reach)).receivers if given else self.remembered.get("notify_url")
+        return rules or []
+
+    def receivers(self, own: Sequence[Notify]) -> list[Notify]:
+        """Add a placeholder for each default receiver that this process lacks. Its messages wait for another one."""
+        missing = list(enumerate(self.receiver_rules(), 1))[len(own) :]
+        return [*own, *(Notify.model_construct(url=f"secret:receiver-{number}", **rule) for number, rule in missing)]
+
+    def has_better_sender(self) -> bool:
+        """Return whether a running task-manager has receivers, or settings for sending, that this one lacks."""
+        own = list(self.records[self._process].reach)
+        return any(list(record.reach) > own for name, record in self.records.items() if name in self.running)
+
+    def publish(self) -> None:
+        """Store this process's record and what is to be remembered, and delete the records that no longer count."""
+        if own := self.records.get(self._process):
+            if (text := json.dumps(own)) != self._stored.get(self._process):
+                self._put(RECORDS, self._process, text)
+            for name in filter(self._chosen, own.retentions):
+                self.remember(name, self._chosen(name))
+            if own.receivers is not None:
+                self.remember("notify_url", self.receiver_rules())
+        for name in self._stored.keys() - self.records.keys():
+            self._put(RECORDS, name, "")
+
+    def remember(self, name: str, value: object) -> None:
+        if self.remembered.get(name) != value:
+            self.remembered[name] = value
+            self._put(REMEMBERED, name, json.dumps(value))
+
+    def _chosen(self, name: str) -> float:
+        """Return the longest retention that somebody has set and that still counts; 0 if there is none."""
+        earlier = self.remembered.get(name, 0)
+        return max((value if is_set else earlier for value, is_set in self.values(name).values()), default=0)
+
+    def _has_older(self, name: str, limit: float) -> bool:
+        redis, keys, before = self._store.redis, self._store.keys, max(0, int((self._store.now() - limit) * 1000))
+        with redis_errors():
+            if name == "audit_entries":
+                return redis.xlen(keys.audit) > limit
+            if name == "audit_retention":
+                return len(redis.xrange(keys.audit, max=before, count=STREAM_NODE + 1) or ()) > STREAM_NODE
+            return any(redis.zcount(keys.index(status), 0, before) for status in Status if status.final)
+
+    def _put(self, key: str, field: str, text: str) -> None:
+        redis, keys = self._store.redis, self._store.keys
+        Scripts(redis, keys, f"{__package__}.scripts").call("put", "", [keys.namespace + key], [field, text])
