@@ -133,5 +133,5 @@ def test_the_store_and_its_keys_still_have_the_methods_for_notifications(redis_a
     store = TaskStore(redis_at.client(), keys)
     TaskStore.notice(store, "", Outcome((), {"n1": notification(WIKI, "", {"type": "test"})}), "old program")
     assert store.notification("n1")["state"] == "waiting"
-    assert store.redis.zrange(keys.notifications_due, 0, -1) == ["n1"]
+    assert store.redis.zrange(keys.notifications, 0, -1) == ["n1"]
     assert keys.notification("n1") == "team:notification:n1"

@@ -105,7 +105,7 @@ def notify_mistakes(path: Path, notify: NotifyValue | None, *, unscheduled: bool
         if "after" in receiver and {"failed", "recovered"}.isdisjoint(events):
             yield no_effect((*path, "after"), f"on: [{', '.join(events)}]")
         elif "after" in receiver and unscheduled:
-            english = "only the runs of a schedule count together, so a failure of this run is not reported; remove it"
+            english = "only the runs of a schedule count together, so this has no effect; remove it"
             yield Mistake((*path, "after"), "after", phrase("effect.notify-after", english))
         if unscheduled and events == ["missed"]:
             english = "only a schedule can miss a time; write `failed`, or `late` with a `lateAfter`"

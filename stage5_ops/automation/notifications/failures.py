@@ -4,19 +4,24 @@ import json
 import logging
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from functools import partial
+from itertools import pairwise
 
 from common.domain.errors import CorruptTask
 from common.domain.notify import Notify
+from common.domain.result import Reason
 from common.domain.status import Status
-from common.service.workflows import StoreWorkflows
+from common.domain.workflows.steps import Entry, failure_path, label, steps_of
+from common.service.workflows import StoreWorkflows, task_documents
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.notifications.audience import parse_receivers
+from stage5_ops.automation.notifications.streaks import for_run
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
-from stage5_ops.history.runs.cause import failure_line, find_cause
+from stage5_ops.history.runs.cause import failure_line, output_line
 
 log = logging.getLogger("dts.notifications")
 
@@ -26,20 +31,57 @@ _OF_STEP = (
 )
 
 
-def cause_fields(store: TaskStore, run: RunRef, attempt: int | None) -> dict[str, str]:
-    """Return the fields that describe why a workflow, or this attempt of a task, has failed. Raises Unavailable."""
-    read = StoreWorkflows(store).workflow_steps
+def cause_fields(store: TaskStore, run: RunRef, attempt: int | None, at: str) -> dict[str, str]:
+    """Return why a workflow, or this attempt of a task, had failed at this timestamp. Raises Unavailable."""
+    read = partial(_workflow_at, store, at)
     try:
         if run.kind == "task":
-            task = store.get(run.id)
-            return {"lastLine": failure_line(task)} if task and task.attempt == attempt else {}
-        cause = find_cause((read(run.id) or {}).get("steps", ()), read, store.get)
+            return {"lastLine": _line_at(store, run.id, attempt, at)}
+        if not (path := failure_path((read(run.id) or {}).get("steps", ()), read)):
+            return {}
+        cause, step = path[-1], " / ".join(map(label, path))
+        line = _line_at(store, cause["taskId"], cause["attempt"], at)
     except (ArchiveUnavailable, CorruptTask) as error:
         log.warning("the message about %s lacks the cause, which can't be read: %s", run.id, error)
         return {}
-    if cause is None:
-        return {}
-    return {"failedTask": cause.task_id, "failedStep": cause.step, "stepError": cause.error, "lastLine": cause.line}
+    return {"failedTask": cause["taskId"], "failedStep": step, "stepError": cause["error"] or "", "lastLine": line}
+
+
+def tasks_at(store: TaskStore, tasks: Sequence[Entry], at: str) -> list[Entry]:
+    """Return the tasks of a workflow as they were when it ended at this timestamp, before any retry."""
+    return [
+        {**task, **next(_retried_ends(store, task["taskId"], at), {})} if _ends_after(task, at) else task
+        for task in tasks
+    ]
+
+
+def _ends_after(run: Entry, at: str) -> bool:
+    return not Status(run["status"]).final or (run["finishedAt"] or "") > at
+
+
+def _workflow_at(store: TaskStore, at: str, workflow_id: str) -> Entry | None:
+    workflow = StoreWorkflows(store).workflow_steps(workflow_id)
+    if workflow and _ends_after(workflow, at) and (stored := store.workflows([workflow_id])[0]):
+        return {"steps": steps_of(tasks_at(store, task_documents(stored, store.members(stored)), at))}
+    return workflow
+
+
+def _line_at(store: TaskStore, task_id: str, attempt: int | None, at: str) -> str:
+    task = store.get(task_id)
+    if task and task.attempt == attempt and (line := failure_line(task)):
+        return line
+    return next(
+        (output_line(end["result"]) for end in _retried_ends(store, task_id, at) if end["attempt"] == attempt), ""
+    )
+
+
+def _retried_ends(store: TaskStore, task_id: str, since: str) -> Iterator[Entry]:
+    """Yield the ends of a task that retries have undone since this timestamp. Its history keeps them."""
+    with suppress(ArchiveUnavailable):
+        for before, entry in pairwise(store.history(task_id)):
+            if (was := entry.get("was")) and entry["verb"] == "retry" and entry["at"] >= since:
+                end = {"status": Status(entry["from"]), "attempt": entry["attempt"], "finishedAt": before["at"]}
+                yield {**was, **end, "skipped": was["reason"] == Reason.SKIPPED}
 
 
 def outer_receivers(store: TaskStore, child: StoredWorkflow, defaults: Sequence[Notify]) -> Iterator[Notify]:
@@ -57,7 +99,7 @@ def outer_receivers(store: TaskStore, child: StoredWorkflow, defaults: Sequence[
     (outer,) = read_workflows(store, [step.workflow_id], *fields, strict=False)
     # A run that was started before DTS_NOTIFY_URL was set reports nothing. Items lack the mark of their step.
     if read_tasks(store, [step.item_of or child.parent], StoredTask.notifies, strict=False)[0].notifies:
-        yield from parse_receivers(json.loads(outer.spec_json or "{}").get("notify")) or defaults
+        yield from _receivers(outer, defaults)
     yield from outer_receivers(store, outer, defaults)
 
 
@@ -66,5 +108,11 @@ def _archived_receivers(store: TaskStore, step_id: str, defaults: Sequence[Notif
     with suppress(ArchiveUnavailable, CorruptTask):
         step = store.get(step_id)
         if step and step.status is Status.FAILED and (outer := store.workflows([step.workflow])[0]):
-            yield from parse_receivers(json.loads(outer.spec_json or "{}").get("notify")) or defaults
+            yield from _receivers(outer, defaults)
             yield from outer_receivers(store, outer, defaults)
+
+
+def _receivers(outer: StoredWorkflow, defaults: Sequence[Notify]) -> Sequence[Notify]:
+    receivers = parse_receivers(json.loads(outer.spec_json or "{}").get("notify")) or defaults
+    # A child run may itself leave its message to a scheduled run, and then waits for that one's `after`.
+    return receivers if outer.parent else [for_run(receiver, outer.workflow_id) for receiver in receivers]

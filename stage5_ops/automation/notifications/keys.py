@@ -3,11 +3,15 @@
 from common.store.keys import Keys
 
 KEYS = {
-    "notifications:due": ("zset", "ids of notifications that are not sent yet, by when they are tried next (ms)"),
+    "notifications:due": ("zset", "ids of notifications that are in no queue yet, by when they are due (ms)"),
     "notifications:due:0.3": ("zset", "the same for those that a task-manager of 0.2.0 would send wrongly"),
     "notifications:due:0.6": ("zset", "the same for those that a task-manager of 0.5.0 would send wrongly"),
     "notifications:due:of:<id>": ("zset", "the same for those of a project"),
     "notifications:projects": ("set", "the projects that have such notifications"),
+    "notifications:queue:<id>": ("list", "ids of the notifications that wait for one receiver, oldest first"),
+    "notifications:queues": ("hash", "the id of each receiver's queue, and the receiver of each id"),
+    "notifications:next:<id>": ("zset", "ids of a project's queues, by when they are tried next (ms)"),
+    "notifications:sending": ("set", "the projects that have queues"),
     "notifications:all": ("zset", "ids of all notifications, by when they were created (ms)"),
     "notifications:of:<id>": ("zset", "the same for those of a project; expires"),
     "notifications:chat:<id>": ("hash", "when a chat got its last messages, by the digest of its URL; expires"),
@@ -27,10 +31,10 @@ class NotificationKeys:
         self.chat_prefix = f"{keys.namespace}notifications:chat:"
         self.notification_prefix = f"{keys.namespace}notification:"
         self.projects = f"{keys.namespace}notifications:projects"
+        self.sending = f"{keys.namespace}notifications:sending"
+        self.queue_prefix = f"{keys.namespace}notifications:queue:"
+        self.next_prefix = f"{keys.namespace}notifications:next:"
         self._of_prefix = f"{keys.namespace}notifications:of:"
-
-    def due_of(self, project: str) -> str:
-        return f"{self.notifications_due}:of:{project}"
 
     def all_of(self, project: str) -> str:
         return self._of_prefix + project

@@ -15,19 +15,23 @@ from common.domain.tracing import as_server
 from common.process.failpoints import failpoint
 from common.process.service import Service
 from common.store.tasks import TaskStore
-from stage5_ops.automation.notifications.delivery.webhooks import NotSent
+from stage5_ops.automation.notifications.delivery.webhooks import InvalidMessage, NotSent
 from stage5_ops.automation.notifications.rate_limiter import Postponed
 from stage5_ops.automation.notifications.store import NotificationStore, StoredNotification
 from stage5_ops.automation.notifications.streaks import TEST
 
 log = logging.getLogger("dts.notifications")
 
-AT_ONCE = 8
-"""How many are sent at the same time, for each project."""
+AT_ONCE = 32
+"""From how many queues of each project it sends at the same time."""
 HELD = 60.0
 """After so many seconds, another task-manager sends what one has taken and not finished."""
 FIRST, FACTOR, LONGEST = 5.0, 3.0, 3600.0
 """The wait after the first try, by how much it grows, and the longest one, in seconds."""
+SOONEST = 60.0
+"""A new message for the receiver shortens a longer wait to so many seconds."""
+INVALID_TRIES = 5
+"""A message that its receiver calls invalid is given up after so many tries, if others wait behind it."""
 REST = 0.5
 CLOSES_WITHIN = 3.0
 
@@ -53,6 +57,7 @@ class _Tried(NamedTuple):
     again: float = 0.0
     """After how many seconds to try again."""
     answer: str = ""
+    soonest: float = 0.0
 
 
 def retry_delay(tries: int, asked: float = 0.0) -> float:
@@ -61,7 +66,7 @@ def retry_delay(tries: int, asked: float = 0.0) -> float:
 
 
 class Notifier(Service):
-    """Sends what is due in several threads, so that a slow receiver delays no other.
+    """Sends to each receiver in order, and in a thread of its own, so that a slow receiver delays no other.
 
     A notification that was sent when this process is killed is sent again, with the same webhook-id.
     """
@@ -72,16 +77,15 @@ class Notifier(Service):
         self._store, self._courier, self._by, self._clock = NotificationStore(store), courier, by, clock
         self._threads: dict[threading.Thread, str] = {}
         """Each with its project; '' is `default` and the server."""
-        self._backlog: dict[str, bool] = {}
-        """Whether the last step left a project no thread free. Each then takes the next notification itself."""
+        self._closed = False
 
     def step(self) -> float:
+        self._closed = False
         self._threads = {thread: project for thread, project in self._threads.items() if thread.is_alive()}
         busy = Counter(self._threads.values())
         for project in ("", *self._store.waiting_projects()):
             free = AT_ONCE - busy[project]
             taken = self._store.deliver(free, HELD, self._by, project) if free else []
-            self._backlog[project] = len(taken) == free
             for stored in map(StoredNotification, taken):
                 thread = threading.Thread(
                     target=as_server(self._keep_sending), args=[stored], name="notification", daemon=True
@@ -91,7 +95,7 @@ class Notifier(Service):
         return REST
 
     def close(self) -> None:
-        self._backlog = {}
+        self._closed = True
         end = self._clock.monotonic() + CLOSES_WITHIN
         for thread in self._threads:
             thread.join(max(0.0, end - self._clock.monotonic()))
@@ -101,16 +105,18 @@ class Notifier(Service):
         project = first.project_text
         # The next step meets the same error, and logs it.
         with suppress(DtsError):
-            while self._backlog.get(project) and (taken := self._store.deliver(1, HELD, self._by, project)):
+            while not self._closed and (taken := self._store.deliver(1, HELD, self._by, project)):
                 self._send(StoredNotification(taken[0]))
 
     def _send(self, stored: StoredNotification) -> None:
         try:
-            state, why, again, answer = self._tried(stored)
+            state, why, again, answer, soonest = self._tried(stored)
             failpoint("notification-sent")
             # Only operators can send tests. Others must not use notifications to read what a server answers.
             shown = answer if stored.event == TEST else ""
-            self._store.delivered(stored.notification_id, state, self._by, why, again, answer=shown)
+            self._store.delivered(
+                stored.notification_id, state, self._by, why, again, answer=shown, claim=stored.claim, soonest=soonest
+            )
         except DtsError as error:
             # It is due again after HELD seconds.
             log.warning(
@@ -134,5 +140,7 @@ class Notifier(Service):
             # Those that failed together don't come back together.
             again = retry_delay(stored.tries, error.again_after) * random.uniform(1.0, 1.1)
             final = error.final or stored.event == TEST
-            return _Tried("failed" if final else "waiting", str(error), again, error.answer)
+            invalid = isinstance(error, InvalidMessage) and stored.tries >= INVALID_TRIES
+            state = "failed" if final else "invalid" if invalid else "waiting"
+            return _Tried(state, str(error), again, error.answer, max(SOONEST, error.again_after))
         return _Tried("sent", answer=answer)

@@ -2,7 +2,6 @@
 
 import json
 import logging
-import re
 import time
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -42,7 +41,7 @@ from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.audience import find_subject, parse_receivers
 from stage5_ops.automation.notifications.defaults import DefaultReceivers
-from stage5_ops.automation.notifications.failures import cause_fields, outer_receivers
+from stage5_ops.automation.notifications.failures import cause_fields, outer_receivers, tasks_at
 from stage5_ops.automation.notifications.store import (
     TRIED_FOR,
     FailureCounter,
@@ -51,7 +50,7 @@ from stage5_ops.automation.notifications.store import (
     StoredNotification,
     notification,
 )
-from stage5_ops.automation.notifications.streaks import FailureStreak, update_streak, webhook_body
+from stage5_ops.automation.notifications.streaks import RUN, FailureStreak, for_run, update_streak, webhook_body
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import Kind, RunRef
 from stage5_ops.history.runs.reader import RunReader
@@ -66,8 +65,6 @@ READERS is below the SLOTS of the archive's Guard, so that requests can still re
 """
 REST = 0.5
 """Seconds between two looks at the store."""
-RUN = re.compile(r"(.+)\.(\d{8}T\d{6}Z)(?:\.run)?(\..+)?")
-"""The id of a schedule's run, or of a task of such a workflow."""
 FIELD, NOTICED = "failing", "noticed"
 """Fields of hashes: failures in a row, and the end of a workflow that was noticed last."""
 LAST = 100
@@ -123,7 +120,7 @@ class _Plan:
 
 
 class NotificationPlanner(Service):
-    """Reads the notes that ended tasks leave, oldest first. Several may run: each note counts once."""
+    """Reads the notes that ended tasks leave, in order for each project. Several may run: each note counts once."""
 
     name = "notices"
 
@@ -189,14 +186,15 @@ class NotificationPlanner(Service):
             first, schedule = self._count_of(end)
             plan.counts.extend(end.marks)
             warned = self._warned(end, first, schedule, plan)
-            cause = cache(partial(cause_fields, self._store, end.ref, end.data.get("attempt")))
+            cause = cache(partial(cause_fields, self._store, end.ref, end.data.get("attempt"), payload["at"]))
             workflow_id = end.data.get("workflow")
             ancestors = ancestors_of(self._store, RunRef("workflow", workflow_id) if workflow_id else end.ref)
             for number, receiver in enumerate(end.receivers):
                 # Each receiver has its own count, because each has its own `after`.
                 where = first._replace(field=f"{first.field}:{number}") if number else first
                 before = FailureStreak.parse(self._read_count(where, plan))
-                row, event = update_streak(before, end.status, _for_descendant(receiver) if ancestors else receiver)
+                rule = for_run(receiver, (workflow_id or end.run) if schedule else "")
+                row, event = update_streak(before, end.status, _for_descendant(receiver) if ancestors else rule)
                 plan.counts.append(where._replace(value=str(row)))
                 event = "" if end.is_left_to_outer_run(event, receiver) else event
                 for name in filter(None, (event, "warning" if receiver in warned else "")):
@@ -340,7 +338,11 @@ class NotificationPlanner(Service):
             status, ended = Status.FAILED, f"retried after {payload['at']}"
         if not status.final or stored.fields.get(NOTICED) == ended:
             return
-        failed = failed_steps(task_documents(stored, tasks))
+        failed = (
+            failed_steps(tasks_at(self._store, task_documents(stored, tasks), payload["at"]))
+            if status is not Status.SUCCESS
+            else []
+        )
         data = {"workflowId": workflow_id, "status": status, "error": f"failed: {', '.join(failed[:10])}"}
         marks = [FailureCounter(self._store.keys.workflow(workflow_id), NOTICED, ended)]
         warnings, job = stored.warnings(tasks) if status is Status.SUCCESS else (), stored.job_id

@@ -80,6 +80,8 @@ class StoredNotification:
 
     state = text_field("state")
     tries = number_field("tries")
+    claim = text_field("claim")
+    """Changes each time that a sender takes it."""
     tried_at = text_field("triedAt")
     error = text_field("error")
     combined = text_field("combined")
@@ -122,16 +124,27 @@ class NotificationStore:
     def __init__(self, store: TaskStore) -> None:
         self._redis, self._notes, self._keys = store.redis, store.keys.notable, NotificationKeys(store.keys)
         self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
-        self._due_by_version = [self._keys.notifications_due_0_3, self._keys.notifications_due_0_6]
 
     def work_keys(self) -> list[str]:
         """Return the keys that `any_work` checks."""
-        return [self._notes, self._keys.notifications_due, *self._due_by_version, self._keys.projects]
+        keys = self._keys
+        due = keys.notifications_due, keys.notifications_due_0_3, keys.notifications_due_0_6
+        return [self._notes, *due, keys.projects, keys.sending]
 
     def waiting_projects(self) -> list[str]:
-        """Return the projects whose own queues may have notifications. Internal."""
+        """Return the projects besides `default` that may have notifications. Internal."""
         with redis_errors():
-            return sorted(map(str, self._redis.smembers(self._keys.projects)))
+            return sorted(
+                {*map(str, self._redis.sunion([self._keys.projects, self._keys.sending]))} - {DEFAULT_PROJECT}
+            )
+
+    def first_in_queues(self, limit: int) -> set[str]:
+        """Return the id of the first notification in up to `limit` queues of each project. Internal."""
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for project in (DEFAULT_PROJECT, *self.waiting_projects()):
+                for queue in self._redis.zrange(self._keys.next_prefix + project, -limit, -1):
+                    pipe.lindex(self._keys.queue_prefix + str(queue), 0)
+            return set(filter(None, pipe.execute()))
 
     def any_work(self) -> bool:
         """Return whether there are notes, or notifications that are not sent yet."""
@@ -139,9 +152,8 @@ class NotificationStore:
             return bool(self._redis.exists(*self.work_keys()))
 
     def notable(self, limit: int) -> list[str]:
-        """Return the oldest notes on which nobody has decided, as JSON."""
-        with redis_errors():
-            return [str(note) for note in self._redis.lrange(self._notes, 0, limit - 1)]
+        """Return the oldest notes on which nobody has decided, as JSON. In a backlog, projects take turns."""
+        return list(self._scripts.call("next_notes", "", [self._notes], [limit]))
 
     def counted(self, count: FailureCounter) -> str | None:
         """Return the value of a count."""
@@ -156,9 +168,8 @@ class NotificationStore:
         return str(job_id or Origin.of(str(origin or "")).notifier)
 
     def notice(self, note: str, outcome: Outcome, by: str) -> Answer:
-        """Remove the oldest note and store what follows from it. SAME if somebody else did. '' is no note."""
-        keys = [self._notes, self._keys.notifications_due, self._keys.notifications, self._keys.notification_prefix]
-        keys += self._due_by_version
+        """Remove a note and store what follows from it. SAME if somebody else did. '' is no note."""
+        keys = [self._notes, self._keys.notifications_due, self._keys.notifications]
         args: list[Any] = [note, milliseconds(RETENTION), len(outcome.counts)]
         args += [part for count in outcome.counts for part in count]
         for notification_id, fields in outcome.notifications.items():
@@ -166,9 +177,8 @@ class NotificationStore:
         return Answer(self._scripts.call("create_notifications", by, keys, args))
 
     def deliver(self, limit: int, seconds: float, by: str, project: str = "") -> list[dict[str, str]]:
-        """Take notifications that are due. They are due again after so many seconds, unless `delivered` is called."""
-        keys = [self._keys.notifications_due, self._keys.notification_prefix, *self._due_by_version]
-        taken = self._scripts.call("deliver", by, keys, [limit, milliseconds(seconds), project])
+        """Take the first notification of each queue that is due, for so many seconds or until `delivered`."""
+        taken = self._scripts.call("deliver", by, [], [limit, milliseconds(seconds), project or DEFAULT_PROJECT])
         return [dict(zip(flat[::2], flat[1::2], strict=True)) for flat in taken]
 
     def take_turn(self, notification_id: str, chat: str, lane: str, rate: ChatRate, by: str) -> float:
@@ -178,21 +188,31 @@ class NotificationStore:
         return float(self._scripts.call("take_turn", by, keys, [*args, rate.limit, milliseconds(rate.period)])) / 1000
 
     def combined_with(self, notification_id: str) -> list[StoredNotification]:
-        """Return the waiting notifications that this one reports, too, oldest first. Internal."""
+        """Return the waiting notifications that this one reports, too, in the order of their queues. Internal."""
         ids = StoredNotification(self.notification(notification_id)).combined.split()
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for other_id in sorted(set(ids) - {notification_id}):
+            for other_id in (other for other in ids if other != notification_id):
                 pipe.hgetall(self._keys.notification(other_id))
             return [other for other in map(StoredNotification, pipe.execute()) if other.state == "waiting"]
 
     def delivered(
-        self, notification_id: str, state: str, by: str, why: str = "", again: float = 0.0, *, answer: str = ""
+        self,
+        notification_id: str,
+        state: str,
+        by: str,
+        why: str = "",
+        again: float = 0.0,
+        *,
+        answer: str = "",
+        claim: str = "",
+        soonest: float = 0.0,
     ) -> Answer:
-        """Store how a try ended: `sent`, `failed`, or `waiting` for another one after so many seconds."""
-        keys = [self._keys.notifications_due, self._keys.notification(notification_id)]
-        keys += [*self._due_by_version, self._keys.notification_prefix]
+        """Store how a try ended: `sent`, `failed`, or `waiting` for another one after so many seconds.
+
+        A new message for the receiver shortens that wait to `soonest`. SAME if the sender's `claim` is outdated.
+        """
         args: list[Any] = [notification_id, state, milliseconds(again), why[:500], milliseconds(TRIED_FOR), answer]
-        return Answer(self._scripts.call("delivered", by, keys, args))
+        return Answer(self._scripts.call("delivered", by, [], [*args, claim, milliseconds(soonest or again)]))
 
     def notifications(self, limit: int, before: str = "") -> list[dict[str, str]]:
         """Return the newest notifications, or those before the one with this id."""

@@ -1,12 +1,16 @@
 """Decides of which failures and successes in a row somebody is notified."""
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Self
 
 from common.domain.notify import Notify
+from common.domain.schedules.runs import MANUAL
 from common.domain.status import Status
 
+RUN = re.compile(r"(.+)\.(\d{8}T\d{6}Z)(?:\.run)?(\..+)?")
+"""The id of a schedule's run, or of a task of such a workflow."""
 TEST = "test"
 """The type of a notification that only tests its receiver. It is tried once."""
 
@@ -26,6 +30,12 @@ class FailureStreak:
         """Read what `str` returns; anything else is an empty row."""
         count, _, reported = (text or "").partition(" ")
         return cls(int(count), bool(reported)) if count.isdecimal() and len(count) < 10 else cls()
+
+
+def for_run(receiver: Notify, run_id: str) -> Notify:
+    """Return the receiver without `after`, unless a schedule has started the run. Internal."""
+    scheduled = RUN.fullmatch(run_id) and not run_id.endswith(MANUAL)
+    return receiver if scheduled else receiver.model_copy(update={"after": 1})
 
 
 def update_streak(row: FailureStreak, status: Status, notify: Notify) -> tuple[FailureStreak, str]:

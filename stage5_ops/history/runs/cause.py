@@ -39,7 +39,10 @@ def failure_line(task: Task | None) -> str:
 
     The line comes from the result, which is stored together with the status. The log can arrive later.
     """
-    if not (task and task.result and task.status is Status.FAILED):
-        return ""
-    line = _LOGIN.sub("***@", last_line({"result": task.result.output}))
+    return output_line(task.result.output) if task and task.result and task.status is Status.FAILED else ""
+
+
+def output_line(output: str) -> str:
+    """Return the last line of this output, shortened and without logins in URLs."""
+    line = _LOGIN.sub("***@", last_line({"result": output}))
     return line if len(line) <= LONGEST_LINE else f"{line[:LONGEST_LINE]}…"

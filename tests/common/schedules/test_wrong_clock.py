@@ -96,10 +96,13 @@ def test_a_delay_keeps_its_length_and_a_start_time_its_time(harness: ScheduleHar
     watch(harness, 3 * DAY)
     fixed = Submission.of(task_id="fixed", content="true", start_at="2027-03-05T00:00:00Z")
     harness.store.submit([fixed, Submission.of(task_id="during", content="true", delay=600)], "ann", IDS)
+    harness.redis.sadd("notifications:sending", "shop")
+    harness.redis.zadd("notifications:next:shop", {"q": harness.now * 1000})
     harness.redis.zadd("notifications:due", {"n": harness.now * 1000})
     watch(harness, -3 * DAY)
     due = {name: at / 1000 - start for name, at in harness.redis.zrange("queue:delayed", 0, -1, withscores=True)}
     assert due == {"during": 600, "fixed": 4 * DAY, "before": 5 * DAY}
+    assert harness.redis.zscore("notifications:next:shop", "q") <= (start + 60) * 1000
     assert harness.redis.zscore("notifications:due", "n") <= (start + 60) * 1000
 
 

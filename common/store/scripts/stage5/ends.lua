@@ -187,15 +187,19 @@ local function on_end(task, id, after, notify, notifies, approval, followed)
     return
   end
   local names = { 'name', 'workflow', 'attempt', 'agent', 'reason', 'exitCode', 'error', 'notify', 'notifies',
-    'notifiesSuccess', 'warnings', 'job', 'project' }
+    'notifiesSuccess', 'warnings', 'job', 'project', 'failing' }
   local values = redis.pcall('HMGET', task, unpack(names))
   local note = { taskId = id, status = after, workflowStatus = workflow_status }
   for i, name in ipairs(names) do
     note[name] = values[i] or nil
   end
+  if after == 'FAILED' and note.attempt == '0' then
+    -- Its retry will be attempt 1, and may end before a task-manager has counted this failure.
+    redis.call('HSETNX', task, 'failing', 0)
+  end
   -- Where nothing can have failed before, a success is no news, unless a receiver asks for it. Runs of a schedule count
   -- together.
-  local first = note.attempt == '1' and not string.match(id, '%.%d%d%d%d%d%d%d%dT%d%d%d%d%d%dZ')
+  local first = note.attempt == '1' and not note.failing and not string.match(id, '%.%d%d%d%d%d%d%d%dT%d%d%d%d%d%dZ')
   local receivers = note.notify or note.project and redis.call('HGET', space .. 'projects:all', note.project)
   local asked = note.notifiesSuccess or string.find(receivers or '', '"succeeded"', 1, true)
   if after ~= 'SUCCESS' or note.notifies == 'workflow' or not first or asked or Warnings.concerns_warnings(note) then

@@ -13,7 +13,7 @@ local function notable(note)
 end
 
 -- Stores a notification with these fields and values for `kept` ms, unless it exists. `due` and `all` are its indexes.
--- A project has its own queue, so that its receivers delay no other project.
+-- A project has its own indexes. A task-manager moves the notification from `due` to the queue of its receiver.
 local function add_notification(prefix, due, all, kept, id, ...)
   if redis.call('EXISTS', prefix .. id) == 0 then
     redis.call('HSET', prefix .. id, 'id', id, 'state', 'waiting', 'tries', 0, 'createdAt', Time.stamp, ...)

@@ -20,12 +20,15 @@ local function reset_timers(from, lock)
   Clock.shorten(space .. 'apply:lock', Clock.SMALL_STEP)
   Clock.make_due(space .. 'archive:failed', Time.now)
   Clock.make_due(space .. 'late:watched', from - Clock.SMALL_STEP, 3 * Clock.SMALL_STEP)
-  local queues = { '', ':0.3', ':0.6' }
+  local queues = { 'due', 'due:0.3', 'due:0.6' }
   for _, project in ipairs(redis.call('SMEMBERS', space .. 'notifications:projects')) do
-    queues[#queues + 1] = ':of:' .. project
+    queues[#queues + 1] = 'due:of:' .. project
+  end
+  for _, project in ipairs(redis.call('SMEMBERS', space .. 'notifications:sending')) do
+    queues[#queues + 1] = 'next:' .. project
   end
   for _, queue in ipairs(queues) do
-    local key = space .. 'notifications:due' .. queue
+    local key = space .. 'notifications:' .. queue
     for _, id in ipairs(redis.call('ZRANGEBYSCORE', key, Time.now + Clock.SMALL_STEP, '+inf')) do
       -- Not at once: a sender may have it now.
       redis.call('ZADD', key, Time.now + 2 * lock, id)

@@ -5,6 +5,7 @@ anything. The only link is that to the console.
 """
 
 import json
+import re
 from collections.abc import Callable, Mapping
 from typing import Any
 from urllib.parse import quote
@@ -37,9 +38,13 @@ def render_body(
 
 def chat_error(form: str, answer: bytes) -> str:
     """Return why a chat refused a message although it answered 200; '' if it took it."""
-    if form not in ("dingtalk", "feishu", "wecom", "telegram"):
-        return ""
     fields = response_fields(answer)
+    if form == "teams" and (status := re.search(rb"returned HTTP error (\d{3})", answer)):
+        return f"teams refused it: HTTP error {status[1].decode()}"
+    if form not in ("dingtalk", "feishu", "wecom", "telegram"):
+        # Slack and Mattermost answer `ok`, connectors of Teams a number, and other servers JSON or nothing.
+        taken = not form or fields is not None or re.fullmatch(rb"ok|\d*", answer.strip().lower())
+        return "" if taken else f"its answer is not the confirmation of {form}; `dts notify test` shows it"
     if fields is None:
         return f"{form} gave an answer that is not JSON"
     code = fields.get("errcode", fields.get("code", fields.get("StatusCode", 0)))

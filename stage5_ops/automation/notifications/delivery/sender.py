@@ -23,13 +23,14 @@ from stage5_ops.automation.notifications.delivery.proxies import Proxies
 from stage5_ops.automation.notifications.delivery.responses import redact, request_secrets, response_error, retry_after
 from stage5_ops.automation.notifications.delivery.secret_receivers import Receiver, Reveal, parse_receiver
 from stage5_ops.automation.notifications.delivery.signing import parse_secrets, robot_signature, signature_headers
-from stage5_ops.automation.notifications.delivery.webhooks import NotSent, Reply, WebhookClient
+from stage5_ops.automation.notifications.delivery.webhooks import InvalidMessage, NotSent, Reply, WebhookClient
 from stage5_ops.automation.notifications.store import project_in
 from stage5_ops.automation.notifications.streaks import TEST
 
 WITHIN = 15.0
 """Seconds in which a receiver must answer."""
 GONE = 410
+INVALID = (400, 413, 422)
 REVOKED = (401, 404)
 """Discord answers these for a deleted webhook, and blocks senders that keep using it."""
 NO_MAIL_SERVER = "there is no mail server: DTS_SMTP_URL is not set"
@@ -242,7 +243,9 @@ def _accepted(form: str, reply: Reply, secrets: list[str]) -> str:
         return answer
     final = reply.status == GONE or (form == "discord" and reply.status in REVOKED)
     wait = max(reply.again_after, retry_after(reply.body))
-    raise NotSent(redact(why, secrets), final=final, again_after=wait, answer=answer)
+    # Some chats refuse a message with 200 and an error in JSON, for example because of a word in it.
+    invalid = reply.status in INVALID or (reply.status // 100 == 2 and response_error(reply.body))
+    raise (InvalidMessage if invalid else NotSent)(redact(why, secrets), final=final, again_after=wait, answer=answer)
 
 
 def default_receivers(settings: Settings) -> list[Notify]:

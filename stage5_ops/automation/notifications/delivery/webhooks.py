@@ -35,6 +35,10 @@ class NotSent(Exception):
         self.final, self.again_after, self.answer = final, again_after, answer
 
 
+class InvalidMessage(NotSent):
+    """The receiver has refused this message, and may accept others. Internal."""
+
+
 class Reply(NamedTuple):
     """The answer of a receiver."""
 

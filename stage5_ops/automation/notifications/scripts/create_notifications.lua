@@ -1,12 +1,12 @@
--- create_notifications: decides on the oldest note in notifications:ended. Removes it, and stores the
+-- create_notifications: decides on a note in notifications:ended. Removes it, and stores the
 -- notifications that follow from it. Repeating it changes nothing.
 -- Returns OK; SAME: somebody else has decided on this note.
 local Archive = require 'stage5.archive'
 local Notifications = require 'stage5.notifications'
+local Shared = require 'shared'
 local Status = require 'lib.status'
 
--- The field `needs` puts a notification into `due_0_3` or `due_0_6`: older task-managers would send it wrongly.
-local notes, due, all, prefix, due_0_3, due_0_6 = unpack(KEYS, 8, 13)
+local notes, due, all = unpack(KEYS, 8, 10)
 -- `note` is as the caller read it; '' for a notification that needs none. A streak is a changed count of failures in a
 -- row, in the hash `owner`; its value is '' for none. A notification's `content` is field, value, ...
 local note, kept_ms, streak_count = unpack(ARGV, 3, 5)
@@ -20,10 +20,8 @@ while at <= #ARGV do
   at = at + 2 + length
 end
 
-local oldest = redis.call('LINDEX', notes, 0)
-if oldest == note then
-  redis.call('LPOP', notes)
-elseif note ~= '' then
+local is_listed = note ~= '' or redis.call('LINDEX', notes, 0) == ''
+if is_listed and redis.call('LREM', notes, 1, note) == 0 then
   return 'SAME'
 end
 for _, streak in ipairs(streaks) do
@@ -38,12 +36,7 @@ for _, streak in ipairs(streaks) do
   end
 end
 for _, notification in ipairs(notifications) do
-  local content, set = notification.content, due
-  for i = 1, #content - 1, 2 do
-    if content[i] == 'needs' then
-      set = content[i + 1] == '0.6' and due_0_6 or due_0_3
-    end
-  end
-  Notifications.add_notification(prefix, set, all, kept_ms, notification.id, unpack(content))
+  Notifications.add_notification(Shared.prefix, due, all, kept_ms, notification.id, unpack(notification.content))
+  Shared.enqueue_new(hmget(Shared.prefix .. notification.id, 'project') or 'default')
 end
 return 'OK'

@@ -4,6 +4,7 @@
 -- a second.
 -- Returns 0 to send it now; otherwise after how many ms to ask again
 local Agents = require 'lib.agents'
+local Shared = require 'shared'
 local Time = require 'lib.time'
 
 -- `lane` is '' for a test, which only keeps to the limit. A bucket holds `burst` turns, and gets another after `refill` ms.
@@ -12,7 +13,7 @@ local chat, prefix = KEYS[8], KEYS[9]
 local id, lane = ARGV[3], ARGV[4]
 local burst, refill, limit, period = tonumber(ARGV[5]), tonumber(ARGV[6]), tonumber(ARGV[7]), tonumber(ARGV[8])
 
-local GAP, OVERDUE, LONGEST_LIST = 1000, 5000, 27000
+local GAP, OVERDUE, LONGEST_LIST, MOST_COMBINED = 1000, 5000, 27000, 1000
 -- If the combined message has not arrived by then, each of its parts is tried again.
 local COMBINED_FOR = 600000
 local own = prefix .. id
@@ -33,6 +34,7 @@ local function wait_for_bucket()
   end
   if wait > 0 then
     redis.call('HSET', chat, lane .. ':first', id)
+    redis.call('HSETNX', own, 'combined', '')
     return wait
   end
   redis.call('HDEL', chat, lane .. ':first')
@@ -46,6 +48,7 @@ local function wait_for_limit()
     sent[#sent + 1] = Time.now - period < tonumber(at) and tonumber(at) <= Time.now and at or nil
   end
   if #sent >= limit then
+    redis.call('HSETNX', own, 'combined', '')
     return sent[1] + period - Time.now
   elseif lane ~= '' and sent[1] and sent[#sent] + GAP > Time.now then
     return sent[#sent] + GAP - Time.now
@@ -54,7 +57,22 @@ local function wait_for_limit()
   redis.call('HDEL', own, 'hasTurn')
 end
 
-local state, has_turn = hmget(own, 'state', 'hasTurn')
+-- A message that had to wait also reports those behind it, and behind each of its parts, in the order of their queues.
+local function combine_queues(parts)
+  local ids, seen = {}, {}
+  for part in string.gmatch(id .. parts, '%S+') do
+    local part_state, queue = hmget(prefix .. part, 'state', 'queue')
+    if part_state == 'waiting' and queue and not seen[queue] then
+      seen[queue] = true
+      for _, other in ipairs(redis.call('LRANGE', Shared.queue_key(queue), 0, math.max(0, MOST_COMBINED - #ids))) do
+        ids[#ids + 1] = other
+      end
+    end
+  end
+  redis.call('HSET', own, 'combined', ' ' .. table.concat(ids, ' '))
+end
+
+local state, has_turn, parts = hmget(own, 'state', 'hasTurn', 'combined')
 if lane ~= '' and state ~= 'waiting' then
   -- A combined message has reported it meanwhile.
   return GAP
@@ -62,6 +80,8 @@ end
 local wait = lane ~= '' and not has_turn and wait_for_bucket() or wait_for_limit()
 if wait and lane ~= '' then
   redis.call('HINCRBY', own, 'tries', -1)
+elseif parts and not wait then
+  combine_queues(parts)
 end
 redis.call('PEXPIRE', chat, 2 * period)
 return wait or 0

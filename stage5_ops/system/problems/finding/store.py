@@ -20,7 +20,7 @@ from stage5_ops.access.secrets.keys import SecretKeys
 from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.automation.late_runs.keys import LateKeys
 from stage5_ops.automation.notifications.keys import NotificationKeys
-from stage5_ops.automation.notifications.store import StoredNotification
+from stage5_ops.automation.notifications.store import NotificationStore, StoredNotification
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.store.leases import ABILITIES, StoredLease
 
@@ -110,6 +110,7 @@ class SurveyStore:
     def __init__(self, store: TaskStore) -> None:
         self._redis, self._keys = store.redis, store.keys
         self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
+        self._notifications = NotificationStore(store)
 
     def agents(self) -> AgentRows:
         """Return all agents that ever ran here, sorted by name."""
@@ -206,20 +207,11 @@ class SurveyStore:
         return list(dict.fromkeys(names))
 
     def notification_ids(self, count: int) -> set[str]:
-        """Return the ids of the newest `count` notifications, and of as many in each queue."""
+        """Return the ids of the newest `count` notifications, and of the first one in each queue."""
         keys = NotificationKeys(self._keys)
         with redis_errors():
             ids = set(map(str, self._redis.zrange(keys.notifications, -count, -1)))
-            if len(ids) == count:
-                of_projects = [keys.due_of(str(project)) for project in self._redis.smembers(keys.projects)]
-                for due in (
-                    keys.notifications_due,
-                    keys.notifications_due_0_3,
-                    keys.notifications_due_0_6,
-                    *of_projects,
-                ):
-                    ids.update(map(str, self._redis.zrange(due, -count, -1)))
-        return ids
+        return ids | self._notifications.first_in_queues(count) if len(ids) == count else ids
 
     def deliveries(self, notification_ids: Sequence[str]) -> dict[str, Delivery]:
         """Return the delivery of each notification. Those whose key has another type are left out."""

@@ -1,5 +1,6 @@
 """Checks that the store accepts writes, and reads the schedule and the message that are due first. Internal."""
 
+from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.store.agents import scored_members
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
@@ -19,8 +20,9 @@ def first_due_schedule(store: TaskStore) -> tuple[str, float] | None:
 
 
 def first_due_message(store: TaskStore) -> tuple[str, float] | None:
-    """Return the same for the queue of notifications that has those about problems."""
-    return _first_due(store, NotificationKeys(store.keys).notifications_due_0_6)
+    """Return the same for new messages about problems, or else for the queues of the server's receivers."""
+    keys = NotificationKeys(store.keys)
+    return _first_due(store, keys.notifications_due_0_6) or _first_due(store, keys.next_prefix + DEFAULT_PROJECT)
 
 
 def _first_due(store: TaskStore, key: str) -> tuple[str, float] | None:

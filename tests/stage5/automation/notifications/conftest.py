@@ -71,7 +71,8 @@ class NotificationHarness:
         """Let so many seconds pass, decide on all ends, and try to send what is due."""
         self.now += after
         self.begins_to_notify()
-        self.notifier.close()
+        for thread in self.notifier._threads:
+            thread.join(PATIENCE)
 
     def begins_to_notify(self) -> None:
         """Decide on all ends, and start to send what is due. Does not wait for the receivers."""

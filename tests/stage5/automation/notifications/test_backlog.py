@@ -38,7 +38,7 @@ def after_read(harness: NotificationHarness, monkeypatch: pytest.MonkeyPatch) ->
 
 def test_ends_that_are_read_together_count_in_their_order(harness: NotificationHarness, after_read: AfterRead) -> None:
     for well in (False, False, False, True):
-        harness.ends("job", well=well, notify=HOOK | {"after": 2})
+        harness.ends("job", well=well, notify=HOOK)
     after_read("job", threading.Barrier(4, timeout=PATIENCE).wait)
     assert events(harness) == [FIRST, ("task.failed", "job"), ("task.recovered", "job")]
     assert '"failures": 3' in harness.sent()[-1]["body"]

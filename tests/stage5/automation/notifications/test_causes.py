@@ -75,7 +75,7 @@ def test_a_failure_is_reported_while_its_output_is_in_an_archive_that_is_away(
 
 
 def test_a_failed_child_run_is_one_message_for_each_receiver(office: Nesting) -> None:
-    run, child = nested(office, [OPS, TEAM], OPS)
+    run, child = nested(office, [OPS, TEAM], {"url": OPS, "after": 2})
     fail(office, f"{child}.install")
     (team, of_child), (ops, of_run) = messages(office)
     assert (team, of_child["data"]["run"], of_child["data"]["lastLine"], ops) == (TEAM, "inner#1", LINE, OPS)
@@ -94,7 +94,7 @@ def test_a_failed_child_run_is_one_message_for_each_receiver(office: Nesting) ->
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("outer", [None, TEAM, {"url": OPS, "on": ["succeeded"]}, {"url": OPS, "after": 2}])
+@pytest.mark.parametrize("outer", [None, TEAM, {"url": OPS, "on": ["succeeded"]}])
 def test_a_child_run_reports_what_the_outer_run_would_not(office: Nesting, outer: Any) -> None:
     _, child = nested(office, OPS, outer)
     fail(office, f"{child}.install")
@@ -160,3 +160,22 @@ def test_the_job_editor_names_a_refused_receiver(office: Nesting, monkeypatch: p
     browser = office.browser("ann")
     saved = browser.post("/new-job", text=f"jobId: backup\ntask:\n  content: x\n  notify: {OPS}\n")
     assert "will get no messages: 127.0.0.1 has a private address" in browser.followed(saved).text
+
+
+@pytest.mark.parametrize("fails_again", [False, True])
+@pytest.mark.parametrize("kind", ["tasks", "workflows"])
+def test_a_quick_retry_does_not_change_the_cause(office: Nesting, kind: str, fails_again: bool) -> None:
+    if kind == "tasks":
+        run = task_id = office.post("ann", "tasks", taskId="t", content="x", notify=OPS)
+    else:
+        run, child = nested(office, None, OPS)
+        task_id = f"{child}.install"
+    fail(office, task_id)
+    office.settle()
+    office.post("ann", f"{kind}/{run}/retry")
+    if fails_again:
+        fail(office, task_id, "another line")
+    office.settle()
+    ((_, body),) = messages(office)
+    assert body["data"].get("lastLine") == LINE
+    assert body["data"]["error"] == ("exit code 1" if kind == "tasks" else "failed: deploy")

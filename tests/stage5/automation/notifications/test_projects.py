@@ -11,7 +11,7 @@ from common.domain.result import Reason, failure, success
 from common.domain.workflows.workflow import Workflow
 from common.store.attempts import Assignment
 from dts_tools.lab.until import until
-from stage5_ops.automation.notifications.notifier import AT_ONCE
+from stage5_ops.automation.notifications import planner
 from stage5_ops.automation.notifications.operations import StoreNotifications
 from tests.stage5.automation.notifications.conftest import NotificationHarness
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
@@ -65,7 +65,7 @@ def test_a_project_gets_its_failures_on_a_server_without_a_receiver(
         ("workflow.failed", "billing"),
     ]
     harness.notifies()
-    assert not harness.redis.exists("notifications:projects", "notifications:due:of:billing")
+    assert not harness.redis.exists("notifications:projects", "notifications:sending")
 
 
 def test_a_project_can_ask_for_successes(harness: NotificationHarness, receiver: WebhookReceiver) -> None:
@@ -107,13 +107,13 @@ def test_a_receiver_that_hangs_delays_no_other_project(
 ) -> None:
     harness.set(notify_url=receiver.url)
     chat.slow = True
-    for number in range(AT_ONCE + 2):
+    for number in range(2):
         ends(harness, f"b{number}", project="billing")
     harness.begins_to_notify()
     ends(harness, "shop", project="shop")
     ends(harness, "default")
     harness.begins_to_notify()
-    until(lambda: (len(receiver.got), len(chat.got)) == (2, AT_ONCE), within=PATIENCE)
+    until(lambda: (len(receiver.got), len(chat.got)) == (2, 1), within=PATIENCE)
     chat.goes_on.set()
     harness.notifier.close()
 
@@ -159,3 +159,18 @@ def test_a_test_goes_to_all_receivers_of_the_project(
     assert (len(chat.got), result["state"], result["error"]) == (1, "failed", "it answered 500")
     with pytest.raises(Rejected, match="dts project set shop --notify"):
         team(harness, "shop").test_notification("U", "", "bob")
+
+
+def test_projects_take_turns_in_planning(
+    harness: NotificationHarness, chat: WebhookReceiver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(planner, "BATCH_SIZE", 4)
+    ends(harness, "b0", project="billing")
+    notes = harness.store.keys.notable
+    note = json.loads(str(harness.redis.lindex(notes, 0)))
+    harness.redis.rpush(notes, *(json.dumps(note | {"taskId": f"b{number}"}) for number in range(1, 4000)))
+    harness.redis.rpush(notes, json.dumps({"event": "late", "taskId": "s", "at": note["at"]}))
+    ends(harness, "s", project="shop", notify=chat.url)
+    harness.notices.step()
+    assert [sent["about"] for sent in harness.sent()] == ["b0", "s", "b1", "s"]
+    assert harness.sent()[1]["event"] == "task.late"

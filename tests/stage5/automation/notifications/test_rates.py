@@ -66,7 +66,7 @@ def test_a_burst_is_combined_and_hides_no_problem_or_approval(
     *single, combined = chat.texts()
     assert (len(single), chat.reported()) == (6, 20)
     assert "dts: db is lost\\nnext: Start it." in single[-1]
-    assert "t0006 failed (and 13 more)" in combined
+    assert "failed (and 13 more)" in combined
     assert "also: task t0019 waits for approval" in combined
     assert "@all" not in combined
     assert {(sent["state"], sent["error"]) for sent in harness.sent()} == {("sent", "")}
@@ -125,3 +125,26 @@ def test_tests_do_not_get_a_chat_blocked(harness: NotificationHarness, receiver:
         chat.passes(1)
     assert len(receiver.got) == 18
     assert "try again in 40 s" in harness.sent()[-1]["error"]
+
+
+def test_a_combined_message_ends_with_the_last_state(harness: NotificationHarness, receiver: WebhookReceiver) -> None:
+    chat = Chat(harness, receiver)
+    for number, event in enumerate(["recovered", "failed"] * 9 + ["recovered"]):
+        body = webhook_body("task", event, AT, {"taskId": f"flaps.20270115T{number:02}0000Z"})
+        chat.store.notice("", Outcome((), {f"n{number:02}": notification(chat.url, f"r{number}", body)}), "test")
+    chat.passes(16)
+    assert chat.reported() == 19
+    assert [line for line in chat.texts()[-1].split("also: ")[1:] if "failed" in line] == []
+    assert "also: " in chat.texts()[-1]
+
+
+def test_the_workflows_of_teams_share_one_rate(harness: NotificationHarness, receiver: WebhookReceiver) -> None:
+    chat = Chat(harness, receiver, "teams")
+    body = webhook_body("task", "failed", AT, {"taskId": "a"})
+    chat.store.notice(
+        "", Outcome((), {f"n{n}": notification(f"{chat.url}{n % 6}", "a", body) for n in range(30)}), "test"
+    )
+    chat.passes(26)
+    assert len(receiver.got) == 23
+    chat.passes(600, 30)
+    assert chat.reported() == 30

@@ -13,6 +13,7 @@ from common.process.settings import Settings
 from stage5_ops.automation.notifications.delivery.sender import default_receivers
 from tests.stage5.automation.notifications.conftest import NotificationHarness
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
+from tests.stage5.automation.notifications.test_streaks import scheduled
 
 A, B = "https://a.example/hook", "https://b.example/hook"
 
@@ -83,11 +84,11 @@ def test_what_0_2_would_send_wrongly_waits_where_it_does_not_look(
     harness.ends("good", well=True, notify={"url": receiver.url, "on": "succeeded"})
     for tries in (1, 2):
         harness.notifies(after=60)
-        assert len(receiver.got) == 4 * tries
-        assert harness.redis.zrange("notifications:due", 0, -1) == [harness.sent()[0]["id"]]
+        assert len(receiver.got) == 3 * tries
+        assert harness.redis.keys("notifications:due*") == []
     receiver.status = 410
     harness.notifies(after=60)
-    assert harness.redis.keys("notifications:due*") == []
+    assert harness.redis.keys("notifications:queue*") == []
 
 
 def test_each_receiver_has_its_own_count_and_its_own_tries(
@@ -95,15 +96,15 @@ def test_each_receiver_has_its_own_count_and_its_own_tries(
 ) -> None:
     with receiving() as pager:
         receiver.status = 500
-        harness.ends("job", notify=[receiver.url, {"url": pager.url, "after": 2}])
+        harness.ends(scheduled(harness), notify=[receiver.url, {"url": pager.url, "after": 2}])
         harness.notifies()
         assert (types(receiver), types(pager)) == (["task.failed"], [])
-        harness.ends("job")
+        harness.ends(scheduled(harness))
         harness.notifies()
         receiver.status = 200
         harness.notifies(after=60)
         assert (types(receiver), types(pager)) == (["task.failed"] * 2, ["task.failed"])
-        harness.ends("job", well=True)
+        harness.ends(scheduled(harness), well=True)
         harness.notifies()
         assert types(receiver)[2:] == types(pager)[1:] == ["task.recovered"]
 

@@ -238,7 +238,7 @@ def test_only_a_test_shows_the_answer(harness: NotificationHarness, receiver: We
 def test_a_backlog_is_sent_without_waiting_for_further_steps(
     harness: NotificationHarness, receiver: WebhookReceiver
 ) -> None:
-    count = 3 * notifier.AT_ONCE
+    count = 24
     for number in range(count):
         harness.ends(f"task-{number}", notify={"url": receiver.url})
     harness.begins_to_notify()

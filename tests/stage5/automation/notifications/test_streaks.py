@@ -24,22 +24,26 @@ def events(harness: NotificationHarness) -> list[tuple[str, str]]:
     return [(one["event"], one["about"]) for one in harness.sent()]
 
 
+def scheduled(harness: NotificationHarness, hour: int = 0) -> str:
+    """Return the id of a run that the schedule `job` starts by itself."""
+    harness.service.put_schedule("job", Schedule.of({"cron": "0 * * * *", "task": {"content": "true"}}), "tester")
+    return f"job.20270115T{hour:02}0000Z"
+
+
 def test_the_third_failure_in_a_row_and_the_first_success_after_it_are_reported(harness: NotificationHarness) -> None:
-    for _ in range(2):
-        harness.ends("job", notify=HOOK | {"after": 3})
-    assert events(harness) == []
-    for _ in range(3):
-        harness.ends("job")
-    assert events(harness) == [("task.failed", "job")]
-    harness.ends("job", well=True)
-    assert events(harness) == [("task.failed", "job"), ("task.recovered", "job")]
+    runs = [scheduled(harness, hour) for hour in range(7)]
+    for run, well in zip(runs, [False, True, False, False, False, False, True], strict=True):
+        harness.ends(run, well=well, notify=HOOK | {"after": 3})
+    assert events(harness) == [("task.failed", runs[4]), ("task.recovered", runs[6])]
+    assert '"failures": 3' in harness.sent()[0]["body"]
 
 
-def test_a_success_after_failures_that_were_not_reported_is_no_news(harness: NotificationHarness) -> None:
-    harness.ends("job", notify=HOOK | {"after": 2})
-    harness.ends("job", well=True)
+def test_after_hides_no_failure_of_a_run_that_a_person_starts(harness: NotificationHarness) -> None:
+    runs = ["alone", f"{scheduled(harness)}.run"]
+    for run in runs:
+        harness.ends(run, notify=HOOK | {"after": 2})
     harness.ends("quiet", notify=HOOK | {"on": ["missed"]})
-    assert events(harness) == []
+    assert events(harness) == [("task.failed", run) for run in runs]
 
 
 def test_a_failure_mended_by_a_retry_sends_nothing(harness: NotificationHarness) -> None:
@@ -52,16 +56,16 @@ def test_a_failure_mended_by_a_retry_sends_nothing(harness: NotificationHarness)
 
 
 def test_the_runs_of_a_schedule_count_together(harness: NotificationHarness) -> None:
-    schedule = {"cron": "0 * * * *", "task": {"content": "true"}, "notify": HOOK | {"after": 2}}
+    schedule = {"cron": "0 * * * *", "task": {"content": "true"}, "notify": HOOK}
     harness.service.put_schedule("hourly", Schedule.of(schedule), "tester")
     life = harness.life
-    for number, well in enumerate([False, True, False, False, False, True]):
+    for number, well in enumerate([False, False, True]):
         started = harness.service.run_schedule("hourly", "tester", harness.now + number).document
         assert started
         life.claim(started["taskId"])
         life.report(started["taskId"], success() if well else failure(Reason.EXIT_CODE, "no", exit_code=1))
     assert [event for event, _ in events(harness)] == ["task.failed", "task.recovered"]
-    assert '"failures": 2' in harness.sent()[0]["body"]
+    assert '"failures": 2' in harness.sent()[1]["body"]
 
 
 def test_a_missed_run_is_reported(harness: NotificationHarness) -> None:

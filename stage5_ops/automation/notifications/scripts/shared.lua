@@ -1,0 +1,80 @@
+-- The queues of receivers. Only the first notification of a queue is sent, so none overtakes another.
+local Time = require 'lib.time'
+
+local base, prefix = space .. 'notifications:', space .. 'notification:'
+local names, sending = base .. 'queues', base .. 'sending'
+
+local function queue_key(queue)
+  return base .. 'queue:' .. queue
+end
+
+local function timers_key(project)
+  return base .. 'next:' .. project
+end
+
+-- Returns what the notifications of one queue have in common. The right to use a secret depends on the job.
+-- Runs must not delay problems, a hold must not keep back its own message, and a test waits for nothing.
+local function receiver_of(id, project)
+  local event, about, url, default, headers, job = hmget(prefix .. id, 'event', 'about', 'url', 'default', 'headers', 'job')
+  local lane = event == 'test' and id or 'runs'
+  if string.find(event or '', '^system%.') then
+    lane = about == 'on-hold' and about or 'problems'
+  end
+  return table.concat({ project, lane, url or '', default or '', job or '', headers or '' }, ' ')
+end
+
+local function append(id, project, due_at)
+  local receiver = receiver_of(id, project)
+  local queue = hmget(names, receiver) or id
+  redis.call('HSET', prefix .. id, 'queue', queue)
+  if redis.call('RPUSH', queue_key(queue), id) == 1 then
+    redis.call('HSET', names, receiver, queue, queue, receiver)
+    redis.call('SADD', sending, project)
+  else
+    -- A receiver that works again should not wait an hour for the new message.
+    due_at = hmget(prefix .. redis.call('LINDEX', queue_key(queue), 0), 'notBefore')
+  end
+  if due_at then
+    redis.call('ZADD', timers_key(project), 'LT', due_at, queue)
+  end
+end
+
+-- Moves a project's new notifications to their queues, oldest first. All releases put them into the sets `due`.
+local function enqueue_new(project)
+  local new = {}
+  for _, set in ipairs(project == 'default' and { 'due', 'due:0.3', 'due:0.6' } or { 'due:of:' .. project }) do
+    local found = redis.call('ZRANGE', base .. set, 0, -1, 'WITHSCORES')
+    for i = 1, #found, 2 do
+      local state, created, queue = hmget(prefix .. found[i], 'state', 'createdAt', 'queue')
+      if state == 'waiting' and not queue then
+        new[#new + 1] = { id = found[i], due_at = found[i + 1], order = (created or '') .. found[i] }
+      end
+    end
+    redis.call('DEL', base .. set)
+  end
+  redis.call('SREM', base .. 'projects', project)
+  table.sort(new, function(a, b) return a.order < b.order end)
+  for _, notification in ipairs(new) do
+    append(notification.id, project, notification.due_at)
+  end
+end
+
+-- Makes the first waiting notification of a queue due, and returns its id. Deletes a queue that has none.
+local function advance(queue, project)
+  local id = redis.call('LINDEX', queue_key(queue), 0)
+  while id and hmget(prefix .. id, 'state') ~= 'waiting' do
+    redis.call('LPOP', queue_key(queue))
+    id = redis.call('LINDEX', queue_key(queue), 0)
+  end
+  if id then
+    redis.call('ZADD', timers_key(project), Time.now_text, queue)
+    return id
+  end
+  redis.call('HDEL', names, queue, hmget(names, queue) or queue)
+  redis.call('ZREM', timers_key(project), queue)
+  if redis.call('EXISTS', timers_key(project)) == 0 then
+    redis.call('SREM', sending, project)
+  end
+end
+
+return { prefix = prefix, queue_key = queue_key, timers_key = timers_key, enqueue_new = enqueue_new, advance = advance }

@@ -1,0 +1,163 @@
+"""The last message that a receiver gets is true."""
+
+import pytest
+
+from common.domain.status import Answer
+from dts_tools.lab.until import until
+from stage5_ops.automation.notifications.notifier import AT_ONCE, HELD
+from stage5_ops.automation.notifications.store import TRIED_FOR, NotificationStore, Outcome, notification
+from stage5_ops.automation.notifications.streaks import webhook_body
+from tests.stage5.automation.notifications.conftest import NotificationHarness
+from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
+from tests.stage5.automation.notifications.test_rates import AT
+from tests.stage5.automation.notifications.test_receivers import types
+
+FAILED, RECOVERED = "task.failed", "task.recovered"
+
+
+@pytest.fixture
+def store(harness: NotificationHarness, receiver: WebhookReceiver) -> NotificationStore:
+    """A failure and its recovery wait for the receiver."""
+    harness.ends("job", notify=receiver.url)
+    harness.ends("job", well=True)
+    harness.notices.step()
+    return NotificationStore(harness.store)
+
+
+def test_a_refused_message_is_not_overtaken_by_another_manager(
+    harness: NotificationHarness, receiver: WebhookReceiver, store: NotificationStore
+) -> None:
+    receiver.status = 503
+    harness.notifies()
+    assert store.first_in_queues(9) == {harness.sent()[0]["id"]}
+    receiver.status = 200
+    harness.set()
+    harness.notifies(1)
+    harness.notifies(5)
+    assert types(receiver) == [FAILED, FAILED, RECOVERED]
+    harness.notifies()
+    assert not store.any_work()
+    assert harness.redis.keys("notifications:*") == ["notifications:all"]
+
+
+def test_the_message_of_a_dead_manager_is_not_overtaken(
+    harness: NotificationHarness, receiver: WebhookReceiver, store: NotificationStore
+) -> None:
+    store.deliver(1, HELD, "dies")
+    harness.ends("other", notify=receiver.url)
+    harness.notifies(HELD - 1)
+    assert not receiver.got
+    harness.notifies(1)
+    assert types(receiver) == [FAILED, RECOVERED, FAILED]
+
+
+def test_a_manager_that_wakes_up_does_not_release_the_queue(
+    harness: NotificationHarness, store: NotificationStore
+) -> None:
+    (first,) = store.deliver(9, HELD, "freezes")
+    harness.now += HELD
+    assert store.deliver(9, HELD, "takes over")
+    assert store.delivered(first["id"], "sent", "freezes", claim=first["claim"]) is Answer.SAME
+    assert not store.deliver(9, HELD, "third")
+
+
+@pytest.mark.parametrize(("status", "waits"), [(503, [TRIED_FOR - 1]), (400, [200] * 5)])
+def test_a_message_that_is_given_up_makes_way_and_never_comes_again(
+    harness: NotificationHarness, receiver: WebhookReceiver, status: int, waits: list[float]
+) -> None:
+    receiver.status = status
+    harness.ends("job", notify=receiver.url)
+    harness.notices.step()
+    harness.ends("job", well=True)
+    for seconds in waits:
+        harness.notifies(seconds)
+    receiver.status = 200
+    harness.notifies(3600)
+    assert types(receiver) == [FAILED] * len(waits) + [RECOVERED] * 2
+    assert [sent["state"] for sent in harness.sent()] == ["failed", "sent"]
+
+
+@pytest.mark.parametrize("asked", [0, 3000])
+def test_a_new_message_ends_a_long_wait_unless_the_receiver_asked_for_it(
+    harness: NotificationHarness, receiver: WebhookReceiver, asked: int
+) -> None:
+    receiver.status, receiver.headers = 400, {"Retry-After": str(asked)}
+    harness.ends("job", notify=receiver.url)
+    for _ in range(6):
+        harness.notifies(3600)
+    receiver.status = 200
+    assert harness.tests(receiver.url)["state"] == "sent"
+    harness.ends("job", well=True)
+    harness.notifies(60)
+    assert types(receiver)[7:] == ([] if asked else [FAILED, RECOVERED])
+
+
+def test_a_receiver_that_hangs_does_not_delay_its_teams_other_one(
+    harness: NotificationHarness, receiver: WebhookReceiver
+) -> None:
+    with receiving() as slow:
+        slow.slow = True
+        hanging = notification(slow.url, "a", webhook_body("task", "failed", AT, {}))
+        NotificationStore(harness.store).notice("", Outcome((), {f"0{n}": hanging for n in range(AT_ONCE)}), "test")
+        harness.now += 1
+        harness.ends("job", notify=receiver.url)
+        harness.begins_to_notify()
+        until(lambda: receiver.got and slow.got)
+        assert len(slow.got) == 1
+    harness.notifier.close()
+
+
+@pytest.mark.parametrize("due", ["due", "due:0.3", "due:0.6", "due:of:shop"])
+def test_messages_of_an_older_manager_are_sent_once_and_in_order(
+    harness: NotificationHarness, receiver: WebhookReceiver, due: str
+) -> None:
+    redis, project = harness.redis, due.partition(":of:")[2]
+    redis.sadd("notifications:projects", "shop")
+    for number, (event, wait) in enumerate([("late", HELD), ("failed", 5), ("recovered", 0)]):
+        fields = notification(receiver.url, "job", webhook_body("task", event, AT, {"project": project}))
+        for name, value in {**fields, "id": event, "state": "waiting", "createdAt": f"{AT[:-2]}{number}Z"}.items():
+            redis.hset(f"notification:{event}", name, value)
+        redis.zadd(f"notifications:{due}", {event: (harness.now + wait) * 1000})
+    harness.notifies()
+    # The older manager was still sending two of them. One has arrived, and it puts the other back.
+    redis.hset("notification:late", "state", "sent")
+    redis.zadd(f"notifications:{due}", {"failed": harness.now * 1000})
+    harness.notifies(HELD)
+    harness.notifies()
+    assert types(receiver) == [FAILED, RECOVERED]
+    assert not NotificationStore(harness.store).any_work()
+
+
+def test_the_retry_of_an_expired_task_recovers(harness: NotificationHarness, receiver: WebhookReceiver) -> None:
+    harness.life.submit("job", notify=receiver.url, start_within=5)
+    harness.now += 10
+    assert not harness.store.claim("agent-1", "boot-1", 1)
+    harness.ends("job", well=True)
+    harness.notifies()
+    assert types(receiver) == [FAILED, RECOVERED]
+
+
+@pytest.mark.parametrize(
+    ("form", "answer", "state"),
+    [
+        ("teams", b"1", "sent"),
+        ("teams", b"", "sent"),
+        (
+            "teams",
+            b"Webhook message delivery failed with error: Microsoft Teams endpoint returned HTTP error 429",
+            "waiting",
+        ),
+        ("mattermost", b"ok", "sent"),
+        ("mattermost", b"<!DOCTYPE html><title>Sign in</title>", "waiting"),
+        ("slack", b'{"success": true}', "sent"),
+        ("slack", b"<html>Sign in</html>", "waiting"),
+    ],
+)
+def test_a_chat_can_fail_with_200(
+    harness: NotificationHarness, receiver: WebhookReceiver, form: str, answer: bytes, state: str
+) -> None:
+    receiver.status, receiver.answer = 200, answer
+    harness.ends("job", notify=f"{form}+{receiver.url}")
+    harness.notifies()
+    assert harness.sent()[0]["state"] == state
+    assert "Sign in" not in harness.sent()[0]["error"]
