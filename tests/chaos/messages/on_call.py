@@ -113,4 +113,6 @@ def _message(body: Mapping[str, Any], arrived: float) -> rule.Message:
     if about == ProblemKind.STORE_DOWN:
         # Each task-manager reports this by itself, directly, and with its name first.
         about, at = f"{about}:{data['summary'].split()[0]}", arrived
-    return rule.Message(event, about, at, arrived, since, data.get("schedules", ()), data.get("lastLine", ""))
+    return rule.Message(
+        event, about, at, arrived, since, data.get("schedules", ()), data.get("lastLine", ""), data.get("project", "")
+    )

@@ -7,7 +7,9 @@ from dataclasses import dataclass, replace
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from stage5_ops.automation.notifications.notifier import HELD
 
-HOLDS = "each run succeeded cleanly, ended as people asked, or was reported; each problem had one message and one end"
+HOLDS = (
+    "each run succeeded cleanly, ended as people asked, or was reported in order; each problem had one message and end"
+)
 DELAY = 6.0
 """DTS_PROBLEM_AFTER. Some faults last longer, and most don't."""
 SLACK = 30.0
@@ -30,6 +32,7 @@ class Message:
     names: Collection[str] = ()
     """The schedules that a problem holds up."""
     line: str = ""
+    project: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,12 +87,13 @@ def missing_messages(facts: Facts, messages: Sequence[Message]) -> Iterator[str]
 
 
 def wrong_messages(facts: Facts, messages: Sequence[Message]) -> Iterator[str]:
-    """Yield each message that came too late, too early, or without a reason."""
+    """Yield each message that came too late, too early, out of order, or without a reason."""
     clean = {outcome.about for outcome in facts.outcomes if outcome.event == CLEAN}
     yield from _wrong_about_children(facts, messages)
+    yield from _out_of_order(messages)
     for message in messages:
         name = f"the message `{message.event}` about {message.about}"
-        if message.arrived > facts.faults.later(message.at, ARRIVES_WITHIN):
+        if _delay(message, facts.faults) > ARRIVES_WITHIN:
             yield f"{name} took {message.arrived - message.at:.0f} s"
         if message.event == WARNING and (message.about in clean or not facts.faults.broken):
             yield f"{name} has no cause"
@@ -107,6 +111,25 @@ def wrong_messages(facts: Facts, messages: Sequence[Message]) -> Iterator[str]:
 def open_problems(messages: Sequence[Message]) -> list[Message]:
     """Return the messages about problems whose end has not arrived."""
     return [own[-1] for own in _by_problem(messages).values() if own[-1].event == PROBLEM]
+
+
+def _delay(message: Message, faults: FaultPeriods) -> float:
+    """Return its seconds on the way outside of faults. A fault stops the count, and does not start it again."""
+    delay, since = 0.0, message.at
+    for begun, end in sorted(faults.broken):
+        delay += max(0.0, min(begun, message.arrived) - since)
+        since = max(since, end)
+    return delay + max(0.0, message.arrived - since)
+
+
+def _out_of_order(messages: Sequence[Message]) -> Iterator[str]:
+    """Compare all messages about the runs of a project, and those about each problem."""
+    last: dict[tuple[str, str], Message] = {}
+    for message in sorted(messages, key=lambda message: message.arrived):
+        queue = message.project, message.about if message.event in (PROBLEM, RESOLVED) else ""
+        if (newer := last.get(queue)) and newer.at > message.at:
+            yield f"`{newer.event}` about {newer.about} came before the older `{message.event}` about {message.about}"
+        last[queue] = message
 
 
 def _wrong_about_children(facts: Facts, messages: Sequence[Message]) -> Iterator[str]:

@@ -76,3 +76,16 @@ def test_a_failed_child_run_has_one_message_with_its_cause() -> None:
     assert "nobody got" in verdict(outcomes=outcomes)
     assert "had 2 messages" in verdict(sent, replace(sent, about="child"), outcomes=outcomes)
     assert "lacks the cause" in verdict(replace(sent, line=""), outcomes=outcomes)
+
+
+def test_a_message_must_not_overtake_an_older_one_of_its_project() -> None:
+    failed, recovered = Message("failed", "a", 120, 126), Message("recovered", "a", 121, 122)
+    assert verdict(failed, recovered) == "`recovered` about a came before the older `failed` about a"
+    assert verdict(failed, replace(recovered, arrived=127)) == verdict(failed, replace(recovered, project="shop")) == ""
+    assert "came before the older `problem`" in verdict(replace(LOST, arrived=158), BACK)
+
+
+def test_a_delay_counts_also_if_faults_interrupt_it() -> None:
+    faults = FaultPeriods([(at, at + 5) for at in range(0, 600, 10)])
+    assert verdict(Message("failed", "a", 0, 170), faults=faults) == ""
+    assert "took 200 s" in verdict(Message("failed", "a", 0, 200), faults=faults)
