@@ -131,8 +131,8 @@ class Office(Team):
         resources = SimpleNamespace(settings=settings, clock=clock, member="m1", ids=IdGenerator(clock))
         (service,) = manager_services(cast(Resources, resources), self.store)
         service.step()
-        service.close()
         until(lambda: all(one["triedAt"] for one in self.get("notifications")["notifications"]), within=60)
+        service.close()
         return [f"{one['event']} {one['state']}" for one in reversed(self.get("notifications")["notifications"])]
 
     def apply(self, who: str, *definitions: dict[str, Any]) -> tuple[int, Any]:

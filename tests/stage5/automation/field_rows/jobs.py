@@ -56,7 +56,7 @@ JOB: list[Warned | Counts] = [
     Refused("after", {"after": ["a", "b"]}, "the one job", {"after": {"job": "a"}}),
     Warned("lateAfter", {"lateAfter": 60, **task(lateAfter=90)}, "no effect", {"lateAfter": 60, **step(lateAfter=30)}),
     Refused("notify", {**THIRD_FAILURE, **task(notify="mailto:b@example.com")}, "in one place", THIRD_FAILURE),
-    Warned("hook", {**THIRD_FAILURE, **step(), "hook": {"secret": "a"}}, "not reported", {"hook": {"secret": "a"}}),
+    Warned("hook", {**THIRD_FAILURE, **step(), "hook": {"secret": "a"}}, "count together", {"hook": {"secret": "a"}}),
     Refused("approval", task(approval=True), "beside `task`", step(approval=True)),
     Refused("oneAtATime", {"oneAtATime": True}, "limits", {"oneAtATime": True, **step()}),
     Counts("anyInput", "it is a permission, which any workflow or follower can come to need"),

@@ -73,7 +73,7 @@ REFERENCE: list[Warned | Counts] = [
 WORKFLOW: list[Warned | Counts] = [
     Counts("workflowId", "the same id with other fields is a conflict"),
     Refused("tasks", {"tasks": {"a": {**TRUE, "requestId": "r"}}}, "workflowId", {"workflowId": "r"}),
-    Warned("notify", {"notify": {"url": "mailto:a@example.com", "after": 3}}, "is not reported", {}),
+    Warned("notify", {"notify": {"url": "mailto:a@example.com", "after": 3}}, "count together", {}),
     Counts("lateAfter", "only a shorter one of its job or schedule overrules it; see their rows"),
     Counts("files", "each step without its own gets them; see the row of a job's `files`"),
     Refused("project", {"tasks": {"a": {**TRUE, "project": "shop"}}}, "beside `tasks`", {"project": "shop"}),

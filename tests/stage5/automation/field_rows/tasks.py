@@ -89,7 +89,7 @@ TASK: list[Warned | Counts] = [
 RECEIVER: list[Warned | Counts] = [
     Refused("url", {"url": "mailto:a@example.com?subject=x"}, "one address", {"url": "mailto:a@example.com"}),
     Warned("on", {"on": ["missed"]}, "only a schedule", {"on": ["failed", "missed"]}),
-    Warned("after", {"after": 3}, "is not reported", {"after": 1}),
+    Warned("after", {"after": 3}, "count together", {"after": 1}),
     Warned("after", {"after": 3, "on": ["succeeded"]}, "no effect", {"on": ["succeeded"]}),
     Refused("headers", {"url": "mailto:a@example.com", "headers": {"A": "b"}}, "for webhooks", {"headers": {"A": "b"}}),
 ]
