@@ -10,6 +10,7 @@ from typing import Any
 
 from common.domain.result import CHARGED, Reason
 from common.domain.schedules.runs import TAG
+from common.domain.stage5.run_warnings import GUEST, SUBTASK_FAILED
 from common.domain.status import Status
 from common.domain.task import Task
 from common.domain.timestamps import to_seconds_or_zero
@@ -51,7 +52,9 @@ def was_repeated(started: Collection[int], history: Sequence[Mapping[str, Any]])
 def _event(tasks: Sequence[Task], repeated: Collection[str]) -> str:
     if others := [task for task in tasks if task.status is not Status.SUCCESS]:
         return "" if all(task.result and task.result.reason in AS_ASKED for task in others) else FAILED
-    return WARNING if any(task.warnings or task.task_id in repeated for task in tasks) else CLEAN
+    # A project has accepted its loans, and a failed subtask needs its own message.
+    kinds = {warning.kind for task in tasks for warning in task.warnings} - {GUEST, SUBTASK_FAILED}
+    return WARNING if kinds or any(task.task_id in repeated for task in tasks) else CLEAN
 
 
 def _runs(store: TaskStore) -> dict[str, list[Task]]:
