@@ -953,9 +953,10 @@ RENAMED = {
     },
     "stage5_ops.automation.notifications.planner": {
         "AT_ONCE": "BATCH_SIZE",
-        "End": "EndEvent",
+        "End": "stage5_ops.automation.notifications.rules:EndEvent",
+        "EndEvent": "stage5_ops.automation.notifications.rules:EndEvent",
         "Notices": "NotificationPlanner",
-        "TOLD": "PAYLOAD_FIELDS",
+        "TOLD": "stage5_ops.automation.notifications.rules:PAYLOAD_FIELDS",
     },
     "stage5_ops.automation.notifications.notifier": {"Sends": "Sender", "wait_after": "retry_delay"},
     "stage4_api.manager.poller": {"Lookout": "Poller", "NOTICED": "DEMAND_CHECK_INTERVAL"},
