@@ -48,7 +48,7 @@ class NotificationPlanner(Service):
 
     def use_defaults(self, receivers: Sequence[Notify]) -> None:
         """Replace the server's default receivers, between two steps. Internal."""
-        self._defaults = DefaultReceivers(self._store, receivers)
+        self._rules.use_defaults(receivers)
 
     def step(self) -> float:
         notes = self._notifications.notable(BATCH_SIZE)

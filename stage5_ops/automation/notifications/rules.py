@@ -111,7 +111,11 @@ class NotificationRules:
     def __init__(self, store: TaskStore, defaults: Sequence[Notify], *, output: bool) -> None:
         self._store, self._output = store, output
         self._notifications, self._runs = NotificationStore(store), RunReader(store)
-        self._defaults = DefaultReceivers(store, defaults)
+        self.use_defaults(defaults)
+
+    def use_defaults(self, receivers: Sequence[Notify]) -> None:
+        """Replace the server's default receivers."""
+        self._defaults = DefaultReceivers(self._store, receivers)
 
     def refresh(self) -> None:
         """Forget the receivers of projects, which may have changed. Call it between two batches."""
