@@ -4,11 +4,13 @@
 local Clock = require 'lib.clock'
 local Leader = require 'lib.leader'
 local Time = require 'lib.time'
+local Tools = require 'lib.tools'
 
 -- `announcement` is JSON (see Features.announce). `watches_clock` is optional.
 local processes, used_features, newest_epoch = KEYS[8], KEYS[9], KEYS[10]
 local ttl_ms, announcement, watches_clock = ARGV[3], ARGV[4], ARGV[5]
 
+Tools.allow_when_full()
 local announced = redis.call('HGETALL', processes)
 for i = 1, #announced, 2 do
   if (tonumber(decoded(announced[i + 1]).expires) or 0) <= Time.now then

@@ -1,6 +1,7 @@
 -- campaign: a candidate takes a free office, or extends its own term, for a limited time.
 -- Returns the epoch; 0 if somebody else holds the office
 local Time = require 'lib.time'
+local Tools = require 'lib.tools'
 
 -- The candidate's `token` is new for each candidacy.
 local office, term_ms, token = KEYS[8], tonumber(ARGV[3]), ARGV[4]
@@ -17,5 +18,6 @@ if not held then
   local micros = tonumber(seconds) * 1000000 + tonumber(fraction)
   epoch = string.format('%.0f', math.max((tonumber(epoch) or 0) + 1, micros))
 end
+Tools.allow_when_full()
 redis.call('HSET', office, 'candidate', by, 'token', token, 'epoch', epoch, 'until', Time.now + term_ms)
 return epoch

@@ -5,6 +5,7 @@
 --         or the feature needs stage 5
 local Leader = require 'lib.leader'
 local Time = require 'lib.time'
+local Tools = require 'lib.tools'
 
 -- With `needs_stage5`, a process that has the feature must be running.
 local processes, used_features, newest_epoch = KEYS[8], KEYS[9], KEYS[10]
@@ -35,6 +36,7 @@ elseif (led or needs_stage5) and not witnessed then
 elseif only_check then
   return { 'OK' }
 end
+Tools.allow_when_full()
 redis.call('SADD', used_features, feature)
 if led then
   Leader.fence_silent_leaders(newest_epoch)

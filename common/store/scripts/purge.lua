@@ -7,6 +7,7 @@ local Hooks = require 'hooks'
 local Retention = require 'lib.retention'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
+local Tools = require 'lib.tools'
 local Workflows = require 'lib.workflows'
 
 local all_tasks, expiring = unpack(KEYS, 8, 9)
@@ -27,6 +28,7 @@ end
 if not Hooks.may_remove.by_purge() then
   return 0
 end
+Tools.allow_when_full()
 local PIECE = 1000 -- Lua can unpack about 8,000 values at most.
 local KEPT_FOR = 60000
 local index = Status.index[status]

@@ -1,6 +1,7 @@
 -- register: registers a member's boot in a group, for a limited time. Expired members are removed.
 -- Returns OK; FENCED: a later boot is registered
 local Time = require 'lib.time'
+local Tools = require 'lib.tools'
 
 -- `info` is JSON. `mode` is 'new': replaces any other boot, or 'again': leaves a later boot alone.
 local members, infos, channel = KEYS[8], KEYS[9], KEYS[10]
@@ -18,6 +19,7 @@ for _, member in ipairs(redis.call('ZRANGEBYSCORE', members, '-inf', Time.now, '
   redis.call('HDEL', infos, member)
   changed = true
 end
+Tools.allow_when_full()
 redis.call('ZADD', members, Time.now + ttl_ms, by)
 redis.call('HSET', infos, by, info)
 if changed then

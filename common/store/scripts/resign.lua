@@ -1,5 +1,6 @@
 -- resign: releases an office, if the caller holds it.
 -- Returns OK; FENCED: somebody else holds it
+local Tools = require 'lib.tools'
 
 -- `token` is the one with which the office was taken.
 local office, token = KEYS[8], ARGV[3]
@@ -7,5 +8,6 @@ local office, token = KEYS[8], ARGV[3]
 if redis.call('HGET', office, 'token') ~= token then
   return 'FENCED'
 end
+Tools.allow_when_full()
 redis.call('HSET', office, 'until', 0)
 return 'OK'

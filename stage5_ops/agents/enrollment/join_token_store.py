@@ -16,6 +16,7 @@ from stage5_ops.agents.enrollment.documents import ListedJoinToken
 from stage5_ops.agents.enrollment.keys import EnrollmentKeys
 from stage5_ops.agents.enrollment.models import NewJoinToken
 from stage5_ops.agents.enrollment.token_format import ID_LENGTH
+from stage5_ops.base.store.when_full import write_when_full
 
 MAX_TOKENS = 1000
 """How many valid tokens each project may have."""
@@ -32,9 +33,8 @@ class JoinTokens:
 
     def announce(self, url: str, fingerprint: str) -> None:
         """Store a server's address, and the fingerprint of its own CA or '', for the join commands from now on."""
-        if self.server() != (server := {"url": url, "fingerprint": fingerprint}):
-            with redis_errors():
-                self._redis.hset(self._keys.server, mapping=server)  # type: ignore[arg-type]
+        if self.server() != {"url": url, "fingerprint": fingerprint}:
+            write_when_full(self._redis, "HSET", self._keys.server, "url", url, "fingerprint", fingerprint)
 
     def server(self) -> dict[str, str]:
         """Return the `url` and `fingerprint` that were announced; both are '' without a `dts server`."""

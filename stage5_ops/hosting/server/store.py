@@ -10,6 +10,7 @@ from common.domain.timestamps import from_ms
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 from common.transports.redis.safety import risks
+from stage5_ops.base.store.when_full import ALLOW_WHEN_FULL, write_when_full
 from stage5_ops.hosting.server.keys import ServerKeys
 
 _RECORD = """
@@ -52,8 +53,7 @@ class ServerStore:
 
     def record_installation(self, installation: str) -> str:
         """Store this id unless the store has one. Returns the one that is stored."""
-        with redis_errors():
-            self._redis.set(self._own.installation, installation, nx=True)
+        write_when_full(self._redis, "SET", self._own.installation, installation, "NX")
         return self.installation()
 
     def fingerprints(self) -> dict[str, str]:
@@ -69,8 +69,7 @@ class ServerStore:
 
     def replace_fingerprint(self, name: str, fingerprint: str) -> None:
         """Store the fingerprint of one key, whatever it was before."""
-        with redis_errors():
-            self._redis.hset(self._own.fingerprints, name, fingerprint)
+        write_when_full(self._redis, "HSET", self._own.fingerprints, name, fingerprint)
 
     def forget_fingerprints(self) -> bool:
         """Let the store accept the keys of the next server. Returns whether it had fingerprints."""
@@ -79,8 +78,8 @@ class ServerStore:
 
     def claim_name(self, name: str, directory_id: str) -> bool:
         """Give a name to the server of a data directory. Returns False if another one has it."""
+        write_when_full(self._redis, "HSETNX", self._own.names, name, directory_id)
         with redis_errors():
-            self._redis.hsetnx(self._own.names, name, directory_id)
             return self._redis.hget(self._own.names, name) == directory_id
 
     def release_name(self, name: str) -> None:
@@ -91,7 +90,7 @@ class ServerStore:
     def end_term(self, scheduler: str) -> None:
         """End the term of the leading scheduler at once, if it has this name."""
         with redis_errors():
-            self._redis.eval(_END_TERM, 1, self._keys.office("scheduler"), scheduler)
+            self._redis.eval(ALLOW_WHEN_FULL + _END_TERM, 1, self._keys.office("scheduler"), scheduler)
 
     def propose_brokers(self, server: str, brokers: str, servers: Sequence[str]) -> tuple[str, list[str]]:
         """Record the brokers of a starting server. They come into use when all `servers` have proposed them.
@@ -105,7 +104,8 @@ class ServerStore:
             hold = json.dumps(
                 dict.fromkeys(("backupAt", "since", "resumedAt"), from_ms(seconds * 1000 + micros // 1000))
             )
-            used, *others = self._redis.eval(_PROPOSE_BROKERS, len(keys), *keys, server, brokers, hold, *servers)
+            script = ALLOW_WHEN_FULL + _PROPOSE_BROKERS
+            used, *others = self._redis.eval(script, len(keys), *keys, server, brokers, hold, *servers)
         return used, others
 
     def is_durable(self) -> bool:

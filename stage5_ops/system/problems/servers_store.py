@@ -6,6 +6,7 @@ from typing import NamedTuple
 from common.domain.formatting import json_object
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
+from stage5_ops.base.store.when_full import write_when_full
 from stage5_ops.system.problems.keys import ProblemKeys
 
 
@@ -29,8 +30,7 @@ class ExpectedServers:
 
     def add(self, directory_id: str, server: ExpectedServer) -> None:
         """Record the server of a data directory. If its machine was renamed, the old name is no longer expected."""
-        with redis_errors():
-            self._redis.hset(self._key, directory_id, json.dumps(server._asdict()))
+        write_when_full(self._redis, "HSET", self._key, directory_id, json.dumps(server._asdict()))
 
     def all(self) -> list[ExpectedServer]:
         """Return the servers, sorted by name."""

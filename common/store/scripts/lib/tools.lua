@@ -22,6 +22,12 @@ local function skip_disk()
   pcall(redis.set_repl, redis.REPL_REPLICA)
 end
 
+-- Lets this script write although Redis is at `maxmemory`: Redis checks only the first write, and never a deletion.
+-- Use it only to make room, or to keep the processes that do so running. It must not admit new work.
+local function allow_when_full()
+  redis.call('DEL', space .. 'nothing')
+end
+
 -- Removes the last values of a list, and returns them in a new list at the positions `first` to `last`. The positions
 -- before `first` are copied from the old list, because a list with a gap would have no length.
 local function cut_tail(list, first, last)
@@ -32,4 +38,4 @@ local function cut_tail(list, first, last)
   return part
 end
 
-return { set_lock = set_lock, skip_disk = skip_disk, cut_tail = cut_tail }
+return { set_lock = set_lock, skip_disk = skip_disk, allow_when_full = allow_when_full, cut_tail = cut_tail }

@@ -3,6 +3,7 @@
 local Agents = require 'lib.agents'
 local Shared = require 'shared'
 local Time = require 'lib.time'
+local Tools = require 'lib.tools'
 
 local state, audit = space .. 'archive:state', space .. 'audit'
 -- `last_entry` is the id of that entry, or '' to only trim.
@@ -11,6 +12,7 @@ local archive_id, last_entry, keep_ms, keep_entries = unpack(ARGV, 3, 6)
 if not Shared.bound(archive_id) then
   return
 end
+Tools.allow_when_full()
 local BATCH = 1000
 if last_entry ~= '' then
   redis.call('HSET', state, 'audit', last_entry)

@@ -3,6 +3,7 @@
 -- Returns OK; STALE_STATE: the token is gone
 local Shared = require 'shared'
 local Time = require 'lib.time'
+local Tools = require 'lib.tools'
 
 local state, counts, projects = space .. 'archive:state', space .. 'archive:counts', space .. 'archive:projects'
 -- With the action 'counting', the numbers replace the counts; with 'deleting', they are subtracted.
@@ -17,6 +18,7 @@ end
 if not Shared.bound(archive_id) then
   return
 end
+Tools.allow_when_full()
 local counting = action == 'counting'
 if phase == 'begin' then
   if counting or redis.call('HEXISTS', state, 'deleting') == 1 then

@@ -6,6 +6,7 @@ local Retention = require 'lib.retention'
 local Shared = require 'shared'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
+local Tools = require 'lib.tools'
 
 local output = space .. 'archive:output'
 -- `keep_ms` counts from the time when a task was archived.
@@ -15,6 +16,7 @@ local in_database = Shared.parse_revisions(6)
 if not Shared.bound(archive_id) or Agents.on_hold() then
   return
 end
+Tools.allow_when_full()
 local SHORT_RESULT = 200
 local before, done = Time.now - keep_ms, 0
 local ids = Shared.due_in(output, before, most)

@@ -6,6 +6,7 @@ local Clock = require 'lib.clock'
 local Retention = require 'lib.retention'
 local Shared = require 'shared'
 local Time = require 'lib.time'
+local Tools = require 'lib.tools'
 
 local stubs = space .. 'archive:stubs'
 -- If `keep_ms` is 'none', all stubs are deleted, because the archive is switched off.
@@ -15,6 +16,7 @@ local all = keep_ms == 'none'
 if not Shared.bound(archive_id) or not all and (Agents.on_hold() or Clock.deletion_waits()) then
   return
 end
+Tools.allow_when_full()
 local before = all and '+inf' or Time.now - keep_ms
 local names = Shared.due_in(stubs, before, most)
 local full, done = #names == tonumber(most), 0

@@ -10,6 +10,7 @@ local Retention = require 'lib.retention'
 local Shared = require 'shared'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
+local Tools = require 'lib.tools'
 
 local state, queue = space .. 'archive:state', space .. 'archive:queue'
 local kept, output, stubs = space .. 'archive:kept', space .. 'archive:output', space .. 'archive:stubs'
@@ -20,6 +21,7 @@ local in_database = Shared.parse_revisions(6)
 if not Shared.bound(archive_id) or Agents.on_hold() then
   return
 end
+Tools.allow_when_full()
 local UPLOAD_WITHIN = 3600000
 local before, done, workflows = Time.now - retention_ms, 0, {}
 local due = Shared.due_in(kept, before, most)

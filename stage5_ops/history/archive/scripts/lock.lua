@@ -13,6 +13,7 @@ local archive_id, lock_ms = unpack(ARGV, 3, 4)
 if not Shared.bound(archive_id) then
   return
 end
+Tools.allow_when_full()
 if not Tools.set_lock(lock, by, lock_ms) then
   return { 'CONFLICT' }
 end

@@ -3,6 +3,7 @@
 local Shared = require 'shared'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
+local Tools = require 'lib.tools'
 
 local state, queue, failed = space .. 'archive:state', space .. 'archive:queue', space .. 'archive:failed'
 local kept, output = space .. 'archive:kept', space .. 'archive:output'
@@ -17,6 +18,7 @@ end
 if not Shared.bound(archive_id) then
   return
 end
+Tools.allow_when_full()
 local marked, any_failed = 0, redis.call('EXISTS', failed) == 1
 for n = 1, count do
   local id, written, problem = request(n)

@@ -1,5 +1,6 @@
 -- raise_numbers: lets jobs count on after their archived runs. A restored store can be older than its archive.
 local Shared = require 'shared'
+local Tools = require 'lib.tools'
 
 local numbers = space .. 'jobs:numbers'
 local archive_id, count = ARGV[3], (#ARGV - 3) / 2
@@ -11,6 +12,7 @@ end
 if not Shared.bound(archive_id) then
   return
 end
+Tools.allow_when_full()
 for n = 1, count do
   local job, highest = request(n)
   if (tonumber(hmget(numbers, job) or 0) or 0) < tonumber(highest) then

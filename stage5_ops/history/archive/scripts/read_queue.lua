@@ -7,6 +7,7 @@ local ProjectIndexes = require 'stage5.project_indexes'
 local Shared = require 'shared'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
+local Tools = require 'lib.tools'
 
 local queue, failed = space .. 'archive:queue', space .. 'archive:failed'
 -- It skips the `skip` oldest tasks, and stops after `most` tasks or `room` bytes.
@@ -17,6 +18,7 @@ local room, longest = tonumber(ARGV[6]), tonumber(ARGV[7])
 if not Shared.bound(archive_id) then
   return
 end
+Tools.allow_when_full()
 for _, id in ipairs(Shared.due_in(failed, Time.now_text, most)) do
   redis.call('ZREM', failed, id)
   redis.call('ZADD', queue, 'NX', Time.now_text, id)

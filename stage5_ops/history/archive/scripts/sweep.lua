@@ -4,6 +4,7 @@
 local Shared = require 'shared'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
+local Tools = require 'lib.tools'
 
 local state, queue = space .. 'archive:state', space .. 'archive:queue'
 local failed, kept = space .. 'archive:failed', space .. 'archive:kept'
@@ -32,6 +33,7 @@ local function known(id, task)
     or redis.call('ZSCORE', kept, id) and not Shared.changed_unnoticed(hmget(task, 'revision', 'updatedAt'))
 end
 
+Tools.allow_when_full()
 local looked = 0
 for status in string.gmatch(final_statuses, '[^,]+') do
   local first = first_rank(status)

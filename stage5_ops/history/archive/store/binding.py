@@ -14,6 +14,7 @@ from common.store.features import UPGRADE
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.transports.redis.client import redis_errors
+from stage5_ops.base.store.when_full import write_when_full
 from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.objects.names import LASTING
 
@@ -60,8 +61,7 @@ def bind(redis: Redis, keys: Keys, archive: "Archive") -> str:
     """
     archive_id = archive.tables.archive_id()
     check_whole(redis, keys, archive)
-    with redis_errors():
-        redis.set(keys.archive_id, archive_id, nx=True)
+    write_when_full(redis, "SET", keys.archive_id, archive_id, "NX")
     _require_same(bound_id(redis, keys), archive_id)
     return archive_id
 

@@ -8,6 +8,7 @@ from redis import Redis
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.transports.redis.client import redis_errors
+from stage5_ops.base.store.when_full import write_when_full
 from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.sql.records import AuditRecord
 from stage5_ops.history.archive.store.binding import SCRIPTS
@@ -63,5 +64,4 @@ class ProgressStore:
 
     def note_error(self, error: str) -> None:
         """Store why archiving fails, for metrics and `dts doctor`; '' means that it works."""
-        with redis_errors():
-            self._redis.hset(self._keys.state, "error", error[:500])
+        write_when_full(self._redis, "HSET", self._keys.state, "error", error[:500])

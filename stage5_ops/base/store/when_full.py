@@ -1,0 +1,19 @@
+"""Small writes without which a server could not start on a full Redis, and so could not make room. Internal."""
+
+from redis import Redis
+from redis.exceptions import OutOfMemoryError
+
+from common.transports.redis.client import redis_errors
+
+ALLOW_WHEN_FULL = "redis.call('DEL', KEYS[1] .. ':nothing')"
+"""Like `allow_when_full` in lib/tools.lua, for the start of a script that is not linked."""
+
+
+def write_when_full(redis: Redis, command: str, key: str, *values: str) -> None:
+    """Send a command, also if Redis is at `maxmemory`. Raises Unavailable."""
+    with redis_errors():
+        try:
+            # Unlike EVAL, the plain command waits for the replicas.
+            redis.execute_command(command, key, *values)  # type: ignore[no-untyped-call]
+        except OutOfMemoryError:
+            redis.eval(f"{ALLOW_WHEN_FULL} redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))", 1, key, command, *values)
