@@ -5,6 +5,7 @@ Also finds out from these documents whether a live agent can run a task.
 
 import json
 import threading
+import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
@@ -26,6 +27,7 @@ from common.domain.stage5.scope import in_scope
 from common.domain.stage5.trust import REFUSE, RUN, TRUSTED, UNTRUSTED, callers_trust
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
+from common.domain.timestamps import to_seconds_or_none
 from common.domain.versions import SANDBOX, STORED_BY_AGENT, fields_lacking, fields_used, lacks_only_uv, version_of
 from dts_client.status import exception_of, warning_documents, warnings_of
 
@@ -169,7 +171,10 @@ def latest_decision(task: Task, history: Sequence[Mapping[str, Any]], waiting: s
 
 
 def agent_documents(store: "TaskReader", projects: frozenset[str] | None = None) -> list[Agent]:
-    """Return the agents that ever had a lease, sorted by id: all, or those that these projects of stage 5 may use."""
+    """Return the agents that ever had a lease, sorted by id: all, or those that these projects of stage 5 may use.
+
+    A revoked agent without tasks is left out a week after it was last seen.
+    """
     machines = store.ownerships()
     names = [name for name in store.agents() if machines[name].is_seen_by(projects)]
     leases, shut, led, seen = store.leases(names), store.shut(), store.led(), store.seen_agents()
@@ -201,7 +206,14 @@ def agent_documents(store: "TaskReader", projects: frozenset[str] | None = None)
             ],
         }
         for name, held in zip(names, store.held(names), strict=True)
+        if held or leases[name] or not (seen.get(name, {}).get("revoked") and is_long_ago(seen[name].get("at")))
     ]
+
+
+def is_long_ago(timestamp: str | None) -> bool:
+    """Return whether this time is more than a week ago, after which lists leave out a revoked agent. Internal."""
+    seconds = to_seconds_or_none(timestamp)
+    return seconds is not None and seconds < time.time() - 7 * 86_400
 
 
 def _state(lease: Mapping[str, str], shut: str) -> str:

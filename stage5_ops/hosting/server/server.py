@@ -47,6 +47,7 @@ from stage5_ops.hosting.server.member.member import Member
 from stage5_ops.hosting.server.member.membership import found_cluster, member_address
 from stage5_ops.hosting.server.member.rpc_certificate import RpcCertificate
 from stage5_ops.hosting.server.parts import Host, roles, run_agent, run_watchdog, with_console
+from stage5_ops.hosting.server.reserve import DiskReserve
 from stage5_ops.hosting.server.shared_keys import SharedKeys
 from stage5_ops.hosting.server.store import ServerStore
 from stage5_ops.hosting.server.supervisor import DISK_CHECK_INTERVAL, Part, Supervisor
@@ -92,6 +93,7 @@ class Server:
         self._endpoint = Endpoint(
             directory, settings, options.names, proxied=options.behind_proxy, advertise=options.advertise
         )
+        self._reserve = DiskReserve(directory, settings)
         self._runs_agent = options.agent and not options.separate_agent
         self._agent: LocalIdentity | None = None
         self._agent_notes: list[str] = []
@@ -106,6 +108,7 @@ class Server:
         self._directory.create()
         with ExitStack() as stack:
             lock = stack.enter_context(self._directory.lock(SERVER))
+            freed = self._reserve.free_if_full()
             refuse_unfinished_join(self._directory)
             check_store_kind(self._directory, self._settings)
             self._endpoint.reserve(stack)
@@ -116,6 +119,8 @@ class Server:
             running.setup_logging(self._settings, "server")
             store = "the embedded Valkey" if self._embedded else "the Redis in DTS_REDIS_URL"
             log.info("dts %s starts, with %s as its store", release(), store)
+            if freed:
+                log.warning("the disk is full, so the server uses its reserve to start and to delete old runs")
             supervisor = Supervisor([lock])
             valkey = stack.enter_context(Valkey(self._directory.valkey, lock)) if self._embedded else None
             if valkey and self._private:
@@ -242,11 +247,13 @@ class Server:
             agent = partial(run_agent, data, self._agent, settings, cgroup)
             supervisor.add(Part("agent", agent, STOP_WITHIN + settings.drain + settings.grace))
             self._log_task_user()
+        self._reserve.keep()
         self._announce()
         renewed = time.monotonic()
         while not supervisor.stopping():
             supervisor.step(RENEW_INTERVAL)
             if time.monotonic() - renewed >= RENEW_INTERVAL:
+                self._reserve.keep()
                 self._endpoint.renew()
                 if self._rpc_certificate and self._rpc_certificate.renew():
                     log.info("the certificate for RPC was renewed; the API and the manager start again to read it")

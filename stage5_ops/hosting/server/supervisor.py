@@ -166,7 +166,10 @@ class Supervisor:
         """Return whether the store's disk has room, and log when that changes."""
         was_full, self._disk_full = self._disk_full, valkey.disk_is_full()
         if self._disk_full and not was_full:
-            log.error("the disk of the data directory is full. Free some space, but keep the files of dts")
+            log.error(
+                "the disk of the data directory is full. Free some space, but keep the files of dts. "
+                "Or shorten DTS_ARCHIVE_RETENTION and restart the server"
+            )
         elif was_full and not self._disk_full:
             log.info("the disk has room again")
         return not self._disk_full

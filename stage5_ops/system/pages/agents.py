@@ -11,7 +11,7 @@ from common.domain.phrases import phrase
 from common.domain.query import Query
 from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import IN_PROGRESS, Answer, Status
-from common.service.documents import task_document
+from common.service.documents import is_long_ago, task_document
 from common.service.operations import role_of
 from common.service.store_service import StoreService
 from stage4_api.api.problems import NOT_FOUND, Problem
@@ -40,8 +40,12 @@ class AgentRow(Agent):
 
 
 def list_agents(visit: PageRequest) -> Response:
-    """List all agents that ever ran or joined, offline ones last."""
-    seen = _agents(visit)
+    """List the agents that ever ran or joined, offline ones last. One that was revoked long ago keeps only its page."""
+    seen = [
+        agent
+        for agent in _agents(visit)
+        if agent["holds"] or not (agent["identity"] and is_long_ago(agent["identity"]["revokedAt"]))
+    ]
     ordered = sorted(seen, key=lambda one: (one["state"] == "gone", one["agent"]))
     return visit.page("agents.html", live=True, agents=ordered)
 

@@ -19,6 +19,7 @@ from dts_client.problems import why_stuck
 from stage5_ops.automation.notifications.keys import NotificationKeys
 from stage5_ops.automation.notifications.store import RETENTION
 from stage5_ops.base.problems import Problem, ProblemKind, ProblemList, SilenceDocument, full_id, split_id
+from stage5_ops.base.store.when_full import write_when_full
 from stage5_ops.system.problems.keys import ProblemKeys
 
 log = logging.getLogger("dts.problems")
@@ -146,8 +147,7 @@ class ProblemStore:
 
     def request_scan(self, seconds: float) -> None:
         """Ask the task-managers to scan within so many seconds."""
-        with redis_errors():
-            self._redis.set(self._keys.wanted, 1, px=milliseconds(seconds))
+        write_when_full(self._redis, "SET", self._keys.wanted, "1", "PX", str(milliseconds(seconds)))
 
     def scan_requested(self) -> bool:
         with redis_errors():

@@ -23,7 +23,7 @@ local function skip_disk()
 end
 
 -- Lets this script write although Redis is at `maxmemory`: Redis checks only the first write, and never a deletion.
--- Use it only to make room, or to keep the processes that do so running. It must not admit new work.
+-- Use it only to make room, to keep the processes that do so running, or to report it. It must not admit new work.
 local function allow_when_full()
   redis.call('DEL', space .. 'nothing')
 end

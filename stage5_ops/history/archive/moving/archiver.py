@@ -55,6 +55,7 @@ class Archiver(WatchedService):
         self._attach = _Duty(self._check_archive, 30.0)
         self._count = _Duty(lambda: mover.count() > 0, 0.0)
         self._write = _Duty(lambda: mover.writer.write_batch()[1], min(EVERY, scan))
+        self._delete_objects = _Duty(lambda: mover.delete_objects() > 0, 12 * scan, deletes=True)
         self._duties = [
             # With a backlog, it has to keep the queue filled.
             _Duty(lambda: mover.sweep() >= BATCH, min(EVERY, scan)),
@@ -63,8 +64,8 @@ class Archiver(WatchedService):
             _Duty(lambda: mover.drop_output() >= BATCH, scan),
             _Duty(lambda: mover.evict() >= BATCH, scan),
             _Duty(lambda: mover.drop_stubs() >= BATCH, 12 * scan),
-            _Duty(lambda: mover.delete_expired() > 0, 120 * scan, deletes=True),
-            _Duty(lambda: mover.delete_objects() > 0, 12 * scan, deletes=True),
+            _Duty(self._delete_rows, 120 * scan, deletes=True),
+            self._delete_objects,
             _Duty(lambda: mover.delete_orphans() > 0, 600.0, deletes=True),
         ]
         self._attached = False
@@ -115,6 +116,13 @@ class Archiver(WatchedService):
         # Another task-manager may have stored an error of its own meanwhile.
         self._attached, self._stored = True, None
         return False
+
+    def _delete_rows(self) -> bool:
+        more = self._mover.delete_expired() > 0
+        # Deleting rows takes disk space, and only deleting their files frees some.
+        if more and not self._delete_objects.failures:
+            self._delete_objects.due = 0.0
+        return more
 
     def _run(self, duty: _Duty) -> None:
         if self._clock.monotonic() < duty.due:

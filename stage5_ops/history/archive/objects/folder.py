@@ -2,6 +2,7 @@
 
 import errno
 import os
+import shutil
 import stat
 import tempfile
 import time
@@ -22,6 +23,8 @@ INCOMING = ".incoming"
 """The folder of files that are still being written. No object can have this name."""
 ABANDONED = 3600.0
 """After this many seconds without a write, such a file belongs to a process that was killed."""
+SPARE_SHARE, SPARE_BYTES = 0.05, 2**30
+"""Artifacts leave the smaller of these free. The problem disk-full begins at twice as much."""
 WRITERS = 8
 """How many files `put_many` writes at once. A file system commits their fsyncs together."""
 
@@ -107,6 +110,17 @@ class FolderStore:
 
     def check(self) -> None:
         probe(self)
+
+    def check_room_for_artifacts(self, size: int) -> None:
+        """Raise Unready if so many bytes would leave too little room for the store and the database."""
+        with self._errors():
+            _make_folders(self.folder)
+            total, _, free = shutil.disk_usage(self.folder)
+        if free - size < min(total * SPARE_SHARE, SPARE_BYTES):
+            raise Unready(
+                f"the disk of the archive's folder {self.place} is nearly full, so artifacts wait at their agents; "
+                "free some space, or lower DTS_ARCHIVE_RETENTION"
+            )
 
     def close(self) -> None:
         """Nothing stays open between calls."""

@@ -53,16 +53,10 @@ class LiveStore(TaskStore):
 
     def total_counts(self, scope: RunScope | None = None) -> dict[Status, int]:
         """Return the number of tasks in each status, including those that are only in the archive."""
-        if scope:
-            scripts = Scripts(self._redis, self.keys, SCRIPTS, only_read=True)
-            counts = json.loads(scripts.call("project_counts", "", [], list(scope.since)))
-            return {status: int(counts[status]) for status in Status}
-        with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
-            pipe.hgetall(ArchiveKeys(self.keys).counts)
-            for status in Status:
-                pipe.zcard(self.keys.index(status))
-            left, *live = pipe.execute()
-        return {status: count + max(0, int(left.get(status, 0))) for status, count in zip(Status, live, strict=True)}
+        scripts = Scripts(self._redis, self.keys, SCRIPTS, only_read=True)
+        script, projects = ("project_counts", list(scope.since)) if scope else ("total_counts", [])
+        counts = json.loads(scripts.call(script, "", [], projects))
+        return {status: int(counts[status]) for status in Status}
 
     def created_until(self, time_ms: float, limit: int, scope: RunScope | None) -> list[TaskKey]:
         """Return up to `limit` tasks that were created by this time, oldest first."""

@@ -18,6 +18,7 @@ from stage5_ops.base.agent_api.artifact_protocol import (
     Skipped,
 )
 from stage5_ops.base.agent_api.protocol import Refused
+from stage5_ops.history.archive.objects.folder import FolderStore
 from stage5_ops.history.artifacts.manager.store import ArtifactStore, TaskFiles, Upload
 
 FENCED = Progress(answer="FENCED")
@@ -35,7 +36,7 @@ class Uploads:
         task, upload = self._own(agent, request)
         if task and upload and upload.size is None:
             listed = _within(request, self._files.limits)
-            self._files.objects.put(task.object_name(request.attempt, "list"), listed.encode())
+            self._put(task.object_name(request.attempt, "list"), listed.encode())
             # The agent has warned of what it skipped. This names no file, because only agents can mask secrets.
             dropped = OVER_LIMIT if listed.skipped and not request.skipped else ""
             upload = self._files.note(task, request.attempt, listed.size, dropped=dropped)
@@ -49,9 +50,14 @@ class Uploads:
         # If the server has shortened the list, the agent's piece can reach beyond the end.
         length = min(PIECE, upload.size - upload.stored)
         name = task.object_name(request.attempt, request.offset // PIECE)
-        self._files.objects.put(name, _data(request, length)[:length])
+        self._put(name, _data(request, length)[:length])
         failpoint("artifact-piece-written")
         return _progress(self._files.note(task, request.attempt, upload.size, upload.stored + length))
+
+    def _put(self, name: str, data: bytes) -> None:
+        if isinstance(objects := self._files.objects, FolderStore):
+            objects.check_room_for_artifacts(len(data))
+        objects.put(name, data)
 
     def _own(self, agent: str, request: Own) -> tuple[TaskFiles | None, Upload | None]:
         """Return the task and the attempt's upload, if it is the agent's."""

@@ -3,16 +3,19 @@
 import shutil
 import socket
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 from common.domain.formatting import format_size
 from common.domain.phrases import phrase
 from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.executors.containment.cgroups import hierarchies
 from common.process.settings import Settings
 from stage5_ops.base.overview import ServerDisk
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.sqlite_urls import sqlite_file
+from stage5_ops.base.valkey import SOCKET
 from stage5_ops.system.problems.finding.fleet import Fleet, State
 from stage5_ops.system.problems.finding.store import SurveyStore
 from stage5_ops.system.problems.finding.survey import Survey
@@ -20,6 +23,8 @@ from stage5_ops.system.problems.finding.survey import Survey
 LOW_SHARE, LOW_BYTES = 0.1, 2 * 2**30
 """A disk is nearly full if its free space is below both."""
 LOW_MEMORY = 0.2
+SERVER_BYTES, STUB_BYTES = 200 * 2**20, 700
+"""About how much memory the other processes of a server take, and a stub."""
 RECOVERED = 1.5
 """A problem ends when this multiple of its threshold is free."""
 
@@ -34,8 +39,8 @@ def disks(survey: Survey, fleet: Fleet, measured: dict[str, ServerDisk]) -> Iter
         if _is_low(survey, subject, free, size):
             text = "The disk of {} on the server {} is nearly full: {} of {} free."
             summary = phrase("found.disk", text, str(path), host, format_size(free), format_size(size))
-            text = "Free some space, but keep the files of dts. It can't store runs on a full disk."
-            yield Problem(ProblemKind.DISK_FULL, subject, summary, phrase("found.disk-do", text), page="/system")
+            advice = _disk_advice(survey.settings, path)
+            yield Problem(ProblemKind.DISK_FULL, subject, summary, advice, page="/system")
     loads = survey.cluster.get("loads") or {}
     for name, agent in fleet.agents.items():
         disk = loads[name].get("disk") if name in loads else None
@@ -58,17 +63,50 @@ def disks(survey: Survey, fleet: Fleet, measured: dict[str, ServerDisk]) -> Iter
 
 
 def memory(survey: Survey) -> Iterator[Problem]:
-    """Check the store's memory against its maxmemory, or else that of its machine."""
-    found = SurveyStore(survey.store).memory()
-    used, limit = found.used, found.maxmemory or found.of_machine
+    """Check the store's memory against the lowest of its maxmemory, its container's limit and its machine's memory."""
+    store = SurveyStore(survey.store)
+    found, of_container = store.memory(), _room_in_container(survey.settings)
+    used, limit = found.used, min(filter(None, (found.maxmemory, of_container, found.of_machine)), default=0)
     if limit and limit - used < limit * LOW_MEMORY * (RECOVERED if survey.earlier(ProblemKind.MEMORY_FULL) else 1):
         text = "The store's memory is nearly full: {} of {} used."
         summary = phrase("found.memory", text, format_size(used), format_size(limit))
-        if found.maxmemory:
-            advice = phrase("found.maxmemory-do", "Raise maxmemory of Redis, or shorten DTS_RETENTION.")
+        if limit == found.maxmemory:
+            text = "Raise maxmemory of Redis, or shorten DTS_RETENTION and restart each server."
+            advice = phrase("found.maxmemory-do", text)
+        elif limit == of_container:
+            text = "Give its container or service more memory, or shorten DTS_RETENTION and restart each server."
+            advice = phrase("found.container-do", text)
         else:
-            advice = phrase("found.memory-do", "Give its machine more memory, or shorten DTS_RETENTION.")
+            text = "Give its machine more memory, or shorten DTS_RETENTION and restart each server."
+            advice = phrase("found.memory-do", text)
+        if stubs := store.stubs():
+            text = "{} The stubs of {} archived tasks take about {}, and stay for seven days with any retention."
+            advice = phrase("found.stubs-do", text, advice, f"{stubs:,}", format_size(stubs * STUB_BYTES))
         yield Problem(ProblemKind.MEMORY_FULL, "", summary, advice, page="/system")
+
+
+def _room_in_container(settings: Settings) -> int:
+    """Return how much memory this server's control groups leave for its own store; 0 if that is not known."""
+    url, limits = urlsplit(settings.redis_url), []
+    if url.fragment or url.path.endswith(f"/{SOCKET}"):
+        with suppress(OSError, ValueError, IndexError):
+            groups = [group for own in hierarchies() for group in (own.directory, *own.directory.parents)]
+            files = [group / name for group in groups for name in ("memory.max", "memory.limit_in_bytes")]
+            limits = [int(text) for file in files if file.exists() and (text := file.read_text().strip()) != "max"]
+    limit = min(limits, default=0)
+    return max(limit - SERVER_BYTES, limit // 2)
+
+
+def _disk_advice(settings: Settings, directory: Path) -> str:
+    """Name the archive's retention only if its files are on the disk of this directory."""
+    with suppress(OSError):
+        if settings.archive_files and Path(settings.archive_files).stat().st_dev == directory.stat().st_dev:
+            text = (
+                "Free some space, but keep the files of dts. Or shorten DTS_ARCHIVE_RETENTION and restart each server. "
+                "Before the disk is full, new artifacts wait at their agents."
+            )
+            return phrase("found.files-do", text)
+    return phrase("found.disk-do", "Free some space, but keep the files of dts. It can't store runs on a full disk.")
 
 
 def _is_low(survey: Survey, subject: str, free: int, size: int) -> bool:

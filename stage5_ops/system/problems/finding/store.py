@@ -23,6 +23,7 @@ from stage5_ops.automation.notifications.keys import NotificationKeys
 from stage5_ops.automation.notifications.store import NotificationStore, StoredNotification
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.store.leases import ABILITIES, StoredLease
+from stage5_ops.history.archive.keys import ArchiveKeys
 
 PART = 500
 """How many schedules or tasks one script reads. Redis serves nobody else meanwhile."""
@@ -218,6 +219,11 @@ class SurveyStore:
         hashes = read_hashes(self._redis, [*map(NotificationKeys(self._keys).notification, notification_ids)])
         found = zip(notification_ids, hashes, strict=True)
         return {name: _delivery(StoredNotification(fields)) for name, fields in found if isinstance(fields, dict)}
+
+    def stubs(self) -> int:
+        """Return how many archived tasks and workflows have a stub in Redis."""
+        with redis_errors():
+            return int(self._redis.zcard(ArchiveKeys(self._keys).stubs))
 
     def memory(self) -> Memory:
         """Return how much memory Redis uses, and may use."""

@@ -2,6 +2,7 @@
 -- It leaves no notes in notifications:ended, because a task-manager of 0.5.0 would drop them.
 -- Returns OK; STALE_STATE: another scan or a silence was stored meanwhile
 local Notifications = require 'stage5.notifications'
+local Tools = require 'lib.tools'
 
 -- The caller has read `version` before its scan. `notifications` is JSON: for each a list of id, field, value, ...
 -- The other arguments are the fields of the silences that are over.
@@ -13,6 +14,7 @@ local function ended_silence(n) return ARGV[6 + n] end
 if (redis.call('HGET', problems, 'version') or '0') ~= version then
   return 'STALE_STATE'
 end
+Tools.allow_when_full()
 redis.call('HSET', problems, 'version', string.format('%d', version + 1), 'scan', scan)
 for _, message in ipairs(cjson.decode(notifications)) do
   Notifications.add_notification(notification_prefix, due, all, kept_ms, unpack(message))

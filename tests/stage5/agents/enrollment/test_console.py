@@ -1,10 +1,14 @@
 """Adding and revoking machines in the console."""
 
+import json
 import re
 
 import pytest
 from selenium.webdriver import Chrome, Keys
 
+from common.domain.timestamps import from_seconds
+from common.service.documents import agent_documents
+from dts_tools.lab.until import until
 from stage5_ops.agents.enrollment.join_token_store import JoinTokens
 from tests.stage5.access.tokens.test_browser import log_in
 from tests.stage5.access.tokens.test_console import logged_in
@@ -13,6 +17,26 @@ from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi, T
 from tests.stage5.console.test_layout import FAULTS
 
 FORM = {"labels": "role=db, zone=a", "lifetime": "hour", "uses": "1", "reuse": ""}
+
+
+def test_a_revoked_agent_leaves_the_lists_after_a_week(
+    make_api: MakeApi, tokens: Tokens, backend: ConsoleBackend
+) -> None:
+    api, redis, keys = make_api(api_tokens=tokens.path), backend.redis, backend.keys
+    admin = logged_in(api, tokens.admin)
+    join(api, re.findall(r"dts_join_[^<]+", admin.post("/join", **FORM).text)[0])
+    redis.sadd(keys.known_agents, "db1")
+    redis.hset(keys.seen_agents, "db1", json.dumps({"at": from_seconds(backend.store.now())}))
+    assert 'href="/agents/db1"' in admin.followed(admin.post("/agents/db1/revoke", back="/agents")).text
+    assert agent_documents(backend.store)
+    for key in (keys.seen_agents, keys.agent_credentials):
+        for field, text in redis.hgetall(key).items():
+            redis.hset(key, field, re.sub(r'"\d{4}-', '"2020-', str(text)))
+    assert not agent_documents(backend.store)
+    until(lambda: 'href="/agents/db1"' not in admin.get("/agents").text)
+    assert 'href="/join?reuse=db1"' in admin.get("/agents/db1").text
+    redis.zadd(keys.held_tasks("db1"), {"waits": 1})
+    assert agent_documents(backend.store)
 
 
 def test_only_admins_add_and_revoke_a_machine(make_api: MakeApi, tokens: Tokens) -> None:

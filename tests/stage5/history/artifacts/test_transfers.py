@@ -3,6 +3,8 @@
 import hashlib
 import random
 from base64 import b64encode
+from dataclasses import replace
+from pathlib import Path
 from types import SimpleNamespace
 from typing import cast
 
@@ -12,10 +14,12 @@ from common.clock import Clock
 from common.domain.errors import Unavailable
 from stage5_ops.automation.notifications.store import NotificationStore
 from stage5_ops.base.agent_api.artifact_protocol import PIECE
+from stage5_ops.history.archive.objects.folder import FolderStore
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.artifacts.services import LostUploadScan
 from tests.stage5.agents.gateway.rig import Document
 from tests.stage5.history.artifacts.conftest import MakeSystem, System, files
+from tests.support.small_disk import small_disk
 
 LARGE = random.Random(1).randbytes(2 * PIECE + 5)
 
@@ -241,3 +245,20 @@ def test_a_joined_agent_gets_no_output_value_or_file_that_is_withheld(
         assert agent.refused("needs/artifacts/piece", **attempt, need=need, needAttempt=1, offset=0).startswith(
             "NOT_YOURS"
         )
+
+
+@pytest.mark.needs("root")
+def test_files_wait_at_their_agent_before_they_fill_the_disk(
+    make_system: MakeSystem, local_archive: Archive, tmp_path: Path
+) -> None:
+    with small_disk(tmp_path / "disk", 40 * PIECE) as disk:
+        objects = FolderStore(disk.path / "files")
+        machine = make_system(replace(local_archive, objects=objects)).machine()
+        machine.ran("a", files(large=LARGE))
+        disk.fill(room=7 * PIECE // 2)
+        with pytest.raises(Unavailable, match="nearly full"):
+            machine.upload()
+        objects.put("output", bytes(PIECE))
+        disk.free()
+        machine.upload()
+        assert machine.needs("b", "a")[0]["a/artifacts/large"] == LARGE

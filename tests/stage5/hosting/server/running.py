@@ -20,6 +20,7 @@ from dts_client import Client
 from dts_tools.lab.until import until
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.hosting.server import reserve
 from stage5_ops.hosting.server.addresses import Address
 from tests.stage5.processes import PROGRAM, Process, in_test, run_dts, start
 from tests.support import patience
@@ -54,6 +55,9 @@ class ServerProcess:
     def __exit__(self, *_: object) -> None:
         if self.process and self.process.poll() is None:
             self.kill()
+        # The folders of hundreds of servers stay until the end of a run.
+        with suppress(OSError):
+            (DataDirectory(self.data).archive / reserve.NAME).unlink()
         self._port.close()
 
     def launch(self, *options: str) -> None:

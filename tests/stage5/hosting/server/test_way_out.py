@@ -1,5 +1,8 @@
 """A shorter retention makes room, although the restart that it needs finds the memory or the disk still full."""
 
+import shutil
+import time
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -10,9 +13,14 @@ from common.domain.status import Status
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
+from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.history.archive.objects import task_prefix
+from stage5_ops.system.problems.store import ProblemStore
 from tests.conftest import OwnRedis
+from tests.stage5.history.archive.sql import made
 from tests.stage5.hosting.server.running import ServerProcess
-from tests.support.archives import local_variables
+from tests.support.archives import local_variables, opened
+from tests.support.small_disk import small_disk
 from tests.support.task_driver import AGENT, BOOT, TaskDriver
 
 pytestmark = pytest.mark.long
@@ -39,6 +47,23 @@ def test_a_server_starts_on_a_full_redis_and_empties_it(tmp_path: Path, own_redi
         server.launch()
         until(lambda: not redis.zcard(store.keys.all))
         server.wait_until_ready()
-        until(lambda: "shorten DTS_RETENTION" in server.run("status", "--data", server.data).stdout)
+        ProblemStore(store).request_scan(60)
+        until(lambda: "memory-full" in server.run("status", "--data", server.data).stdout)
         with pytest.raises(Unavailable, match="memory is full"):
             driver.submit("c")
+
+
+def test_a_server_starts_on_a_full_disk_and_deletes_old_artifacts(tmp_path: Path) -> None:
+    with small_disk(tmp_path / "disk", 64 * MIB) as disk, ServerProcess(tmp_path, disk.path / "data") as server:
+        server.start("--no-agent").stop()
+        directory, created = DataDirectory(server.data), int(time.time() * 1000) - 2 * DAY_MS
+        variables = {f"DTS_{name.upper()}": value for name, value in directory.own_archive().items()}
+        with closing(opened(variables)) as archive:
+            upload = {"artifacts:1": "{}"}
+            archive.tables.store([made.task("old", created, None, 1, **upload)], [])
+            archive.objects.put(f"{task_prefix('old', created)}artifacts-1-0", bytes(30 * MIB))
+        disk.fill()
+        server.env["DTS_ARCHIVE_RETENTION"] = "86400"
+        server.start()
+        until(lambda: shutil.disk_usage(disk.path).free > 20 * MIB)
+        until(lambda: server.run("status", "--data", server.data).returncode == 0)

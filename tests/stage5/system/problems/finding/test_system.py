@@ -11,6 +11,7 @@ from common.domain.errors import Unavailable
 from common.domain.messages import Heartbeat
 from common.domain.schedules.schedule import Schedule
 from common.domain.versions import STAGE_5_FEATURES
+from common.executors.containment.cgroups import Hierarchy
 from common.process.tokens import Role
 from stage3_kafka.agent.heartbeat import LoadMeter
 from stage4_api.manager.cluster_state import _load
@@ -81,6 +82,26 @@ def test_a_full_store_is_found_and_a_dead_one_is_no_repair(own_redis: OwnRedis) 
     server.kill()
     with pytest.raises(Unavailable):
         system.problems()
+
+
+@pytest.mark.parametrize("file", ["memory.max", "memory.limit_in_bytes"])
+def test_a_containers_limit_counts_only_for_the_store_in_it(
+    system: Watched, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: str
+) -> None:
+    (own := tmp_path / "server").mkdir()
+    (own / file).write_text("max\n")
+    (tmp_path / file).write_text("500000\n")
+    monkeypatch.setattr(space, "hierarchies", lambda: [Hierarchy(own, frozenset())])
+    assert system.problems() == []
+    system.restart(redis_url=f"unix://{tmp_path}/valkey.sock")
+    assert "container" in system.only("memory-full").advice
+
+
+def test_the_advice_on_memory_says_that_stubs_stay(own_redis: OwnRedis) -> None:
+    system = Watched(own_redis().client())
+    system.redis.zadd("archive:stubs", {f"task:{number}": 1 for number in range(1000)})
+    system.redis.config_set("maxmemory", 1000)
+    assert "stubs of 1,000 archived" in system.only("memory-full").advice
 
 
 def test_a_hold_explains_the_missing_leader_and_agents(system: Watched) -> None:
