@@ -10,10 +10,10 @@ from common.domain.errors import Unavailable
 from common.domain.formatting import json_object
 from common.domain.notify import Notify
 from common.domain.status import Status
-from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.base.settings.record import SettingsRecord
+from stage5_ops.base.store.when_full import write_when_full
 
 RECORDS, REMEMBERED, SERVERS = "settings:processes", "settings:remembered", "problems:servers"
 UNKNOWN = 10**12 + 1
@@ -118,5 +118,5 @@ class SharedSettings:
             return any(redis.zcount(keys.index(status), 0, before) for status in Status if status.final)
 
     def _put(self, key: str, field: str, text: str) -> None:
-        redis, keys = self._store.redis, self._store.keys
-        Scripts(redis, keys, f"{__package__}.scripts").call("put", "", [keys.namespace + key], [field, text])
+        command, *value = ("HSET", text) if text else ("HDEL",)
+        write_when_full(self._store.redis, command, self._store.keys.namespace + key, field, *value)
