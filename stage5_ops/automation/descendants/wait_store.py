@@ -3,6 +3,7 @@
 import json
 from typing import NamedTuple
 
+from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.descendants.keys import OPEN, WAITS
@@ -10,6 +11,7 @@ from stage5_ops.base.store.tasks import StoredTask, read_task
 
 RENEW_EVERY, LASTS = 3.0, 5
 """After how many seconds a waiting request renews its Wait, and after how many that expires."""
+_MOST_MOVED = 1000
 
 
 class Wait(NamedTuple):
@@ -40,3 +42,11 @@ def open_descendants(store: TaskStore, task_id: str, most: int) -> list[str]:
     with redis_errors():
         members = store.redis.zrangebylex(store.keys.namespace + OPEN, f"[{path}0", f"({path}:", 0, most)
     return [str(member).partition(" ")[2] for member in members]
+
+
+def inherit_turn(store: TaskStore, parents: list[str]) -> None:
+    """Move the ready descendants of these tasks before the work that was queued after them."""
+    parents = parents[:_MOST_MOVED]
+    ids = [found for parent in parents for found in open_descendants(store, parent, _MOST_MOVED // len(parents))]
+    keys = [store.keys.pending, *map(store.keys.task, parents)]
+    Scripts(store.redis, store.keys, f"{__package__}.scripts").call("inherit_turn", "", keys, ids)

@@ -14,7 +14,14 @@ from common.store.loans import ownerships_for_placement
 from common.store.tasks import TaskStore
 from common.strategies.pool import Requirements, fits, requirements_of
 from stage5_ops.access.secrets.placement import SecretLabels
-from stage5_ops.automation.descendants.wait_store import LASTS, Wait, open_descendants, read_wait, write_wait
+from stage5_ops.automation.descendants.wait_store import (
+    LASTS,
+    Wait,
+    inherit_turn,
+    open_descendants,
+    read_wait,
+    write_wait,
+)
 from stage5_ops.base.store.tasks import StoredTask, read_task, read_tasks
 from stage5_ops.system.problems.finding.fleet import FleetReader, State
 from stage5_ops.system.problems.finding.holders import held_tasks
@@ -45,6 +52,9 @@ class StoreDeadlocks(Operations):
             if abs(now - wait.checked_at) >= CHECK_EVERY:
                 suspects, why = _Search(self._store, task.project).deadlock(task_id)
                 wait = Wait(wait.since, now, suspects, why if suspects == wait.suspects else "")
+                if wait.refusal:
+                    # Otherwise the next parent in the queue would take the freed place, and block the children again.
+                    inherit_turn(self._store, suspects.split())
             write_wait(self._store, task, wait)
         return wait.refusal
 

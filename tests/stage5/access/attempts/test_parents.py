@@ -128,3 +128,13 @@ def test_a_parent_may_wait_behind_another_whose_child_runs(office: Office, wait:
     child = started(office, office.post(holder, "tasks", **SUBMITS))
     office.store.redis.hset("agent:agent-1", "slots", 3)
     assert wait((holder, f"tasks/{child}"), with_child(office, running(office), **LIMITED)) == []
+
+
+def test_the_slot_of_a_refused_parent_goes_to_the_children_before_further_parents(office: Office, wait: Wait) -> None:
+    office.store.redis.hset("agent:agent-1", "slots", 2)
+    first, second = running(office), running(office)
+    queued = office.post("root", "tasks", **SUBMITS)
+    flow = office.post(second, "workflows", tasks={"map": PLAIN | {"forEach": [1, 2]}})
+    settle(office)
+    assert len(wait(with_child(office, first), (second, f"workflows/{flow}"))) == 1
+    assert [task.task_id for task in office.store.ready()][3:] == [queued]
