@@ -1,5 +1,6 @@
 jobId: release
 description: Unpack a version on all web machines, then switch them to it one by one
+oneAtATime: true
 params:
   version: {type: text, pattern: '[0-9]+\.[0-9]+\.[0-9]+', description: 'The version to install, like 1.4.2'}
 x-web: &web

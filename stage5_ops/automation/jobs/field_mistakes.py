@@ -32,7 +32,9 @@ def job_field_mistakes(job: Job) -> Iterator[Mistake]:
 
 def _unordered_rollout(job: Job) -> Iterator[Mistake]:
     steps = job.workflow.tasks if job.workflow and job.one_at_a_time is None else {}
-    rollouts = [name for name, step in steps.items() if step.reached or (step.on_each and step.at_once)]
+    rollouts = [
+        name for name, step in steps.items() if step.reached or (step.on_each and (step.at_once or step.limits))
+    ]
     for name in rollouts[:1]:
         english = "runs of this rollout can overlap, and an older one can end last; give the job `oneAtATime: true`"
         yield Mistake(("workflow", "tasks", name, "onEach"), "onEach", phrase("effect.unordered", english))

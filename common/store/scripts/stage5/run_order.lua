@@ -3,6 +3,7 @@
 local Ends = require 'stage5.ends'
 local Groups = require 'stage5.groups'
 local Nesting = require 'stage5.nesting'
+local NewerRuns = require 'stage5.newer_runs'
 local Queue = require 'lib.queue'
 local Time = require 'lib.time'
 local Workflows = require 'lib.workflows'
@@ -34,6 +35,7 @@ local function give_turn(line, run)
     local id = run .. '.' .. name
     local task = space .. 'task:' .. id
     if hmget(task, 'status') == 'PENDING' and redis.call('HDEL', task, 'behind') == 1 then
+      NewerRuns.on_retry({ id = id, key = task, workflow = run }) -- A retry may have waited for a newer run.
       redis.call('ZADD', space .. 'queue:delayed', Time.now_text, id)
       Queue.ring('bell:needs')
     end

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from common.domain.errors import Rejected
 from common.domain.result import Reason, failure
 from common.domain.status import Answer
 from stage5_ops.automation.jobs.flows.followers import Followers
@@ -57,6 +58,24 @@ def test_a_retry_waits_and_goes_before_newer_runs_also_of_a_deleted_job(flows: F
     flows.jobs.delete_job("release", ROOT)
     flows.service.retry([f"{first}.a"], ANN)
     assert order(flows) == "213"
+
+
+@pytest.mark.parametrize("deploy", [DEPLOY, DEPLOY | {"job": "machine"}, {"job": "rollout"}])
+def test_a_retry_that_waited_for_a_newer_run_warns_its_approver(flows: Flows, deploy: dict[str, Any]) -> None:
+    flows.put_flow("machine", {"a": {}})
+    flows.put_flow("rollout", {"a": DEPLOY})
+    put_ordered(flows, {"deploy": deploy | {"approval": True}})
+    first, second = (flows.run("release") for _ in range(2))
+    step = "deploy.0" if "onEach" in deploy else "deploy"
+    flows.settle()
+    flows.approvals.approve_task(f"{first}.{step}", BOB)
+    while ready := flows.ready():
+        flows.finish(ready[0], ok=False)
+    flows.service.retry_workflow(first, ANN)
+    flows.approvals.approve_task(f"{second}.{step}", BOB)
+    flows.finish_all()
+    assert "the newer run release#2 has reached its machines" in warnings(flows, first)[0]
+    assert warnings(flows, second) == []
 
 
 def test_a_machine_that_is_added_later_waits(flows: Flows) -> None:
@@ -201,7 +220,13 @@ def test_only_an_unfinished_rollout_gets_a_warning_from_a_restore(flows: Flows) 
 
 
 @pytest.mark.parametrize("field", [{}, {"oneAtATime": True}, {"oneAtATime": False}])
-def test_a_rollout_that_does_not_decide_gets_advice(field: dict[str, bool]) -> None:
-    job = Job.of(Job.of({"workflow": workflow(RELEASE), **field}).document())
+@pytest.mark.parametrize("steps", [RELEASE, {"deploy": {"onEach": True, "limits": {"release": 1}}}])
+def test_a_rollout_that_does_not_decide_gets_advice(field: dict[str, bool], steps: dict[str, Any]) -> None:
+    job = Job.of(Job.of({"workflow": workflow(steps), **field}).document())
     assert ["oneAtATime" in mistake.message for mistake in mistakes_in(job)] == ([] if field else [True])
     assert job.document().keys() == {"workflow", *field}
+
+
+def test_the_field_inside_the_workflow_is_refused_with_its_place() -> None:
+    with pytest.raises(Rejected, match="write 'oneAtATime' beside `workflow`"):
+        Job.of({"workflow": workflow(RELEASE) | {"oneAtATime": True}})
