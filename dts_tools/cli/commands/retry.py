@@ -189,7 +189,9 @@ def _retried_otherwise(place: "TaskConnection", refused: Sequence[str], named: s
 
 
 def _note_rest(place: "TaskConnection", task_ids: Sequence[str]) -> None:
-    """Name the workflows of these retried tasks that can't succeed without more retries."""
+    """Name the workflows of these retried tasks that can't succeed without more retries, or an approval."""
+    from dts_tools.cli.approval_notes import ApprovalNotes
+
     seen: set[str] = set()
     # The retry is stored, so this advice must not fail the command.
     with suppress(DtsError):
@@ -206,6 +208,8 @@ def _note_rest(place: "TaskConnection", task_ids: Sequence[str]) -> None:
                     f"Still failed, cancelled or skipped in {found['workflowId']}: {first_names(left)}. "
                     f"`dts retry {found['workflowId']}` runs the rest of the workflow."
                 )
+            if found and any(member.get("approval") for member in members):
+                ApprovalNotes(place).of_retry(found["workflowId"])
 
 
 def _unsuccessful_tasks(members: Sequence[Mapping[str, Any]]) -> list[str]:

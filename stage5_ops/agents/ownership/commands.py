@@ -56,8 +56,8 @@ def share(agent: str, other: str, as_json: bool, redis_url: str | None) -> None:
 @json_option
 @tasks_option
 def accept(agent: str, as_json: bool, redis_url: str | None) -> None:
-    """Accept a machine that another project has offered. Any of your tasks that fits its labels may then run there, in
-    a sandbox, if none of your own machines can take it. The owner can read their secrets, and change their results. To
+    """Accept a machine that another project has offered. Your tasks may then run there, in a sandbox, if they have
+    `sandbox: true` or fit none of your own machines. The owner can read their secrets, and change their results. To
     keep a secret at home, first give it a label that only your machines have: `dts secret allow NAME --label L=V`.
 
     \b
@@ -68,7 +68,8 @@ def accept(agent: str, as_json: bool, redis_url: str | None) -> None:
     Exit codes: 0 accepted · 2 several offers · 3 no such offer · 4 not allowed · 5 no server
     """
     _change("accept", agent, "", redis_url, as_json=as_json)
-    print_note("It gets tasks that your own machines can't take at once. Its owner can read them, also their secrets.")
+    print_note("It gets tasks that have `sandbox: true`, or that fit none of your own machines.")
+    print_note("Its owner can read them, also their secrets.")
     print_note(
         "To keep a secret at home, demand a label that only your machines have: dts secret allow NAME --label L=V"
     )

@@ -38,6 +38,7 @@ from stage5_ops.automation.projects.contents import names_with_prefix, some_of
 from stage5_ops.automation.projects.run_store import MOST_CHECKED, runs_using
 from stage5_ops.automation.projects.store import ProjectStore
 
+_OWN = " of its own, which `user`, `submits` and `onEach` need"
 _REMEDIES = {
     "job": "Rename one of them, or start that job with a hook or a runner's token",
     "secret": "Enter the same value again with `dts secret set`, under a name {}, and use that name",
@@ -159,7 +160,7 @@ class Adoption:
 
     def _stranded_schedules(self) -> Iterator[str]:
         for (project, lacking), names in self._schedules_by_lack().items():
-            remedy = "Take one along with --agent NAME, borrow one with --borrow NAME"
+            remedy = "Take one along with --agent NAME" + ("" if _OWN in lacking else ", borrow one with --borrow NAME")
             yield (
                 f"scheduled runs of {some_of(names)} would have {lacking}. "
                 f"{remedy if project == self._project else 'Take fewer machines along'}, "
@@ -200,7 +201,7 @@ class Adoption:
                 wanted = _pairs(task.spec.labels)
                 labels = f" with {', '.join(sorted(wanted))}" if wanted else ""
                 borrowed = any(new in self._afterwards(agent).guests for agent in before)
-                own = " of its own, which `user`, `submits` and `onEach` need" if borrowed else ""
+                own = _OWN if borrowed else ""
                 return f"no machine{labels}{own}" + (f" (now it has {some_of(sorted(before))})" if before else "")
         return ""
 

@@ -10,6 +10,7 @@ from common.domain.versions import WAIT
 from stage2_zk.scheduler.placement import PrefetchCredits
 from stage5_ops.access.secrets.keyring import Keyring
 from stage5_ops.agents.enrollment.operations import Enrollment
+from stage5_ops.agents.ownership.commands import accept
 from stage5_ops.agents.ownership.operations import MachineOwners, change_machine
 from stage5_ops.agents.unreachable.operations import LostAgents
 from stage5_ops.automation.descendants.gate import TokenGate
@@ -165,3 +166,7 @@ def test_the_store_assigns_no_guest_to_an_old_agent(teams: Teams) -> None:
     old, new = teams.machine("old1", "billing", "shop", fields=["sandbox"]), teams.machine("new1", "billing", "shop")
     teams.submit("guest", "shop")
     assert [teams.assign("guest", old), teams.assign("guest", new)] == ["SHUT", "OK"]
+
+
+def test_the_help_of_accept_says_which_tasks_go_to_the_lender() -> None:
+    assert "`sandbox: true` or fit none of your own machines" in str(accept.help)

@@ -326,8 +326,12 @@ def test_the_commands_name_a_drained_machine_and_its_approval(tmp_path: Path) ->
             assert "were drained: web2\n" in site.dts("workflow", "wait", run).stderr
             site.dts("agent", "resume", "web2").check_returncode()
             assert "only once" in site.dts("workflow", "retry", run, "--machine", "a", "--machine", "web2").stderr
-            for options, decide in ((["--machine", "web2"], bob.reject), ([], bob.approve)):
-                assert "An approval is needed for go." in site.dts("workflow", "retry", run, *options).stderr
+            for command, decide in (
+                (["workflow", "retry", run, "--machine", "web2"], bob.reject),
+                (["retry", f"{run}.go.1"], bob.reject),
+                (["workflow", "retry", run], bob.approve),
+            ):
+                assert "An approval is needed for go." in site.dts(*command).stderr
                 until(lambda: site.request("GET", f"/api/v1/workflows/{run}").json()["waitsForApproval"])
                 decide(run)
             assert bob.wait_for_workflow(run, 60)["status"] == "SUCCESS"
