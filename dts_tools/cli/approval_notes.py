@@ -40,11 +40,16 @@ class ApprovalNotes:
             self.of_child_runs(workflow)
 
     def of_retry(self, workflow_id: str) -> None:
-        """Print which steps need an approval after a retry. Most have not asked for it yet."""
+        """Print for which run a retry waits, and which steps need an approval. Most have not asked for it yet."""
         with suppress(DtsError):
+            tasks = (self._place.tasks.workflow(workflow_id) or {}).get("tasks", ())
+            for run in {task["behind"] for task in tasks if task.get("behind")}:
+                print_note(
+                    f"It waits for {run}, and may then replace that release. To stop it: dts cancel {workflow_id}"
+                )
             steps = dict.fromkeys(
                 step_name(task["name"])
-                for task in (self._place.tasks.workflow(workflow_id) or {}).get("tasks", ())
+                for task in tasks
                 if task.get("approval") == "waiting" or (task.get("approval") == "later" and task["when"] != "failure")
             )
             if steps:

@@ -208,7 +208,7 @@ def _note_rest(place: "TaskConnection", task_ids: Sequence[str]) -> None:
                     f"Still failed, cancelled or skipped in {found['workflowId']}: {first_names(left)}. "
                     f"`dts retry {found['workflowId']}` runs the rest of the workflow."
                 )
-            if found and any(member.get("approval") for member in members):
+            if found and any(member.get("approval") or member.get("behind") for member in members):
                 ApprovalNotes(place).of_retry(found["workflowId"])
 
 

@@ -123,7 +123,7 @@ class HistoryChecker:
         self._terms, self._journal, self._client_log = terms, journal, client_log
         self._assignments, self._needs = Assignments(terms.holds), DependencyCheck()
         self._requests, self._ids = Requests(STUBS if terms.archived else math.inf), TaskIds()
-        self._places, self._deliveries = ConcurrencyLimitCheck(), Deliveries()
+        self._places, self._deliveries = ConcurrencyLimitCheck(), Deliveries(terms.lookup)
         self._crowds = AgentConcurrency(terms.agents.slots)
         self._trust = TrustCheck(terms.lookup, terms.now) if terms.lookup else None
         self._groups, self._causes = GroupCheck(terms.now), CausedRuns(terms.lookup) if terms.lookup else None

@@ -5,9 +5,12 @@ from typing import Any
 
 import pytest
 
+from common.clock import SystemClock
 from common.domain.errors import Rejected
 from common.domain.result import Reason, failure
 from common.domain.status import Answer
+from dts_tools.cli.approval_notes import ApprovalNotes
+from dts_tools.cli.connection import TaskConnection
 from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
@@ -51,12 +54,16 @@ def test_runs_wait_in_order_for_the_rollback_and_name_the_run_before_them(flows:
     assert not flows.redis.keys("*:line")
 
 
-def test_a_retry_waits_and_goes_before_newer_runs_also_of_a_deleted_job(flows: Flows) -> None:
+def test_a_retry_waits_and_goes_before_newer_runs_also_of_a_deleted_job(
+    flows: Flows, capsys: pytest.CaptureFixture[str]
+) -> None:
     put_ordered(flows, {"a": {}})
     first, *_ = (flows.run("release") for _ in range(3))
     flows.finish(f"{first}.a", ok=False)
     flows.jobs.delete_job("release", ROOT)
     flows.service.retry([f"{first}.a"], ANN)
+    ApprovalNotes(TaskConnection(flows.service, SystemClock())).of_retry(first)
+    assert "It waits for release#2" in capsys.readouterr().err
     assert order(flows) == "213"
 
 
