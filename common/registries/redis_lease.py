@@ -119,7 +119,7 @@ class _Subscriber:
     def __init__(self, redis: Redis, channel: str, hint: Callable[[], None], clock: Clock) -> None:
         self._channel, self._hint = channel, hint
         # The confirmation of a subscription is a hint too, because changes before it were missed.
-        self._listening = redis.pubsub(ignore_subscribe_messages=False)  # type: ignore[no-untyped-call]
+        self._listening = redis.pubsub(ignore_subscribe_messages=False)
         self._interrupt = Interruption()
         self._seconds = LISTEN_LONG if isinstance(redis, ReplicatedClient) else LISTEN
         self._loop = PeriodicThread(f"hints on {channel}", self._step, self._listening.close, clock)

@@ -22,7 +22,7 @@ class CancelListener(Service):
     def __init__(self, redis: Redis, store: TaskStore, agent: str, runs: RunningTasks, clock: Clock) -> None:
         self._store, self._runs, self._clock = store, runs, clock
         self._channel = store.keys.control(agent)
-        self._listening = redis.pubsub(ignore_subscribe_messages=True)  # type: ignore[no-untyped-call]
+        self._listening = redis.pubsub(ignore_subscribe_messages=True)
         self._look_at = 0.0
 
     def step(self) -> float:

@@ -21,7 +21,7 @@ RECONNECT_EVERY = 100
 class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no types
     """A consumer that can report whether it is connected, because `poll` returns nothing in both cases.
 
-    It also works around late answers of the group. If a poll times out first, kafka-python (3.0.12) discards the
+    It also works around late answers of the group. If a poll times out first, kafka-python (3.0.13) discards the
     group's answer and joins again, so that all other members have to join again too. If polls are shorter than
     the group's delay, no member ever gets its partitions. After a change of the topic, the join is not even
     repeated, and the member would never receive messages again.
@@ -112,7 +112,7 @@ class Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no type
         super().__init__(**options)
         client = self._sender._client  # noqa: SLF001
         delay = client.connection_delay
-        # kafka-python (3.0.12) takes these seconds for milliseconds, and would check a thousand times a second.
+        # kafka-python (3.0.13) takes these seconds for milliseconds, and would check a thousand times a second.
         client.connection_delay = lambda node: min(1000 * delay(node), RECONNECT_EVERY)
 
     def send(self, topic: str, *message: Any) -> Any:
