@@ -12,6 +12,13 @@ from common.domain.errors import BadSetting
 from dts_client.tls import default_context
 
 
+def context_without_cas() -> ssl.SSLContext:
+    """Return a context for clients that trusts only the CAs that the caller loads. They need not be roots. Internal."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    return context
+
+
 @dataclass(frozen=True, slots=True)
 class Tls:
     """The TLS files for one kind of connection. `name` is part of the names of its settings."""
@@ -31,8 +38,8 @@ class Tls:
             self.client()
 
     def client(self) -> ssl.SSLContext:
-        """Return the context for clients. Without a CA file, the CAs of this machine are trusted. Raises BadSetting."""
-        context = default_context(ssl.Purpose.SERVER_AUTH)
+        """Return the context for clients. It trusts only the CA file, or else this machine's CAs. Raises BadSetting."""
+        context = context_without_cas() if self.ca else default_context()
         self._trust(context)
         self._prove(context)
         return context

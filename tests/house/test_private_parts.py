@@ -29,6 +29,7 @@ USED = {
     },
     "common/transports/redis/internals.py": {
         "redis:Connection": "_connect _parser _sock",
+        "redis:SSLConnection": "_wrap_socket_with_ssl",
         "redis.retry:Retry": "_supported_errors",
     },
     "common/rpc/transport.py": {

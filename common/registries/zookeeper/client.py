@@ -24,6 +24,7 @@ from kazoo.protocol.states import KazooState
 from common.domain.errors import BadSetting, Unavailable
 from common.domain.text import strip_credentials
 from common.registries.zookeeper.errors import zookeeper_errors
+from common.transports.tls import context_without_cas
 
 ANSWER_WITHIN = 3.0
 """The time limit of a request in seconds; less for short sessions."""
@@ -243,6 +244,20 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
         return answer
 
 
+class _Handler(SequentialThreadingHandler):  # type: ignore[misc]
+    def create_connection(self, *args: Any, **options: Any) -> Any:
+        """Connect, and trust only the CA file if there is one. kazoo would also trust this machine's CAs."""
+        if not (options.get("use_ssl") and options.get("ca")):
+            return super().create_connection(*args, **options)
+        context = context_without_cas()
+        context.load_verify_locations(options["ca"])
+        context.check_hostname = options["check_hostname"]
+        if options["certfile"]:
+            context.load_cert_chain(options["certfile"], options["keyfile"], options["keyfile_password"])
+        plain = super().create_connection(*args, **options | {"use_ssl": False})
+        return context.wrap_socket(plain, server_hostname=options["hostname"])
+
+
 class _Client(KazooClient):  # type: ignore[misc]
     granted = 0.0
     why = ""
@@ -253,7 +268,7 @@ class _Client(KazooClient):  # type: ignore[misc]
             hosts,
             timeout=seconds,
             connection_retry=for_ever,
-            handler=SequentialThreadingHandler(),
+            handler=_Handler(),
             logger=_quiet,
             **access,
         )

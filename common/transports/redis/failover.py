@@ -2,10 +2,11 @@
 
 from typing import Any
 
-from redis import Connection, SSLConnection, UnixDomainSocketConnection, exceptions
+from redis import Connection, UnixDomainSocketConnection, exceptions
 from redis.connection import AbstractConnection
 
 from common.transports.redis.errors import find_error_rule
+from common.transports.redis.internals import TlsConnection
 
 
 class ReconnectOnFailover(AbstractConnection):
@@ -41,7 +42,7 @@ class _Plain(ReconnectOnFailover, Connection):
     pass
 
 
-class _Secure(ReconnectOnFailover, SSLConnection):
+class _Secure(ReconnectOnFailover, TlsConnection):
     pass
 
 

@@ -7,10 +7,11 @@ import socket
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from redis import Connection
+from redis import Connection, SSLConnection
 from redis.retry import Retry
 
 from common.transports.redis.errors import certainly_not_done
+from common.transports.tls import context_without_cas
 
 T = TypeVar("T")
 
@@ -30,6 +31,27 @@ class OpenSocketHook(Connection):
 
     def _connect(self) -> Any:
         return self.open_socket()
+
+
+class TlsConnection(SSLConnection):
+    """A connection that trusts only its CA file, if it has one. redis-py would also trust this machine's CAs."""
+
+    def _wrap_socket_with_ssl(self, sock: socket.socket) -> Any:
+        # Only redis-py can make the OCSP checks that a URL may ask for.
+        if not self.ca_certs or self.ssl_validate_ocsp or self.ssl_validate_ocsp_stapled:
+            return super()._wrap_socket_with_ssl(sock)  # type: ignore[no-untyped-call]
+        context = context_without_cas()
+        context.load_verify_locations(self.ca_certs, self.ca_path, self.ca_data)
+        context.check_hostname, context.verify_mode = self.check_hostname, self.cert_reqs
+        for flag in self.ssl_include_verify_flags or ():
+            context.verify_flags |= flag
+        if self.certfile:
+            context.load_cert_chain(self.certfile, self.keyfile, self.certificate_password)
+        if self.ssl_min_version:
+            context.minimum_version = self.ssl_min_version
+        if self.ssl_ciphers:
+            context.set_ciphers(self.ssl_ciphers)
+        return context.wrap_socket(sock, server_hostname=self.host)
 
 
 class FirstErrorRetry(Retry):

@@ -13,14 +13,14 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from redis import ConnectionPool, Redis, SSLConnection, exceptions
+from redis import ConnectionPool, Redis, exceptions
 from redis.backoff import NoBackoff
 from redis.connection import parse_url
 from redis.retry import Retry
 
 from common.transports.redis.errors import ANNOUNCED
 from common.transports.redis.failover import ReconnectOnFailover
-from common.transports.redis.internals import OpenSocketHook
+from common.transports.redis.internals import OpenSocketHook, TlsConnection
 
 SCHEMES = ("redis+sentinel", "rediss+sentinel")
 PORT = 26379
@@ -89,7 +89,7 @@ def sentinel_pool(url: str, options: Mapping[str, Any]) -> "MasterPool":
     """Return a pool of connections to the master for such a URL. Raises ValueError."""
     found = parse_sentinel_url(url)
     secure = TLS_OPTIONS if found.tls else {}
-    master = MasterLocator(found.service, found.sentinels, {**secure, **found.asking})
+    master = MasterLocator(found.service, found.sentinels, found.asking)
     return MasterPool(master, tls=found.tls, **{**secure, **options, **found.options})
 
 
@@ -167,18 +167,19 @@ class _MasterInfo:
     """The number of the newest failover that the Sentinel knows."""
 
 
+def sentinel_client(host: str, port: int, options: Mapping[str, Any]) -> Redis:
+    """Return a client for one Sentinel, with a short time limit and no retries. Internal."""
+    options = {"socket_timeout": ANSWER_WITHIN, "socket_connect_timeout": ANSWER_WITHIN, **TLS_OPTIONS, **options}
+    client = Redis(host, port, retry=Retry(NoBackoff(), 0), decode_responses=True, **options)
+    if options.get("ssl"):
+        client.connection_pool.connection_class = TlsConnection
+    return client
+
+
 class _Sentinel:
     def __init__(self, host: str, port: int, options: Mapping[str, Any]) -> None:
         self.where, self.trouble, self.doubted_until = f"{host}:{port}", "was not asked", 0.0
-        self._client = Redis(
-            host=host,
-            port=port,
-            socket_timeout=ANSWER_WITHIN,
-            socket_connect_timeout=ANSWER_WITHIN,
-            retry=Retry(NoBackoff(), 0),
-            decode_responses=True,
-            **options,
-        )
+        self._client = sentinel_client(host, port, options)
 
     def ask(self, service: str) -> _MasterInfo | None:
         """Return the master's address, or None if the Sentinel does not answer or considers the master down."""
@@ -267,7 +268,7 @@ class _MasterConnection(_ToMaster):
     pass
 
 
-class _SecureMasterConnection(_ToMaster, SSLConnection):
+class _SecureMasterConnection(_ToMaster, TlsConnection):
     pass
 
 

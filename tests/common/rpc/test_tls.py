@@ -64,6 +64,16 @@ def test_large_values_are_transferred_and_encrypted(start: Start, ours: Certific
     assert b"legible" not in bytes(seen)
 
 
+def test_a_named_ca_replaces_those_of_the_machine(
+    start: Start, ours: CertificateFiles, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SSL_CERT_FILE", str(ours.ca))
+    address = start(serving(ours)).address.replace("127.0.0.1", "localhost")
+    line(address, Tls("rpc").client()).close()
+    with pytest.raises(Unavailable, match="certificate verify failed"):
+        line(address, Tls("rpc", ca=create_certificate(tmp_path).ca).client())
+
+
 @pytest.mark.long
 def test_a_provider_with_another_name_is_refused(start: Start, ours: CertificateFiles, tmp_path: Path) -> None:
     server = start(serving(ours))

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from common.clock import SystemClock
-from common.domain.errors import Unready
+from common.domain.errors import Unavailable, Unready
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
@@ -60,10 +60,13 @@ def test_the_scheme_ignores_case(own_redis: OwnRedis) -> None:
 @pytest.mark.needs("redis-server")
 @pytest.mark.long
 def test_sentinels_must_announce_the_names_in_the_certificates(
-    own_redis: OwnRedis, binary_of: BinaryOf, tmp_path: Path
+    own_redis: OwnRedis, binary_of: BinaryOf, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Only on Redis: the embedded Valkey has no TLS."""
     ours = create_certificate(tmp_path, names="DNS:localhost")
+    monkeypatch.setenv("SSL_CERT_FILE", str(ours.ca))
+    (tmp_path / "other").mkdir()
+    other = create_certificate(tmp_path / "other")
     tls = {"tls-cert-file": ours.certificate, "tls-key-file": ours.key, "tls-ca-cert-file": ours.ca}
     options = [f"{name} {value}" for name, value in {**tls, "tls-auth-clients": "no", "tls-replication": "yes"}.items()]
     master = next(free_ports())
@@ -78,6 +81,9 @@ def test_sentinels_must_announce_the_names_in_the_certificates(
             cleanup.callback(sentinel.kill)
             sentinel.start()
             url = f"rediss+sentinel://localhost:{port}/{SERVICE}?ssl_ca_certs={ours.ca}"
+            distrusting = cleanup.enter_context(connect(url.replace(str(ours.ca), str(other.ca)), repeats=0))
+            with pytest.raises(Unavailable, match=f"localhost:{port}.*certificate"), redis_errors():
+                distrusting.ping()
             client = cleanup.enter_context(connect(url))
             return TaskStore(client).submit([TASK], "test", IdGenerator(SystemClock()))[0].answer
 

@@ -41,6 +41,12 @@ def ours(tmp_path_factory: pytest.TempPathFactory) -> CertificateFiles:
 
 
 @pytest.fixture
+def the_machine_trusts_our_ca(ours: CertificateFiles, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A client whose setting names another CA must still refuse our servers."""
+    monkeypatch.setenv("SSL_CERT_FILE", str(ours.ca))
+
+
+@pytest.fixture
 def redis_port(binary_of: BinaryOf, tmp_path: Path, ours: CertificateFiles) -> Iterator[int]:
     """Return the port of a Redis that accepts only a certificate and the user `dts`."""
     with secured_redis(binary_of("real"), tmp_path, ours) as (_, port):
@@ -62,6 +68,7 @@ def test_redis_can_be_used_by_tls_with_the_documented_permissions(redis_port: in
             client.flushall()
 
 
+@pytest.mark.usefixtures("the_machine_trusts_our_ca")
 def test_redis_refuses_a_wrong_password_a_missing_certificate_and_another_authority(
     redis_port: int, ours: CertificateFiles, tmp_path: Path
 ) -> None:
@@ -145,6 +152,7 @@ def _lead(term: Term, terms: list[Term]) -> None:
     term.lost.wait()
 
 
+@pytest.mark.usefixtures("the_machine_trusts_our_ca")
 def test_zookeeper_refuses_a_missing_certificate_and_another_authority(
     zookeeper_by_tls: dict[str, str], tmp_path: Path
 ) -> None:

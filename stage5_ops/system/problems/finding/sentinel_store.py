@@ -4,11 +4,9 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
 
-from redis import Redis, exceptions
-from redis.backoff import NoBackoff
-from redis.retry import Retry
+from redis import exceptions
 
-from common.transports.redis.sentinel import ANSWER_WITHIN, TLS_OPTIONS, SentinelUrl
+from common.transports.redis.sentinel import SentinelUrl, sentinel_client
 
 
 class RedisLosses(NamedTuple):
@@ -62,9 +60,7 @@ def read_losses(url: SentinelUrl) -> RedisLosses:
 
 
 def _ask(url: SentinelUrl, host: str, port: int) -> _View | None:
-    options: dict[str, Any] = {**(TLS_OPTIONS if url.tls else {}), **url.asking}
-    options |= {"socket_timeout": ANSWER_WITHIN, "socket_connect_timeout": ANSWER_WITHIN}
-    client: Any = Redis(host, port, retry=Retry(NoBackoff(), 0), decode_responses=True, **options)
+    client: Any = sentinel_client(host, port, url.asking)
     with suppress(exceptions.RedisError), client:
         master = client.execute_command("SENTINEL MASTER", url.service)
         replicas, peers = (_members(client, kind, url.service) for kind in ("SLAVES", "SENTINELS"))
