@@ -10,8 +10,9 @@
 #   cp stage5_ops/monitoring/alertmanager.yml "$CONFIG_DIR"
 #   .venv/bin/dts token add admin --role admin --file "$CONFIG_DIR/tokens"
 #   .venv/bin/dts token add prometheus --role viewer --file "$CONFIG_DIR/tokens" >"$CONFIG_DIR/prometheus"
-#   .venv/bin/dts secret new-key "$CONFIG_DIR/secret-keys"
-#   chmod 644 "$CONFIG_DIR"/*    # for the users in the containers; here, the folder's mode protects the files
+#   mkdir "$CONFIG_DIR/keys"
+#   .venv/bin/dts secret new-key "$CONFIG_DIR/keys/secret-keys"
+#   chmod -R a+rX "$CONFIG_DIR"/*    # for the users in the containers; here, the folder's mode protects the files
 #
 # In that folder, set the values in .env, and name your receivers in alertmanager.yml. Then, and after each update:
 #
@@ -68,16 +69,22 @@ x-managers: &managers
   DTS_ARCHIVE_URL: postgresql://dts:${POSTGRES_PASSWORD:?set it in .env, see compose.env.example}@postgres:5432/dts
   DTS_ARCHIVE_FILES: /var/lib/dts-archive/files
   DTS_RETENTION: 86400
-  DTS_SECRET_KEYS: /etc/dts/secret-keys
+  DTS_SECRET_KEYS: /etc/dts/keys/secret-keys
 
 x-manager-volumes: &manager-volumes
   - archive-files:/var/lib/dts-archive
-  - ${CONFIG_DIR:-./secrets}/secret-keys:/etc/dts/secret-keys:ro
+  # A folder, because `dts secret new-key` replaces the file, and a mounted file would stay the old one.
+  - type: bind
+    source: ${CONFIG_DIR:-./secrets}/keys
+    target: /etc/dts/keys
+    read_only: true
+    bind: {create_host_path: false}
 
 # Docker stops resolving the name of a stopped container, and a Sentinel that waits for a lookup starts no failover.
 x-redis-hosts: &redis-hosts
   - redis-1:${SUBNET:-172.29.84}.11
   - redis-2:${SUBNET:-172.29.84}.12
+  - redis-3:${SUBNET:-172.29.84}.13
   - sentinel-1:${SUBNET:-172.29.84}.21
   - sentinel-2:${SUBNET:-172.29.84}.22
   - sentinel-3:${SUBNET:-172.29.84}.23
@@ -142,6 +149,12 @@ services:
     environment: {<<: *watched, NAME: redis-2, PORT: 6379}
     volumes: [redis-2:/data, ./redis:/etc/dts/redis:ro]
     networks: {default: {ipv4_address: "${SUBNET:-172.29.84}.12"}}
+  # A master accepts writes only while it has a replica, so one must be left after a failover.
+  redis-3:
+    <<: *redis
+    environment: {<<: *watched, NAME: redis-3, PORT: 6379}
+    volumes: [redis-3:/data, ./redis:/etc/dts/redis:ro]
+    networks: {default: {ipv4_address: "${SUBNET:-172.29.84}.13"}}
 
   sentinel-1:
     <<: *sentinel
@@ -339,6 +352,7 @@ networks:
 volumes:
   redis-1:
   redis-2:
+  redis-3:
   sentinel-1:
   sentinel-2:
   sentinel-3:

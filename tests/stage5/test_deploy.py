@@ -4,8 +4,10 @@ import ipaddress
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import sys
+import tempfile
 import tomllib
 from pathlib import Path
 from typing import Any
@@ -13,6 +15,7 @@ from typing import Any
 import pytest
 
 from common.process.settings import Settings
+from stage5_ops.access.secrets.key_file import add_keys, new_key
 from tests.stage5.deployment_files import DEPLOY, ROLES, SETTINGS, documents, filled, loaded, unit, unknown, variables
 from tests.support.doc_pages import ROOT
 
@@ -29,7 +32,7 @@ def test_compose_runs_the_documented_number_of_processes() -> None:
     assert {role: roles.count(role) for role in ROLES} == {"scheduler": 2, "manager": 2, "api": 2, "agent": 3}
     others = set(COMPOSE["services"]) - set(OURS)
     assert others == {
-        *("redis-1", "redis-2", "sentinel-1", "sentinel-2", "sentinel-3", "kafka", "postgres"),
+        *("redis-1", "redis-2", "redis-3", "sentinel-1", "sentinel-2", "sentinel-3", "kafka", "postgres"),
         *("zookeeper-1", "zookeeper-2", "zookeeper-3", "prometheus", "alertmanager", "grafana"),
     }
 
@@ -63,10 +66,14 @@ def test_compose_contains_no_secrets_and_is_reachable_only_from_this_machine() -
     assert all(port.startswith("127.0.0.1:") for port in published)
 
 
+def _source(mount: str | dict[str, str]) -> str:
+    return mount.partition(":/")[0] if isinstance(mount, str) else mount["source"]
+
+
 def test_files_mounted_by_compose_exist() -> None:
     for name, service in COMPOSE["services"].items():
         for mount in service.get("volumes", []):
-            source = mount.split(":")[0]
+            source = _source(mount).split(":")[0]
             if source == "${CONFIG_DIR":
                 continue
             there = (DEPLOY / source).exists() if source.startswith(".") else source in COMPOSE["volumes"]
@@ -81,10 +88,20 @@ def test_the_steps_in_compose_create_its_files_outside_of_the_checkout(tmp_path:
     subprocess.run(["sh", "-ec", script], cwd=ROOT, env={**os.environ, "HOME": str(tmp_path)}, check=True)
     given = {name: value.strip("'") for name, value in variables(tmp_path / "dts-compose" / ".env").items()}
     assert Path(given["COMPOSE_FILE"]).samefile(DEPLOY / "compose.yaml")
-    mounts = [mount for one in COMPOSE["services"].values() for mount in one.get("volumes", [])]
+    mounts = [_source(mount) for one in COMPOSE["services"].values() for mount in one.get("volumes", [])]
     own = {found[1] for mount in mounts if (found := re.match(r"\$\{CONFIG_DIR[^}]*\}/([^:]+)", mount))}
-    assert own == {"tokens", "prometheus", "alertmanager.yml", "secret-keys"}
-    assert all(Path(given["CONFIG_DIR"], name).read_text() for name in own)
+    assert own == {"tokens", "prometheus", "alertmanager.yml", "keys"}
+    assert all(Path(given["CONFIG_DIR"], name).stat().st_size for name in own)
+
+    # The user in the containers can read a new key, but only while a private folder keeps others out.
+    keys = Path(given["CONFIG_DIR"], "keys", "secret-keys")
+    assert len(add_keys(keys, lambda found: [new_key(found)])) == 2
+    assert (keys.parent.stat().st_mode & 0o777, keys.stat().st_mode & 0o777) == (0o755, 0o644)
+    with tempfile.TemporaryDirectory(dir="/tmp") as public:
+        Path(public).chmod(0o755)
+        exposed = Path(shutil.copy(keys, public))
+        add_keys(exposed, lambda found: [new_key(found)])
+        assert exposed.stat().st_mode & 0o777 == 0o640
 
 
 def test_one_service_builds_the_image_and_none_pulls_it() -> None:
@@ -98,7 +115,7 @@ def test_the_names_that_sentinels_watch_resolve_without_docker() -> None:
 
     services = {name: one for name, one in COMPOSE["services"].items() if "SENTINELS" in one.get("environment", {})}
     addresses = {name: default(one["networks"]["default"]["ipv4_address"]) for name, one in services.items()}
-    assert len(set(addresses.values())) == 5
+    assert len(set(addresses.values())) == 6
     for one in services.values():
         assert dict(default(host).split(":") for host in one["extra_hosts"]) == addresses
         named = " ".join(one["environment"][name] for name in ("NAME", "FIRST", "SENTINELS"))
@@ -162,6 +179,15 @@ def test_an_agents_unit_lets_tasks_write_to_their_home_and_use_devices() -> None
     assert home in [f"/var/lib/{name}" for name in lines["StateDirectory"].split()]
     # In some versions of systemd, ProtectClock allows only the clock's device.
     assert not lines.keys() & {"PrivateDevices", "ProtectClock", "DeviceAllow", "DevicePolicy"}
+
+
+def test_an_agents_unit_lets_tar_call_openat2() -> None:
+    assert not {"RestrictSUIDSGID", "DynamicUser"} & set(dict(unit(DEPLOY / "systemd" / "dts-agent@.service")))
+
+
+def test_nginx_keeps_no_connection_to_a_server_that_may_freeze() -> None:
+    """deploy/test_nginx.py notices this only with nginx 1.29.7 or newer."""
+    assert "proxy_set_header Connection close;" in (DEPLOY / "nginx" / "dts.conf").read_text()
 
 
 def test_the_units_on_one_machine_use_different_ports() -> None:

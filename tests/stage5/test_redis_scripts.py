@@ -4,8 +4,8 @@ import os
 import shutil
 import signal
 import subprocess
-from collections.abc import Iterator
-from contextlib import ExitStack
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import psutil
@@ -17,7 +17,7 @@ from common.transports.redis.client import check_server_safety, connect, redis_e
 from dts_tools.lab.ports import free_ports
 from dts_tools.lab.until import until
 from tests.conftest import BinaryOf
-from tests.stage5.deployment_files import DEPLOY
+from tests.stage5.deployment_files import DEPLOY, documents
 from tests.support.sentinels import PROFILES
 from tests.support.servers import kill_when_we_die
 
@@ -29,10 +29,10 @@ PASSWORD = "between-us"
 class ScriptedServers:
     """Servers started by the scripts, each on its own port."""
 
-    def __init__(self, directory: Path, binary: Path) -> None:
+    def __init__(self, directory: Path, binary: Path, servers: Iterable[str] = ("redis-1", "redis-2")) -> None:
         (directory / "redis-server").symlink_to(binary)
         ports = free_ports()
-        self.ports = {name: next(ports) for name in ("redis-1", "redis-2", "one", "two", "three")}
+        self.ports = {name: next(ports) for name in (*servers, "one", "two", "three")}
         self._directory = directory
         self._running: dict[str, subprocess.Popen[bytes]] = {}
         self._at_the_end = ExitStack()
@@ -154,6 +154,21 @@ def test_a_durable_dts_accepts_them_and_a_restarted_server_follows_the_new_maste
     until(lambda: started.role("redis-1") == "slave", within=40, what="the old master to become a replica")
     assert started.role("redis-2") == "master"
     until(started.takes, within=40, what="it to continue")
+
+
+@pytest.mark.needs("redis-cli")
+def test_the_servers_of_compose_accept_work_after_a_failover(binary_of: BinaryOf, tmp_path: Path) -> None:
+    names = [name for name in documents(DEPLOY / "compose.yaml")[0]["services"] if name.startswith("redis")]
+    with closing(ScriptedServers(tmp_path, binary_of("real"), names)) as servers:
+        for name in names:
+            servers.start(name)
+        until(lambda: all(map(servers.role, names)) and not any(tmp_path.glob("*/not-copied")), within=60)
+        for name in ("one", "two", "three"):
+            servers.start(name)
+        until(servers.takes, within=40, what="a master with its replicas")
+        servers.wait_until_the_replica_is_known()
+        servers.kill("redis-1")
+        until(servers.takes, within=60, what="a write without the old master")
 
 
 @pytest.mark.needs("redis-cli")

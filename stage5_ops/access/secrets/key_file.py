@@ -120,7 +120,9 @@ def _write(path: Path, keys: Sequence[Key]) -> None:
                 # The task-manager's account must still be able to read what root has written.
                 os.fchown(file.fileno(), like.st_uid, like.st_gid)
             if path.exists():
-                os.fchmod(file.fileno(), like.st_mode & 0o660)
+                # With Compose, a container's user must read the file, and a private folder above it keeps others out.
+                private = any(not folder.stat().st_mode & 0o011 for folder in path.parents)
+                os.fchmod(file.fileno(), like.st_mode & (0o664 if private else 0o660))
             file.write("".join([HEADER, *lines]))
             file.flush()
             os.fsync(file.fileno())

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
@@ -119,15 +119,17 @@ def test_nginx_uses_only_servers_that_are_genuine_and_work(front: Front) -> None
         with front.nginx(wrong) as browser:
             assert browser.send("GET", "/readyz").status == 502
 
-    def forms_and_pages_work() -> None:
+    def forms_and_pages_work(fault: Callable[[], object]) -> None:
         with front.nginx() as browser:
+            for _ in front.servers:
+                assert browser.send("GET", "/login").status == 200
+            fault()
             for _ in front.servers:
                 assert browser.send("POST", "/api/v1/tasks", front.bearer, json={"content": "true"}).status == 201
             assert browser.submit("/login", "/login", token=front.token) == 303
 
     api = front.servers[1].part("dts-api")
-    api.suspend()
-    forms_and_pages_work()
+    forms_and_pages_work(api.suspend)
     api.resume()
 
     # An API that drains answers 503 on /readyz, and still serves all other requests.
@@ -140,5 +142,4 @@ def test_nginx_uses_only_servers_that_are_genuine_and_work(front: Front) -> None
     with front.nginx() as browser:
         assert [browser.send("GET", "/readyz").status for _ in front.servers] == [200] * 3
 
-    front.servers[1].kill()
-    forms_and_pages_work()
+    forms_and_pages_work(front.servers[1].kill)
