@@ -105,7 +105,7 @@ def _disk_advice(settings: Settings, directory: Path) -> str:
                 "Free some space, but keep the files of dts. Or shorten DTS_ARCHIVE_RETENTION and restart each server. "
                 "Before the disk is full, new artifacts wait at their agents."
             )
-            return phrase("found.files-do", text)
+            return phrase("found.archive-disk-do", text)
     return phrase("found.disk-do", "Free some space, but keep the files of dts. It can't store runs on a full disk.")
 
 
