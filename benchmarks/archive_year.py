@@ -23,10 +23,10 @@ from functools import partial
 from pathlib import Path
 
 import click
+from common.domain.audit import AuditQuery
 
 from benchmarks.archive_pages import page_times
 from benchmarks.year_of_runs import KINDS, YEAR_MS, Year
-from common.domain.audit import AuditQuery
 from common.domain.query import Query
 from common.domain.status import Status
 from common.process.settings import Settings

@@ -12,6 +12,7 @@ from contextlib import closing, contextmanager
 from resource import RUSAGE_SELF, getrusage
 
 import click
+from common.domain.timestamps import to_seconds
 from kafka import TopicPartition
 from redis import Redis
 
@@ -19,7 +20,6 @@ from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
 from common.domain.task import Submission
-from common.domain.timestamps import to_seconds
 from common.messaging.kafka.bus import KafkaBus, status_topic
 from common.store.leases import Leases
 from common.store.tasks import TaskStore

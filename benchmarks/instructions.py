@@ -14,6 +14,8 @@ import tempfile
 from pathlib import Path
 
 import click
+from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.store.attempts import Assignment
 from redis import Redis
 
 from common.clock import SystemClock
@@ -21,9 +23,7 @@ from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.ids import IdGenerator
 from common.domain.result import success
 from common.domain.task import Submission
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
 from common.service.store_service import StoreService
-from common.store.attempts import Assignment
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore

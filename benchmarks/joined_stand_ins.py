@@ -13,6 +13,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from common.domain.versions import FIELDS
+
 from dts_tools.lab.until import until
 from stage5_ops.base.agent_api.protocol import LONGEST_WAIT, PREFIX, credential_hash
 

@@ -16,17 +16,17 @@ from pathlib import Path
 from typing import cast
 
 import click
-
-from common.domain.messages import Heartbeat
 from common.domain.schedules.decision import Decision
 from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
 from common.domain.versions import fields_lacking
-from common.process.settings import Settings
 from common.service.admission import scheduled_run
+from common.store.scheduling import ScheduleChange, ScheduleWrite
+
+from common.domain.messages import Heartbeat
+from common.process.settings import Settings
 from common.startup.resources import Resources
 from common.store.leases import Leases
-from common.store.scheduling import ScheduleChange, ScheduleWrite
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from stage4_api.manager.cluster_state import ClusterState, Sources

@@ -14,15 +14,15 @@ from threading import Event
 from typing import Any
 
 import click
+from common.domain.schedules.decision import initial_decision
+from common.domain.schedules.schedule import Schedule
+from common.domain.schedules.timing import jitter_delay, parse_time
+from common.domain.timestamps import to_seconds
 from redis import Redis
 
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
-from common.domain.schedules.decision import initial_decision
-from common.domain.schedules.schedule import Schedule
-from common.domain.schedules.timing import jitter_delay, parse_time
 from common.domain.term import Term
-from common.domain.timestamps import to_seconds
 from common.service.store_service import StoreService
 from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal

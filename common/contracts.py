@@ -11,9 +11,9 @@ from typing import Any, Generic, Protocol, TypeVar
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.messages import Heartbeat, LogUpdate, Order, StatusUpdate
 from common.domain.result import Result
-from common.domain.stage5.projects import Ownership
 from common.domain.task import Task
 from common.domain.term import Term
+from common.features.task_hooks import Ownership
 
 T = TypeVar("T")
 

@@ -16,22 +16,19 @@ ONLY_DESCENDANTS = "the token of a task can only submit tasks and workflows, and
 RANDOM_ID = re.compile(r"[0-7][0-9A-HJKMNP-TV-Z]{25}|[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 """A ULID or a UUID. It has no dot, so it is never the id of a step, an item or a scheduled run."""
 OWN_ID = "uuid.uuid5(uuid.NAMESPACE_URL, os.environ['TASK_ID'] + '/your text').hex"
-_OF_TASK = ("user", "labels", "sandbox", "secrets", "secretFiles")
+Rules = Mapping[str, str]
+"""Whether each field of a task is "free" or "inherited". Any other field is refused."""
 _OF_RUN = ("project", "files", "notify")
-_FREE = frozenset({
-    "name", "content", "args", "kwargs", "encoded", "env", "cwd", "reuse", "submits", "returns", "requestId",
-    "timeout", "retries", "retryOn", "retryDelay", "maxRetryDelay", "backoff", "onAgentLost", "maxLost", "lateAfter",
-    "outputLimit", "outputEncoding", "scriptEncoding", "memory", "processes", "limits", "strategy",
-    "startAt", "delay", "startBy", "startWithin", "needs", "when",
-    "tasks", "params", "shards", "onlyIf", "forEach", "atOnce", "stopAfter", "allowFailure",
-})  # fmt: skip
-"""The fields that a task may choose freely. A new field is refused until it is listed."""
+"""A workflow inherits these as a whole, and not in each step."""
+_OTHER_RULES = dict.fromkeys(_OF_RUN, "inherited") | dict.fromkeys(
+    ("requestId", "tasks", "params", "shards", "onlyIf", "forEach", "atOnce", "stopAfter", "allowFailure"), "free"
+)
 _USUAL_PRIORITY, _LONGEST_REQUEST_ID = 4, 200
 
 
-def child_task(parent: Fields, task: Fields) -> dict[str, Any]:
+def child_task(parent: Fields, task: Fields, rules: Rules) -> dict[str, Any]:
     """Return a task with the fields that it inherits. Raises NotAllowed if it asks for more."""
-    child = _inherit(parent, task, (*_OF_TASK, *_OF_RUN))
+    child = _inherit(parent, task, rules, (*_of_task(rules), *_OF_RUN))
     if task.get("requestId"):
         # Each parent has its own request ids, so it can't take one that somebody else will use.
         own = f"{parent['taskId']}/{task['requestId']}"
@@ -39,15 +36,23 @@ def child_task(parent: Fields, task: Fields) -> dict[str, Any]:
     return child
 
 
-def child_workflow(parent: Fields, workflow: Fields) -> dict[str, Any]:
+def child_workflow(parent: Fields, workflow: Fields, rules: Rules) -> dict[str, Any]:
     """Return a workflow with the fields that it and its steps inherit. Raises NotAllowed if it asks for more."""
-    steps = {name: _inherit(parent, step, _OF_TASK, f"{name}.") for name, step in workflow["tasks"].items()}
-    return _inherit(parent, workflow, _OF_RUN) | {"tasks": steps}
+    steps = {
+        name: _inherit(parent, step, rules, _of_task(rules), f"{name}.") for name, step in workflow["tasks"].items()
+    }
+    return _inherit(parent, workflow, rules, _OF_RUN) | {"tasks": steps}
 
 
-def _inherit(parent: Fields, child: Fields, inherited: tuple[str, ...], place: str = "") -> dict[str, Any]:
+def _of_task(rules: Rules) -> tuple[str, ...]:
+    return tuple(name for name, rule in rules.items() if rule == "inherited" and name not in _OF_RUN)
+
+
+def _inherit(
+    parent: Fields, child: Fields, rules: Rules, inherited: tuple[str, ...], place: str = ""
+) -> dict[str, Any]:
     for name, value in child.items():
-        if value and name not in _FREE and (why := _why_refused(name, value, parent.get(name))):
+        if value and (why := _why_refused(name, value, parent.get(name), rules.get(name) or _OTHER_RULES.get(name))):
             raise NotAllowed(f"{place}{name}: {why}")
     fields = dict(child) | {name: parent[name] for name in inherited if parent.get(name)}
     if "labels" in inherited:
@@ -57,11 +62,11 @@ def _inherit(parent: Fields, child: Fields, inherited: tuple[str, ...], place: s
     return fields
 
 
-def _why_refused(name: str, value: Any, of_parent: Any) -> str:
+def _why_refused(name: str, value: Any, of_parent: Any, rule: str | None) -> str:
     if name == "labels":
         changed = ", ".join(f"{key}={own}" for key, own in (of_parent or {}).items() if value.get(key, own) != own)
         allowed, why = not changed, f"the submitting task has {changed}. A child can add labels, but not change them"
-    elif name in (*_OF_TASK, *_OF_RUN):
+    elif rule == "inherited":
         allowed = _is_part(name, value, of_parent)
         why = "is inherited from the task that submits this one. Leave it out, or give that task the same"
     elif name == "dependencies":
@@ -81,7 +86,8 @@ def _why_refused(name: str, value: Any, of_parent: Any) -> str:
         allowed = bool(RANDOM_ID.fullmatch(value))
         why = f"a task can only choose ids that are UUIDs. Leave it out, or use {OWN_ID}"
     else:
-        allowed, why = False, "a task can't submit work with this field; use it in a job or workflow around that task"
+        allowed = rule == "free"
+        why = "a task can't submit work with this field; use it in a job or workflow around that task"
     return "" if allowed else why
 
 

@@ -6,12 +6,12 @@ from typing import Any
 from common.domain.errors import Unanswered
 from common.domain.ids import IdGenerator
 from common.domain.responses import ChangeResult
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
-from common.service.schedules import StoreSchedules
-from common.service.workflows import StoreWorkflows
+from common.features.schedules.operations import StoreSchedules
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.operations import StoreWorkflows
+from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from dts_client.status import Submitted
 from simulation.rpc import RpcRouter

@@ -16,10 +16,11 @@ from typing import Any
 
 from prometheus_client import CollectorRegistry
 
-from common.domain.versions import PARAM_FILES, RETURNS
 from common.executors.containment.auto import AutoEnclosures
 from common.executors.containment.orphans import kill_marked
 from common.executors.lookup import custom_types, load_executors
+from common.features.stage5.fields import PARAM_FILES
+from common.features.upgrades.versions import RETURNS
 from common.messaging.factory import create_bus
 from common.process.failpoints import failpoint
 from common.process.plugins import plugin_packages

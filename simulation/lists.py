@@ -4,7 +4,7 @@ import json
 from random import Random
 
 from common.domain.task import Task
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
 from simulation.rollouts import WIDTHS
 
 BATCH = 3

@@ -8,10 +8,10 @@ from typing import Any, Protocol
 
 from common.domain.errors import DtsError
 from common.domain.responses import ChangeResult
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.workflow import Workflow
 from dts_client.status import Submitted
 from dts_tools.doctor.history.records import ClientCall
 from simulation.clients import ApiClient

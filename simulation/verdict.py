@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from common.domain.schedules.timing import parse_time
 from common.domain.status import Status
+from common.features.schedules.timing import parse_time
 from dts_tools.doctor.history.checker import CheckSettings, HistoryChecker
 from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.doctor.history.fault_periods import FaultPeriods

@@ -14,9 +14,9 @@ from redis import Redis
 
 from common.process.running import Signals
 from common.process.settings import Settings
+from common.startup.limits import check_retention
 from common.startup.options import stage
 from common.startup.resources import Resources
-from common.store.limits import check_retention
 from common.store.wakeup import WakeupSignal
 from stage1_mvp.agent.command import agent
 from stage1_mvp.agent.control import CancelListener

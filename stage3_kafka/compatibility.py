@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 from redis import Redis
 
 from common.contracts import Report
+from common.features.queries.reader import TaskReader
 from common.process.service import Service
 from common.process.settings import Settings
-from common.store.reading import TaskReader
 from stage2_zk.agent.inbox import AssignedInbox
 from stage2_zk.compatibility import MemberBoot, Told
 from stage3_kafka.agent.store_check import StoreCheck

@@ -1,10 +1,10 @@
 """GateCheck: finds out whether an agent can ask a task-manager for permission to start tasks. Internal."""
 
 from common.domain.errors import Unavailable
-from common.domain.phrases import phrase
 from common.rpc.client import RpcClient
 from common.rpc.providers import TASK_MANAGER, provider_addresses, provider_group
 from common.startup.resources import Resources
+from common.text.phrases import phrase
 
 MARGIN = 2.0
 """Seconds that a dead task-manager may stay registered beyond its session."""

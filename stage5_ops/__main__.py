@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from redis import Redis
 
 from common.domain.term import Term
-from common.domain.versions import STAGE_5_FEATURES
+from common.features.upgrades.versions import STAGE_5_FEATURES
 from common.messaging.dead_letters import open_dead_letters
 from common.messaging.kafka.access import kafka_access
 from common.process.running import Signals

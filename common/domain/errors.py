@@ -28,6 +28,7 @@
 A failed task is not an error but a result, and a refused change of a task is an `Answer`.
 """
 
+from common.text.errors import BadText
 from dts_client.errors import (
     BadSetting,
     CorruptTask,
@@ -67,14 +68,6 @@ __all__ = [
     "Unready",
     "UnsafeServer",
 ]
-
-
-class BadText(Rejected):
-    """A text is in an encoding that dts can't read. The message says where, and how to convert it."""
-
-    def __init__(self, message: str = "", line: int | None = None) -> None:
-        super().__init__(message)
-        self.line = line
 
 
 class InvalidSchedule(Rejected):

@@ -62,3 +62,13 @@ def first_id_at(seconds: float) -> str:
 def _text(value: int) -> str:
     pairs = [_PAIRS[(value >> shift) & _LAST] for shift in range(120, -1, -10)]
     return "".join(pairs)
+
+
+def task_id_of(workflow_id: str, name: str) -> str:
+    """Return the id of a workflow's task."""
+    return f"{workflow_id}.{name}"
+
+
+def name_of(task_id: str, workflow_id: str) -> str:
+    """Return the name of a task in its workflow; the id of a task outside of it."""
+    return task_id.removeprefix(f"{workflow_id}.") if workflow_id else task_id

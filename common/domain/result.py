@@ -6,8 +6,8 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any
 
-from common.domain.stage5.run_warnings import LONGEST, MOST, Warnings
 from common.domain.status import Status
+from common.domain.task_limits import LONGEST_WARNING, MOST_WARNINGS
 from dts_client import outcomes
 from dts_client.status import Raised, RunWarning
 
@@ -106,14 +106,14 @@ class Result:
     """False for a failure after the work was done, or one that `retry_on` excludes. It is final despite `retries`."""
     has_artifacts: bool = False
     """Internal. Whether an agent of stage 5 will upload files of this attempt."""
-    warnings: Warnings = ()
+    warnings: tuple[RunWarning, ...] = ()
     """Internal. What an agent reports with `warn`. Readers find it in `Task.warnings`."""
     exception: Raised | None = None
     """What a function raised."""
     decorator_options: tuple[tuple[str, str], ...] = ()
     """Internal. The options of a function's `submittable`. They don't leave the agent."""
     gaps_json: str = ""
-    """Internal. Which parts of the returned value are masked or missing (common.domain.stage5.gaps)."""
+    """Internal. Which parts of the returned value are masked or missing (common.features.stage5.flows.gaps)."""
 
     @property
     def returned(self) -> Any:
@@ -130,8 +130,8 @@ class Result:
 
     def warn(self, kind: str, message: str) -> "Result":
         """Internal. Return a copy with one more warning, which the run keeps if this is a success."""
-        warning = RunWarning(kind, message[:LONGEST].encode(errors="replace").decode())
-        return replace(self, warnings=(*self.warnings, warning)[:MOST])
+        warning = RunWarning(kind, message[:LONGEST_WARNING].encode(errors="replace").decode())
+        return replace(self, warnings=(*self.warnings, warning)[:MOST_WARNINGS])
 
     def with_output(self, output: str, output_bytes: int) -> "Result":
         """Return a copy with this output. Agents do this for each task, so it avoids the loop of `replace`."""

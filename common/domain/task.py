@@ -1,43 +1,36 @@
 """The data types of a task: its fields (`TaskSpec`), a request to run it (`Submission`), and its state (`Task`)."""
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+import hashlib
+import inspect
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from operator import itemgetter
 from typing import Any, Self, TypeVar
 
-from pydantic import Field, ValidationError, field_validator
+from pydantic import ConfigDict, ValidationError, field_validator
 from pydantic.alias_generators import to_camel
 from pydantic_core import ErrorDetails
 
-from common.domain.coercion import coerce, first_valid, parse_json
-from common.domain.documents import similar_fields
 from common.domain.errors import BadText, InvalidTask
-from common.domain.fields import USUAL
-from common.domain.names import WORKFLOW_FIELDS, ProjectId, RequestId, TaskId, error_message
-from common.domain.notify import NotifyValue
-from common.domain.notify_headers import check_not_hidden
+from common.domain.parsing.coercion import coerce, first_valid, parse_json
+from common.domain.parsing.documents import similar_fields
+from common.domain.parsing.names import ONLY_JOBS, WORKFLOW_FIELDS, RequestId, TaskId, error_message
 from common.domain.result import Result
-from common.domain.stage5.approval import ONLY_JOBS
-from common.domain.stage5.attempt_paths import NO_PATHS, AttemptPaths
-from common.domain.stage5.family import NO_FAMILY, Family
-from common.domain.stage5.files import check_projects
-from common.domain.stage5.job_run import JobRun, MayBeRun
-from common.domain.stage5.projects import DEFAULT_PROJECT, PROJECT_FIELD, project_fields
-from common.domain.stage5.run_warnings import Warnings
-from common.domain.stage5.secret_values import NO_SECRETS, SecretValues
-from common.domain.stage5.trust import UNTRUSTED, Trust
 from common.domain.status import Status
-from common.domain.syntax.values import BadSyntax, DuplicateKey
-from common.domain.task_limits import CALL, LARGEST_OUTPUT, MAX_CONTENT, OUTPUT_LIMIT, UNPLACEABLE
-from common.domain.task_spec import (
+from common.domain.task_fields import (
+    FIRST,
     MAX_ARGUMENTS,
     MAX_CHARACTER_BYTES,
     MAX_TIMEOUT,
     TOO_LARGE_HINT,
     BadItem,
-    TaskSpec,
+    BaseFields,
     in_field,
 )
-from common.domain.text import json_document
+from common.domain.task_limits import CALL, LARGEST_OUTPUT, MAX_CONTENT, OUTPUT_LIMIT, UNPLACEABLE
+from common.features.task_hooks import DECLARED, AllFields, JobRun, RequestFields, Stage5State
+from common.text.decoding import json_document
+from common.text.syntax.values import BadSyntax, DuplicateKey
 
 __all__ = [
     "CALL", "LARGEST_OUTPUT", "MAX_ARGUMENTS", "MAX_CHARACTER_BYTES", "MAX_CONTENT", "MAX_ERROR_LENGTH", "MAX_NEEDS",
@@ -51,9 +44,37 @@ MAX_ERROR_LENGTH = 200
 S = TypeVar("S")
 MAX_NEEDS = 100
 """How many names a task may list in `needs`. One of them can stand for many tasks."""
+DEFAULTS = {name: field.get_default(call_default_factory=True) for name, field in AllFields.model_fields.items()}
+"""Internal. Don't change its lists and dicts."""
+_LATER = {name for name, since in DECLARED.items() if since.version != FIRST.version}
+_later = itemgetter(*_LATER)
+_LATER_DEFAULTS = _later(DEFAULTS)
+_OF_REQUEST = {"task_id", "request_id", "project"}
 
 
-class Submission(TaskSpec, MayBeRun):
+def _describe(schema: dict[str, Any], model: type) -> None:
+    if model is TaskSpec:
+        groups = [group for group in AllFields.__mro__[:0:-1] if issubclass(group, BaseFields)]
+        schema["description"] = "\n\n".join(inspect.getdoc(group) or "" for group in (AllFields, *groups))
+
+
+class TaskSpec(AllFields):
+    """The fields of a task. task_fields.py has the first ones; task_options.py and the features add the others."""
+
+    model_config = ConfigDict(defer_build=False, json_schema_extra=_describe)
+
+    def digest(self) -> str:
+        """Return a short hash that is equal for equal requests, even if their JSON differs (F-MGR-03)."""
+        values, unused = self.__dict__, _LATER
+        if _later(values) != _LATER_DEFAULTS:
+            unused = {name for name in _LATER if values[name] == DEFAULTS[name]}
+        body = TaskSpec.__pydantic_serializer__.to_json(self, exclude=unused | _OF_REQUEST)
+        # The old default of 1 MiB, so that the digests of requests stored then still match.
+        body = body.replace(b'"output_limit":%d' % OUTPUT_LIMIT, b'"output_limit":1048576', 1)
+        return hashlib.blake2b(body, digest_size=12).hexdigest()
+
+
+class Submission(RequestFields, TaskSpec):
     """A request to run a task, from a client or from a message pushed into the queue.
 
     `task_id` is chosen by the client or, if None, by dts. With a `request_id`, repeating a request is safe (F-MGR-03).
@@ -61,7 +82,6 @@ class Submission(TaskSpec, MayBeRun):
 
     task_id: TaskId | None = None
     request_id: RequestId | None = None
-    project: ProjectId = Field(default="", description=PROJECT_FIELD)
 
     @field_validator("needs")
     @classmethod
@@ -70,26 +90,14 @@ class Submission(TaskSpec, MayBeRun):
             raise ValueError(f"names {len(needs)} tasks; at most {MAX_NEEDS} are taken")
         return needs
 
-    @field_validator("notify")
-    @classmethod
-    def _headers_given(cls, notify: NotifyValue | None) -> NotifyValue | None:
-        return check_not_hidden(notify)
-
-    def _check_dependencies(self) -> None:
-        super()._check_dependencies()
-        check_projects({"": self})
-
     def as_request(self) -> dict[str, Any]:
         """Return the JSON with which it is submitted. Internal."""
         return self.model_dump(by_alias=True, exclude_defaults=True) | self.given_priority()
 
     def digest(self) -> str:
         """Return a short hash that is equal for equal requests in the same project."""
-        if self.files and self.is_by_task:
-            return self.model_copy(update={"files": ""}).digest()
-        if self.priority != USUAL and self._inherits_priority(self.task_id):
-            return self.model_copy(update={"priority": USUAL}).digest()
-        return f"{super().digest()}@{self.project}" if project_fields(self.project) else super().digest()
+        request, suffix = self._as_digested(self.task_id)
+        return TaskSpec.digest(request) + suffix
 
     @classmethod
     def parse(cls, raw: bytes | str) -> Self:
@@ -125,7 +133,7 @@ class DependencyResult:
 
 
 @dataclass(frozen=True, slots=True)
-class Task:
+class Task(Stage5State):
     """The state of a task in the store. Times are ISO 8601 text in UTC, or empty."""
 
     task_id: str
@@ -167,49 +175,6 @@ class Task:
     """While dts waits for its agent: since when that is unreachable. Otherwise empty."""
     job: JobRun | None = None
     """Its job, if it is a run of one, or a task of such a run."""
-    late_at: str = field(default="", kw_only=True)
-    """With `lateAfter`: when it is late unless it has ended. Otherwise empty."""
-    late: bool = field(default=False, kw_only=True)
-    """Whether it was marked as late."""
-    warnings: Warnings = field(default=(), kw_only=True)
-    """What it has lost, if it succeeded with warnings."""
-    project: str = field(default=DEFAULT_PROJECT, kw_only=True)
-    """The project that it belongs to (stage 5)."""
-    secret_values: SecretValues = field(default=NO_SECRETS, kw_only=True, repr=False, compare=False)
-    """The values of its secrets, by their names. Only agents get this, with the permission to start."""
-    run_variables: Mapping[str, str] = field(default_factory=dict, kw_only=True, repr=False, compare=False)
-    """Internal. TASK_RUN and the like. Only agents of stage 5 get this, with the permission to start."""
-    paths: AttemptPaths = field(default=NO_PATHS, kw_only=True, compare=False, repr=False)
-    """Internal. Only its agent sets them, for a task with `sandbox`."""
-    family: Family = field(default=NO_FAMILY, kw_only=True, compare=False, repr=False)
-    """Internal. The task that has submitted it, and what it has submitted."""
-    trust: Trust = field(default=UNTRUSTED, kw_only=True, compare=False)
-    """What the server has decided about it. Internal."""
-
-    @property
-    def guest(self) -> str:
-        """Internal. Its project, if this attempt runs on a machine of another project; otherwise ''."""
-        return self.project if self.trust.guest else ""
-
-    @property
-    def trusted(self) -> bool:
-        """Whether an admin submitted it, or wrote what it runs."""
-        return self.trust.trusted
-
-    @property
-    def submitted_by(self) -> str:
-        """The id of the task that has submitted it, or its workflow."""
-        return self.family.parent
-
-    @property
-    def first_ancestor(self) -> str:
-        """With `submitted_by`: the id of the task or workflow that began its family. Cancel that to stop them all."""
-        return self.family.first_ancestor
-
-    @property
-    def submitted(self) -> Mapping[str, Any] | None:
-        """If it has submitted tasks: their `count`, and the ids of the first 20 in `tasks` and `workflows`."""
-        return self.family.document().get("submitted")
 
     def as_submission(self) -> Submission:
         """Return the request for this task, with its id, project and job. Internal."""

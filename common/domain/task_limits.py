@@ -13,3 +13,7 @@ CALL = "CALL"
 """The type of tasks that call a Python function."""
 UNPLACEABLE = "can't be placed: "
 """Prefix of the reason why a task waits if no agent can run it. In Redis and REST it is the code: never reword it."""
+MOST_WARNINGS = 10
+"""The most warnings that an attempt reports, and that a workflow shows of one kind."""
+LONGEST_WARNING = 1000
+"""The most characters in the warning of an attempt."""

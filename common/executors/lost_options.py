@@ -4,9 +4,9 @@ from dataclasses import replace
 
 from pydantic.alias_generators import to_camel
 
-from common.domain.durations import parse_duration
 from common.domain.result import Result
 from common.domain.task import TaskSpec
+from common.text.durations import parse_duration
 
 _COMPARED = (
     "retries", "retry_on", "timeout", "on_agent_lost", "env", "secrets", "secret_files", "user", "sandbox", "reuse",

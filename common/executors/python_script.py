@@ -10,7 +10,6 @@ from pathlib import Path
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, failure
 from common.domain.task import Task
-from common.domain.text import interpreter_of, normalize_script, python_bytes
 from common.executors.commands import CommandRunner, inherited_environment
 from common.executors.context import ExecutorContext
 from common.executors.task_files import (
@@ -22,6 +21,7 @@ from common.executors.task_files import (
 )
 from common.executors.task_files import VIRTUAL_ENV as VIRTUAL_ENV  # noqa: PLC0414
 from common.executors.warm.scripts import OPTIONS, ScriptRunner
+from common.text.decoding import interpreter_of, normalize_script, python_bytes
 
 SCRIPT = "script.py"
 _HEADER = "# /// script"

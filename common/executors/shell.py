@@ -6,12 +6,12 @@ from dataclasses import replace
 from pathlib import Path
 
 from common.contracts import Cancellation, Output
-from common.domain.mistakes.shell import background_warning
 from common.domain.result import Reason, Result, signal_name
 from common.domain.task import Task, TaskSpec
-from common.domain.text import interpreter_of, normalize_script
 from common.executors.commands import CommandRunner, inherited_environment
 from common.executors.context import ExecutorContext
+from common.features.admission.shell_mistakes import background_warning
+from common.text.decoding import interpreter_of, normalize_script
 
 _HINTS = {
     126: "the shell found a command that it could not execute: is it a program with the x permission, on a file system "

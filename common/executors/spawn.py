@@ -9,9 +9,9 @@ from typing import NamedTuple, Protocol
 
 from common.contracts import Cancellation, Output
 from common.domain.result import Result
-from common.domain.stage5.attempt_paths import NO_PATHS, AttemptPaths
 from common.executors.containment.enclosure import NO_LIMITS, Enclosure, Enclosures, TaskLimits
 from common.executors.user import TaskUser
+from common.features.task_hooks import NO_PATHS, AttemptPaths
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from types import NoneType
 from typing import Any, Literal, get_args, get_origin
 
 from common.domain.errors import BadSetting, BadText
-from common.domain.text import decode_text, is_unicode, trimmed
+from common.text.decoding import decode_text, is_unicode, trimmed
 
 PREFIX = "DTS_"
 HOME = Path(".dts")
@@ -55,7 +55,7 @@ def parse_setting(name: str, text: str, annotation: Any) -> Any:
     if name == "labels" and not text.startswith("{"):
         return _pairs(text)
     if name in ("executors", "strategies", "labels"):
-        from common.domain.syntax.json_reader import load_json
+        from common.text.syntax.json_reader import load_json
 
         try:
             return load_json(text)

@@ -23,8 +23,8 @@ from common.clock import Clock
 from common.domain.errors import BadSetting
 from common.domain.rights import Grant, Rights
 from common.domain.rights import Role as Role  # noqa: PLC0414  a released name
-from common.domain.stage5.job_patterns import checked_patterns
-from common.domain.text import decode_by_bom, trimmed
+from common.text.decoding import decode_by_bom, trimmed
+from common.text.name_patterns import checked_patterns
 
 log = logging.getLogger("dts.tokens")
 

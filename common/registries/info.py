@@ -4,7 +4,7 @@ import json
 
 from common.contracts import Info
 from common.domain.errors import BadSetting
-from common.domain.formatting import json_object
+from common.text.formatting import json_object
 
 MOST = 65_536
 """The largest info in bytes. It is limited because every watcher reads that of all members."""

@@ -20,9 +20,9 @@ from pydantic_core import PydanticSerializationError, from_json, to_json
 
 from common.domain import errors
 from common.domain.errors import DtsError, Unanswered, Unavailable
-from common.domain.phrases import decode_phrases, encode_phrases, phrases_in, with_phrases
 from common.domain.tracing import caller
 from common.process.logs import request
+from common.text.phrases import decode_phrases, encode_phrases, phrases_in, with_phrases
 from dts_client.bundle_format import InvalidBundle
 
 REMOTE_ERRORS: tuple[type[DtsError], ...] = (
@@ -62,7 +62,7 @@ TRACE = "traceparent"
 TRACE_STATE = "tracestate"
 """The argument with the data of tracing vendors for that trace."""
 IDS = "ids"
-"""The field of an answer with the ids of its messages (common.domain.phrases)."""
+"""The field of an answer with the ids of its messages (common.text.phrases)."""
 MAGIC = b"DTSRPC"
 VERSION = 1
 NONCE = 32

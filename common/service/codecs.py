@@ -9,16 +9,16 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from common.domain.attempt import Attempt
-from common.domain.audit import AuditEntry, AuditQuery
 from common.domain.errors import Rejected
 from common.domain.query import Query
 from common.domain.responses import ChangeResult, LogPage, Page
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
+from common.features.audit.entry import AuditEntry, AuditQuery
+from common.features.queries.reader import Progress
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.workflow import Workflow
 from common.service.documents import task_document, task_from_document
-from common.store.reading import Progress
 from dts_client.status import Submitted
 
 

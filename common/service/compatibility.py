@@ -4,15 +4,15 @@ from collections.abc import Mapping, Sequence
 from typing import Protocol
 
 from common.domain.attempt import Attempt
-from common.domain.audit import AuditEntry, AuditQuery
 from common.domain.query import Query
 from common.domain.responses import ChangeResult, LogPage, Page
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
-from common.domain.workflows.workflow import Workflow
+from common.features.audit.entry import AuditEntry, AuditQuery
+from common.features.queries.reader import Progress
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.workflow import Workflow
 from common.service.operations import Document
-from common.store.reading import Progress
 from dts_client.status import Submitted
 
 

@@ -14,25 +14,32 @@ from pydantic.alias_generators import to_camel
 
 from common.clock import Clock
 from common.domain.errors import Unanswered
-from common.domain.formatting import json_object
-from common.domain.notify_headers import hide_headers
-from common.domain.overview import Agent
-from common.domain.phrases import id_of, phrase, values_of, with_phrases
 from common.domain.result import Reason, Result
-from common.domain.stage5.approval import approval_decision, expired_text
-from common.domain.stage5.family import Family
-from common.domain.stage5.job_run import JobRun, MayBeRun
-from common.domain.stage5.projects import DEFAULT_PROJECT, no_machine
-from common.domain.stage5.scope import in_scope
-from common.domain.stage5.trust import REFUSE, RUN, TRUSTED, UNTRUSTED, callers_trust
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
-from common.domain.timestamps import to_seconds_or_none
-from common.domain.versions import SANDBOX, STORED_BY_AGENT, fields_lacking, fields_used, lacks_only_uv, version_of
+from common.features.notifications.headers import hide_headers
+from common.features.queries.overview import Agent
+from common.features.stage5.family import Family
+from common.features.stage5.jobs.approval import approval_decision, expired_text
+from common.features.stage5.jobs.job_run import JobRun, MayBeRun
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, no_machine
+from common.features.stage5.teams.scope import in_scope
+from common.features.stage5.trust import REFUSE, RUN, TRUSTED, UNTRUSTED, callers_trust
+from common.features.upgrades.versions import (
+    SANDBOX,
+    STORED_BY_AGENT,
+    fields_lacking,
+    fields_used,
+    lacks_only_uv,
+    version_of,
+)
+from common.text.formatting import json_object
+from common.text.phrases import id_of, phrase, values_of, with_phrases
+from common.text.timestamps import to_seconds_or_none
 from dts_client.status import exception_of, warning_documents, warnings_of
 
 if TYPE_CHECKING:
-    from common.store.reading import TaskReader
+    from common.features.queries.reader import TaskReader
 
 NO_DECISION = phrase("undecided", "no scheduler has decided on it yet")
 CLAIMED_BY_AGENT = phrase("claimed", "its agent took it from the queue itself: stage 1 has no scheduler")
@@ -324,7 +331,7 @@ def _has_labels(task: TaskSpec, agent: Agent) -> bool:
     labels = agent.get("labels")
     if labels is None:
         return True
-    from common.domain.workflows.expansion import AGENT_LABEL
+    from common.features.workflows.expansion import AGENT_LABEL
 
     known = {**labels, AGENT_LABEL: agent["agent"]}
     return all(known.get(name) == value for name, value in task.labels.items())

@@ -18,8 +18,8 @@ from typing import Any, ClassVar, Self, TypedDict, TypeVar, Unpack, cast
 from pydantic.alias_generators import to_camel
 
 from common.domain.errors import Unanswered, Unavailable
+from common.features.audit.recording import Audited, AuditRecorder, audit_entry
 from common.process.tokens import Role
-from common.service.audit import Audited, AuditRecorder, audit_entry
 from common.service.codecs import VALUE, Codec
 from common.store.tasks import TaskStore
 
@@ -45,7 +45,7 @@ class From(StrEnum):
     WORK = auto()
     """From the field `project` of new tasks or a new workflow, or else from the caller."""
     SCOPE = auto()
-    """From the caller. The operation keeps to common.domain.stage5.scope, as lists do."""
+    """From the caller. The operation keeps to common.features.stage5.teams.scope, as lists do."""
     NOWHERE = auto()
     """The operation reads and changes nothing that belongs to a project."""
     SERVER = auto()

@@ -10,20 +10,20 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, cast
 
 from redis import Redis
 
-from common.domain.audit import AuditQuery
-from common.domain.overview import ExpiringCalendar, Overview, UnreachableAgent
-from common.domain.schedules.runs import PendingRun
-from common.domain.schedules.schedule import Schedule, Timetable
-from common.domain.schedules.timing import WorkingDays
-from common.domain.stage5.trust import Trust
 from common.domain.task import Submission
-from common.domain.work import Work
-from common.domain.workflows.workflow import Workflow
+from common.features.admission.work import Work
+from common.features.audit.entry import AuditQuery
+from common.features.queries.overview import ExpiringCalendar, Overview, UnreachableAgent
+from common.features.schedules.runs import PendingRun
+from common.features.schedules.schedule import Schedule, Timetable
+from common.features.schedules.timing import WorkingDays
+from common.features.stage5.trust import Trust
+from common.features.workflows.store import StoredWorkflow
+from common.features.workflows.workflow import Workflow
 from common.process.plugins import Hook
 from common.process.settings import Settings
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
 from dts_client.status import Submitted
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ CalendarLookup = Callable[[str], WorkingDays]
 
 
 class Admission(Protocol):
-    """The part of common.service.admission for work that uses stage 5. All methods raise Unavailable."""
+    """The part of common.features.admission.admit for work that uses stage 5. All methods raise Unavailable."""
 
     def check(self, work: Work) -> None:
         """Raise Rejected unless the caller may have it run."""

@@ -8,16 +8,20 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from common.clock import SystemClock
-from common.domain.audit import AuditEntry, AuditQuery
 from common.domain.ids import IdGenerator
-from common.domain.overview import Activity, Agent, Cluster, HandledLetters, Health, Overview, UpcomingRun
-from common.domain.stage5.scope import scope
 from common.domain.status import Answer
+from common.features.audit.entry import AuditEntry, AuditQuery
+from common.features.audit.recording import Audited, AuditRecorder, audit_entry
+from common.features.queries.overview import Activity, Agent, Cluster, HandledLetters, Health, Overview, UpcomingRun
+from common.features.schedules.documents import schedule_document
+from common.features.schedules.operations import StoreSchedules
+from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.scope import scope
+from common.features.workflows.operations import StoreWorkflows
 from common.messaging.dead_letters import AllDeadLetters, DeadLetter, DeadLetters
 from common.process.plugins import plugin_modules
 from common.process.tokens import Role
 from common.service import codecs, stage5
-from common.service.audit import Audited, AuditRecorder, audit_entry
 from common.service.codecs import many
 from common.service.documents import agent_documents
 from common.service.operations import (
@@ -30,11 +34,7 @@ from common.service.operations import (
     operations_of,
     reads,
 )
-from common.service.schedule_documents import schedule_document
-from common.service.schedules import StoreSchedules
 from common.service.task_operations import StoreTaskOperations
-from common.service.workflows import StoreWorkflows
-from common.store.names import Names
 from common.store.tasks import TaskStore
 
 __all__ = ["OPERATIONS", "AuditRecorder", "StoreService", "all_operations", "audit_entry"]

@@ -9,21 +9,21 @@ from common.domain.errors import InvalidTask
 from common.domain.ids import IdGenerator
 from common.domain.query import Query
 from common.domain.responses import LARGEST_RESULT, LogPage, Page
-from common.domain.stage5.scope import scope
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
-from common.domain.versions import PARAMS_0_7
-from common.domain.work import Way
+from common.features.admission.admit import admit, admit_retry, in_callers_project, why_id_is_foreign
+from common.features.admission.work import Way
+from common.features.audit.recording import Audited, is_new
+from common.features.queries.attempt_logs import full_output
+from common.features.queries.reader import Progress
+from common.features.stage5.teams.scope import scope
+from common.features.upgrades.versions import PARAMS_0_7
 from common.process.logs import log_by_outcome
 from common.process.tokens import Role
 from common.service import codecs, stage5
-from common.service.admission import admit, admit_retry, in_callers_project, why_id_is_foreign
-from common.service.audit import Audited, is_new
 from common.service.codecs import many
 from common.service.documents import latest_decision, task_document
 from common.service.operations import Document, From, Operations, changes, reads
-from common.store.attempt_logs import full_output
-from common.store.reading import Progress
 from common.store.tasks import TaskStore
 from dts_client.status import Submitted
 

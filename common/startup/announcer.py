@@ -7,11 +7,12 @@ from contextlib import suppress
 from common.clock import Clock, SystemClock
 from common.contracts import Registry
 from common.domain.errors import BadSetting, Outdated, Unavailable
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.features.upgrades.store import UPGRADE
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.process.release import release
 from common.process.service import Service
 from common.startup.clock_watch import ClockWatch
-from common.store.features import UPGRADE, Features
+from common.store.tasks import TaskStore
 
 log = logging.getLogger("dts.features")
 
@@ -32,7 +33,7 @@ class FeatureAnnouncer(Service):
     name = "announcer"
 
     def __init__(
-        self, store: Features, registry: Registry, process: str, lost: threading.Event, clock: Clock | None = None
+        self, store: TaskStore, registry: Registry, process: str, lost: threading.Event, clock: Clock | None = None
     ) -> None:
         """`lost` is set if a feature comes into use that this process lacks."""
         self._store, self._registry, self._process, self._lost = store, registry, process, lost

@@ -36,7 +36,7 @@ class RegisteredProcess:
         self.resources, self.host = resources, ServiceHost(services, resources.clock, resources.health)
 
     def announcing(self, features: Iterable[str]) -> Self:
-        """Add features that not every stage has (common.domain.versions). Call it before `begin`."""
+        """Add features that not every stage has (common.features.upgrades.versions). Call it before `begin`."""
         if self._announcer:
             self._announcer.features.update(features)
         return self

@@ -11,7 +11,7 @@ from redis import Redis
 from common.domain.errors import DtsError
 from common.process import logs, running
 from common.process.settings import Settings
-from common.store.limits import check_retention
+from common.startup.limits import check_retention
 from common.transports.redis.client import connect
 
 Option = Callable[[Callable[..., None]], Callable[..., None]]

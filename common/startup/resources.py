@@ -17,8 +17,8 @@ from common.store.keys import Keys
 if TYPE_CHECKING:
     from redis import Redis
 
+    from common.store.base import ScriptObserver
     from common.store.tasks import TaskStore
-    from common.store.writing import ScriptObserver
 
 
 class _Closes(Protocol):
@@ -60,7 +60,7 @@ class Resources:
 
     def store(self, redis: "Redis | None" = None, witness: "ScriptObserver | None" = None) -> "TaskStore":
         """Return the tasks, on this client or a new one. For `witness` see TaskStore."""
-        from common.store.limits import limits_of
+        from common.startup.limits import limits_of
         from common.store.tasks import TaskStore
 
         return TaskStore(redis or self.redis(), self.keys, limits_of(self.settings), witness=witness)

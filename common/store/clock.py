@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from common.store.writing import TaskWriter, milliseconds
+from common.store.base import BaseWriter, milliseconds
 from common.transports.redis.client import redis_errors
 
 SMALL_STEP = 60.0
@@ -31,7 +31,7 @@ class ClockReading:
     has_chores: bool
 
 
-class ClockOperations(TaskWriter):
+class ClockOperations(BaseWriter):
     """The operations that handle jumps of the store's clock.
 
     Thread-safe; raises Unavailable and Unanswered. Repeating a call is safe.

@@ -2,77 +2,27 @@
 
 import json
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
 from functools import lru_cache
 from operator import itemgetter
-from typing import Any
+from types import NoneType, UnionType
+from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 from pydantic.alias_generators import to_camel
 from pydantic_core import from_json
 
 from common.domain.errors import CorruptTask
-from common.domain.formatting import compact_json
 from common.domain.output import as_bytes, is_complete
-from common.domain.phrases import decode_phrases, with_phrases
 from common.domain.result import Reason, Result
-from common.domain.stage5.approval import decode_approval, waiting_text
-from common.domain.stage5.family import NO_FAMILY, Family
-from common.domain.stage5.job_run import GRANTED_VARIABLES, JobRun
-from common.domain.stage5.projects import DEFAULT_PROJECT, project_fields, stored_key, written_limit
-from common.domain.stage5.run_warnings import task_warnings
-from common.domain.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
-from common.domain.stage5.steps import OPEN, UNRESOLVED, VALUES, step_text
-from common.domain.stage5.trust import ORIGIN, ROLLOUT, SHARED, Trust, callers_trust
 from common.domain.status import FINAL, STATUSES, Status
-from common.domain.task import OUTPUT_LIMIT, Submission, Task, TaskSpec
+from common.domain.task import DEFAULTS, OUTPUT_LIMIT, Submission, Task, TaskSpec
 from common.domain.tracing import caller, remember_trace, trace_id_of
-from common.domain.versions import stage_5_fields_used
+from common.features import store_hooks
 from common.store.dependencies import ENDED, decode_dependency_results, limit_text, needs_text
-from common.store.fields import flag_field, mark_field, number_field, text_field
+from common.text.formatting import compact_json
+from common.text.phrases import decode_phrases, with_phrases
 from dts_client.status import exception_of
 
-
-@dataclass(frozen=True, slots=True)
-class StoredRun:
-    """The fields that the hashes of tasks and of workflows have in common. Internal."""
-
-    fields: Mapping[str, str]
-
-    created_at = text_field("createdAt")
-    trusted = flag_field("trusted")
-    warnings_json = text_field("warnings")
-    late_after = text_field("lateAfter")
-    late_at = text_field("lateAt")
-    late = mark_field("late")
-    is_stub = mark_field("stub")
-    """Whether the run is in the archive, and Redis has only a few of its fields."""
-
-    submitted_by = text_field("submittedBy")
-    ancestry = text_field("ancestry")
-    """Its path, if it submits tasks or was submitted by one (scripts/stage5/descendants.lua)."""
-
-    # Only in the runs of jobs; see `encode_job`.
-    job_id = text_field("job")
-    job_number = number_field("jobNumber")
-    job_number_text = text_field("jobNumber")
-    job_revision = number_field("jobRevision")
-    job_params_json = text_field("jobParams")
-    job_started_by = text_field("jobStartedBy")
-    job_request = text_field("jobRequest")
-    due_start = text_field("follows")
-    """In a follower: the member of after:due that started it."""
-    followed_name = text_field("followsName")
-    """In a follower: the name of the run that it follows, like release#42. Versions before 0.11.0 did not store it."""
-    untrusted_params = text_field("untrustedParams")
-    """In a follower or a child run: the parameters whose values come from untrusted tasks, separated by blanks."""
-    origin_json = text_field(ORIGIN)
-    """In a descendant of a job's run; see `Origin`."""
-    project_text = text_field("project")
-
-    @property
-    def project(self) -> str:
-        """The project that it belongs to."""
-        return self.project_text or DEFAULT_PROJECT
+encode_job, decode_job = store_hooks.encode_job, store_hooks.decode_job
 
 
 def encode_submission(submission: Submission) -> list[str]:
@@ -91,49 +41,23 @@ def encode_submission(submission: Submission) -> list[str]:
     else:
         # `argv` distinguishes a list from a text that looks like one.
         flat += ["content", compact_json(submission.content), "argv", "1"]
-    if submission.limits or submission.notify:
-        # When the task leaves its agent, other tasks may start, or somebody is notified (scripts/lib/ending.lua).
-        flat += ["linked", "1"]
-    if (project := project_fields(submission.project)) or stage_5_fields_used(submission):
-        # The agent of stage 1 must not claim this task.
-        flat += ["stage5", "1"]
     if traceparent := caller.get().traceparent:
         # The trace is not a field of the request, so a request that is repeated in another trace is still the same.
         flat += ["traceparent", traceparent]
         if tracestate := caller.get().tracestate:
             flat += ["tracestate", tracestate]
-    flat += (submission.trust or callers_trust()).task_fields(needs=bool(submission.needs))
-    flat += project
-    if run := submission.job_run:
-        flat[:0] = encode_job(run)
+    store_hooks.add_marks(submission, flat)
     values = _optional(submission.__dict__)
-    if project and submission.limits:
-        limits = {stored_key(submission.project, key): most for key, most in submission.limits.items()}
+    if submission.limits:
+        limits = {store_hooks.stored_key(submission.project, key): most for key, most in submission.limits.items()}
         values = _optional(submission.__dict__ | {"limits": limits})
     return flat if values == _USUAL else flat + _unusual(values)
-
-
-def encode_job(run: JobRun) -> list[str]:
-    """Return the fields and values with which a task or workflow records its job."""
-    flat = ["job", run.job_id, "jobRevision", str(run.revision), *run.cause, "jobParams", compact_json(run.params)]
-    if run.approval:
-        flat += ["approval", compact_json(run.approval), "unapproved", "1", "linked", "1", "stage5", "1"]
-    return [*flat, "jobStartedBy", run.started_by, *(("jobRequest", run.request) if run.request else ())]
 
 
 def decode_error(fields: Mapping[str, str]) -> str:
     """Return the error of a task, as a phrase if a task-manager has stored its id. Internal."""
     error, ids = fields.get("error", ""), fields.get("errorIds")
     return str(with_phrases(error, decode_phrases(ids))) if ids else error
-
-
-def decode_job(fields: Mapping[str, str]) -> JobRun:
-    """Read what `encode_job` wrote. Raises KeyError, ValueError and TypeError."""
-    params = dict(json.loads(fields["jobParams"]))
-    approval = decode_approval(fields["approval"], fields["status"]) if "approval" in fields else None
-    revision, number = int(fields["jobRevision"]), int(fields.get("jobNumber") or 0)
-    started_by, commit = fields["jobStartedBy"], fields.get("jobCommit", "")
-    return JobRun(fields["job"], revision, params, started_by, approval=approval, number=number, commit=commit)
 
 
 def _unusual(values: Sequence[Any]) -> list[str]:
@@ -150,12 +74,11 @@ def decode_task(fields: dict[str, str]) -> Task:
             truncated = tuple(name for mark, name in _EXCERPTED.items() if mark in fields)
             fields = fields | {name: _excerpt(fields[name], is_json=_is_json(name, fields)) for name in truncated}
         get = fields.get
-        if get(SHARED):
+        if get(store_hooks.SHARED):
             truncated = tuple(dict.fromkeys((*truncated, "kwargs", "env")))
         task_id, status, traceparent = fields["taskId"], STATUSES[fields["status"]], get("traceparent", "")
         if traceparent:
             remember_trace(task_id, trace_id_of(traceparent))
-        running = status is Status.RUNNING
         # The arguments are in the order of Task's fields. With keyword arguments, the call would take twice as long.
         return Task(
             task_id,
@@ -181,17 +104,7 @@ def decode_task(fields: dict[str, str]) -> Task:
             decode_dependency_results(fields[ENDED]) if ENDED in fields else (),
             _waiting_reason(fields) if status == "PENDING" else "",
             get("tracestate", ""),
-            get("waitUntil", "") if running else "",
-            get("unreachableSince", "") if running else "",
-            decode_job(fields) if "job" in fields else None,
-            late_at=get("lateAt", ""),
-            late="late" in fields,
-            warnings=task_warnings(fields) if "warnings" in fields else (),
-            secret_values=SecretValues(json.loads(fields[GRANTED])) if GRANTED in fields else NO_SECRETS,
-            run_variables=from_json(fields[GRANTED_VARIABLES]) if GRANTED_VARIABLES in fields else {},
-            family=Family.of(fields) if "ancestry" in fields else NO_FAMILY,
-            trust=Trust.of(fields),
-            project=get("project") or DEFAULT_PROJECT,
+            **store_hooks.decode_state(fields),
         )
     except (KeyError, ValueError, TypeError, RecursionError) as error:
         raise CorruptTask(
@@ -219,10 +132,8 @@ def _waiting_reason(fields: dict[str, str]) -> str:
     """Return why a task waits: for a task that it needs, an approval or a limit, or for the leader's reason."""
     if "waitsFor" in fields:
         return needs_text(fields["waitsFor"], fields.get("workflow", ""), behind=fields.get("behind", ""))
-    if (phase := fields.get(UNRESOLVED, "")) == VALUES or (phase == OPEN and "waiting" not in fields):
-        return step_text(phase)
-    if "unapproved" in fields:
-        return waiting_text(json.loads(fields["approval"])["role"])
+    if reason := store_hooks.waiting_reason(fields):
+        return reason
     if "limitedBy" in fields:
         return limit_text(fields["limitedBy"])
     try:
@@ -231,14 +142,11 @@ def _waiting_reason(fields: dict[str, str]) -> str:
         return ""
 
 
-_ASKED = (
-    *("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost"),
-    *("labels", "strategy", "user", "secrets", "secretFiles", "dependencies", "sandbox", "maxLost", "files"),
-    *("submits", "returns", "paramFiles"),
-)
+_ALWAYS = ("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost")
+_ASKED = (*_ALWAYS, "labels", "strategy", *store_hooks.BRIEF_SPEC)
 BRIEF = (
     *("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent"),
-    *("trusted", "withheld", SHARED, ROLLOUT, "project", *_ASKED),
+    *(*store_hooks.BRIEF_STATE, *_ASKED),
 )
 """The fields that can affect the choice of an agent: all except the task's content and result."""
 
@@ -249,7 +157,7 @@ def decode_brief(task_id: str, values: Sequence[str]) -> Task:
     Tasks with the same requirements share one `spec`, because creating a spec takes longer than everything else here.
     """
     status, attempt, created_at, updated_at, failures, lost, request_id, traceparent = values[:8]
-    trusted, withheld, shared, in_rollout, project, *requirements = values[8:]
+    state, requirements = store_hooks.decode_brief_state(tuple(values[8 : -len(_ASKED)])), values[-len(_ASKED) :]
     try:
         if not (created_at and updated_at):
             raise ValueError("its times are missing")
@@ -264,11 +172,10 @@ def decode_brief(task_id: str, values: Sequence[str]) -> Task:
             created_at=created_at,
             updated_at=updated_at,
             traceparent=traceparent,
-            trust=Trust.of({"trusted": trusted, "withheld": withheld, SHARED: shared, ROLLOUT: in_rollout}),
-            project=project or DEFAULT_PROJECT,
+            **state,
         )
     except (KeyError, ValueError, TypeError, RecursionError):
-        return Task(task_id, TaskSpec(content="unreadable"), Status.PENDING, project=project or DEFAULT_PROJECT)
+        return Task(task_id, TaskSpec(content="unreadable"), Status.PENDING, project=state["project"])
     if traceparent:
         remember_trace(task_id, trace_id_of(traceparent))
     return task
@@ -281,10 +188,7 @@ def _spec_without_content(requirements: tuple[str, ...]) -> TaskSpec:
     return _spec({"content": "", "kwargs": asked.get("paramFiles", ""), **asked})
 
 
-_NEEDED = (
-    *("taskId", "name", "type", "content", "status", "attempt", "createdAt", "updatedAt"),
-    *("timeout", "retries", "retryDelay", "outputLimit", "onAgentLost"),
-)
+_NEEDED = ("taskId", *_ALWAYS[:2], "content", "status", "attempt", "createdAt", "updatedAt", *_ALWAYS[2:])
 
 
 def _read_values(text: str) -> object:
@@ -293,19 +197,6 @@ def _read_values(text: str) -> object:
         return from_json(text)
     except (ValueError, TypeError):
         return json.loads(text)
-
-
-_KINDS: dict[str, Callable[[str], object]] = {
-    **dict.fromkeys(("attempt", "failures", "lost", "retries", "outputLimit", "priority", "maxLost", "jobNumber"), int),
-    **dict.fromkeys(("memory", "processes", "exitCode", "outputBytes", "backgroundEnded", "jobRevision"), int),
-    **dict.fromkeys(("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter"), float),
-    **dict.fromkeys(("args", "env", "labels", "tags", "needs", "limits", "notify", "returned"), json.loads),
-    "kwargs": _read_values,
-    **dict.fromkeys(("secrets", "secretFiles", "reuse", "sandbox", "retryOn", "encoded", "exception"), json.loads),
-    **dict.fromkeys(("jobParams", "approval", "submits"), json.loads),
-    "status": Status,
-    "reason": Reason,
-}
 
 
 def _invalid_fields(fields: dict[str, str], error: Exception) -> str:
@@ -328,14 +219,13 @@ def _spec(fields: dict[str, str]) -> TaskSpec:
     values["name"] = fields["name"]
     values["content"] = json.loads(fields["content"]) if "argv" in fields else fields["content"]
     # Each task has its own lists and dicts.
-    values["args"], values["needs"], values["retry_on"], values["encoded"] = [], [], [], []
-    values["kwargs"], values["env"], values["labels"], values["tags"], values["limits"] = {}, {}, {}, {}, {}
-    values["secrets"], values["secret_files"] = {}, {}
+    for name, kind in _CONTAINERS:
+        values[name] = kind()
     for name in fields.keys() & _OPTIONAL.keys():
         if text := fields[name]:
-            values[_OPTIONAL[name][0]] = _KINDS.get(name, str)(text)
+            values[_OPTIONAL[name][0]] = _KINDS[name](text)
     if values["limits"] and fields.get("project"):
-        values["limits"] = {written_limit(key): most for key, most in dict(values["limits"]).items()}
+        values["limits"] = {store_hooks.written_limit(key): most for key, most in dict(values["limits"]).items()}
     # Don't validate the values again: `submit` has done that, and it would take longer than the rest of `take`.
     return TaskSpec.trusted(values)
 
@@ -347,7 +237,7 @@ _always_stored = itemgetter("type", "timeout", "retries", "retryDelay", "outputL
 def _usual_values(stored: tuple[str, ...]) -> dict[str, Any]:
     """Return the values of a TaskSpec that most tasks have in common. The dict is cached, so don't change it."""
     type_, timeout, retries, delay, limit, on_lost = stored
-    return _DEFAULTS | {
+    return DEFAULTS | {
         "type": type_,
         "timeout": float(timeout),
         "retries": int(retries),
@@ -381,17 +271,36 @@ def _number(value: float) -> str:
     return str(int(value)) if value == int(value) else repr(value)
 
 
-_WRITERS: dict[str, Callable[[Any], str]] = {
-    **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify"), compact_json),
-    **dict.fromkeys(("secrets", "secret_files", "reuse", "sandbox", "retry_on", "encoded"), compact_json),
-    **dict.fromkeys(("backoff", "strategy", "output_encoding", "start_at", "start_by", "when", "files"), str),
-    **dict.fromkeys(("priority", "memory", "processes", "cwd", "script_encoding", "user", "dependencies"), str),
-    **dict.fromkeys(("max_retry_delay", "delay", "start_within", "late_after", "max_lost"), _number),
-    "returns": str,
-    "submits": compact_json,
+def _type_of(annotation: Any) -> type:
+    """Return the type that all values of a field have except None; `object` if they have several."""
+    origin, parts = get_origin(annotation), get_args(annotation)
+    if origin in (Union, UnionType):
+        types = set(map(_type_of, parts)) - {NoneType}
+        return types.pop() if len(types) == 1 else object
+    if origin is Literal:
+        return type(parts[0])
+    return _type_of(parts[0]) if origin is Annotated else origin or annotation
+
+
+_TYPES = {name: _type_of(field.annotation) for name, field in TaskSpec.model_fields.items() if name != "content"}
+_WRITERS: dict[type, Callable[[Any], str]] = {str: str, int: str, float: _number}
+"""Texts and numbers are stored as they are, and all other values as JSON."""
+_KINDS: dict[str, Callable[[str], object]] = {
+    **dict.fromkeys(("attempt", "failures", "lost", "exitCode", "outputBytes", "backgroundEnded"), int),
+    **{to_camel(name): kind if kind in _WRITERS else json.loads for name, kind in _TYPES.items()},
+    **dict.fromkeys(("returned", "exception", "jobParams", "approval"), json.loads),
+    **dict.fromkeys(("jobNumber", "jobRevision"), int),
+    "kwargs": _read_values,
+    "status": Status,
+    "reason": Reason,
 }
-_DEFAULTS = {name: field.get_default(call_default_factory=True) for name, field in TaskSpec.model_fields.items()}
-_OPTIONAL = {to_camel(name): (name, _DEFAULTS[name], written) for name, written in _WRITERS.items()}
+"""The function that reads each field of the hash."""
+_CONTAINERS = [(name, type(default)) for name, default in DEFAULTS.items() if default in ([], {})]
+_OPTIONAL = {
+    to_camel(name): (name, DEFAULTS[name], _WRITERS.get(kind, compact_json))
+    for name, kind in _TYPES.items()
+    if to_camel(name) not in _ALWAYS
+}
 """Maps a field of the hash to its attribute, its default value (not stored), and the function that writes others."""
 _optional = itemgetter(*(attribute for attribute, _, _ in _OPTIONAL.values()))
 _USUAL = tuple(usual for _, usual, _ in _OPTIONAL.values())

@@ -6,10 +6,10 @@ from redis import Redis
 from redis.exceptions import ResponseError
 
 from common.domain.errors import DuplicateAgent
-from common.domain.phrases import encode_phrases
 from common.domain.status import Answer
 from common.store.keys import Keys
 from common.store.scripts import Scripts
+from common.text.phrases import encode_phrases
 from common.transports.redis.client import redis_errors
 
 

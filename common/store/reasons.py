@@ -1,4 +1,4 @@
-"""Stores and reads the ids of the reasons in the histories of tasks and schedules (common.domain.phrases). Internal.
+"""Stores and reads the ids of the reasons in the histories of tasks and schedules (common.text.phrases). Internal.
 
 An entry has `[id, *values]` beside the English text. Entries of version 0.2.0 have no ids.
 """
@@ -9,7 +9,7 @@ from typing import Any
 from pydantic_core import to_json
 
 from common.domain.errors import QueueFull
-from common.domain.phrases import Phrase, decode_phrase, decode_phrases, id_of, values_of
+from common.text.phrases import Phrase, decode_phrase, decode_phrases, id_of, values_of
 
 
 def encode_choice_id(why: str) -> bytes:

@@ -1,24 +1,19 @@
-"""TaskStore: stores tasks in Redis. Each change is atomic and fenced, and runs in one Lua script."""
+"""TaskStore: the core of the store, together with the stores of all features."""
 
-from redis import Redis
-
+from common.features.audit.store import AuditOperations
+from common.features.queries.metrics import MetricsHistory
+from common.features.queries.watches import WatchOperations
+from common.features.schedules.store import ScheduleOperations
+from common.features.upgrades.store import Features
 from common.moved import moved_members
-from common.store.attempts import AttemptOperations, LeaderOperations
-from common.store.audit import AuditLog
-from common.store.features import Features
-from common.store.maintenance import MaintenanceOperations
-from common.store.metrics import MetricsHistory
-from common.store.scheduling import ScheduleOperations
-from common.store.watches import WatchOperations
+from common.store.core import CoreStore
 
 
 @moved_members
 class TaskStore(
-    LeaderOperations,
-    AttemptOperations,
-    MaintenanceOperations,
+    CoreStore,
     ScheduleOperations,
-    AuditLog,
+    AuditOperations,
     Features,
     MetricsHistory,
     WatchOperations,
@@ -28,8 +23,3 @@ class TaskStore(
     Thread-safe. A call raises Unavailable if nothing was done, and Unanswered if it may have taken effect. Every call
     except `claim` can be repeated safely. `by` is the caller's name in the history.
     """
-
-    @property
-    def redis(self) -> Redis:
-        """The Redis client, with which plug-ins store their own keys."""
-        return self._redis

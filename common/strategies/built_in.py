@@ -11,8 +11,8 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from common.contracts import Candidate, Candidates
-from common.domain.phrases import Phrase
 from common.domain.task import Task
+from common.text.phrases import Phrase
 
 POINTS = 64
 """The number of positions of each agent on the ring."""

@@ -8,10 +8,10 @@ from itertools import count
 from typing import Any, NamedTuple
 
 from common.contracts import Candidate
-from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, OwnMachine, guest_limit
-from common.domain.stage5.trust import ROLLOUT
 from common.domain.task import Task
-from common.domain.versions import SANDBOX, SUBMITS, fields_used
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, Ownership, OwnMachine, guest_limit
+from common.features.stage5.trust import ROLLOUT
+from common.features.upgrades.versions import SANDBOX, SUBMITS, fields_used
 
 MOST_VIEWS = 64
 """For how many kinds of tasks the candidates are cached."""

@@ -31,6 +31,10 @@ DEFAULTS: Document = {
     **{name: {} for name in ("kwargs", "env", "labels", "tags", "limits", "secrets", "secretFiles")},
 }
 """The fields of a task. A test compares them with the server's."""
+CHILD_RULES = dict.fromkeys(DEFAULTS, "free") | dict.fromkeys(
+    ("labels", "notify", "user", "secrets", "secretFiles", "sandbox", "files"), "inherited"
+)
+"""A test compares these with the server's, too."""
 STEP_FIELDS = (
     *("params", "forEach", "onlyIf", "allowFailure"),
     *("atOnce", "stopAfter", "job", "shards", "onEach", "requireAll"),

@@ -10,7 +10,7 @@ from dts_client.http import Document, Refused
 from dts_client.inheritance import child_task, child_workflow
 from dts_client.status import Status
 from dts_client.testing.parents import asking_parent, with_files_of
-from dts_client.testing.records import Record, now, steps_of
+from dts_client.testing.records import CHILD_RULES, Record, now, steps_of
 from dts_client.testing.runner import Runner
 
 
@@ -78,7 +78,7 @@ class Routes:
         fields = parent.task | {
             name: parent.task.get(name) or around.get(name) for name in ("project", "files", "notify")
         }
-        return (child_workflow if "tasks" in sent else child_task)(fields, with_files_of(fields, sent))
+        return (child_workflow if "tasks" in sent else child_task)(fields, with_files_of(fields, sent), CHILD_RULES)
 
     def _find(self, kind: str, name: str) -> Document:
         if name not in self.stored[kind]:

@@ -16,12 +16,13 @@ from common.domain.ids import IdGenerator
 from common.domain.result import success
 from common.domain.status import Status
 from common.domain.task import Submission, Task
+from common.store import BATCH
+from common.store.base import Limits
 from common.store.codec import encode_submission
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH, Limits
 
 AGENT, BOOT, BY = "bench", "boot", "bench"
 

@@ -12,11 +12,11 @@ from common.domain.batches import batches
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
 from common.domain.task import Submission
-from common.domain.timestamps import to_seconds
 from common.service.client.http import Http
 from common.service.client.tasks import ApiTasks
+from common.store import BATCH
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
+from common.text.timestamps import to_seconds
 from common.transports.redis.client import connect, redis_errors
 from dts_tools.bench.noop import TYPE
 from dts_tools.demo.engine.worlds import World, private_world

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import click
 
-from common.domain.text import trimmed
 from common.process.environment import (
     FILE,
     NON_SETTINGS,
@@ -22,6 +21,7 @@ from common.process.environment import (
     scheme_in_lower_case,
     variable_warnings,
 )
+from common.text.decoding import trimmed
 from dts_client.login import Login, attempt_login, empty_token_warning, with_saved_login
 from dts_tools.output.console import print_note
 

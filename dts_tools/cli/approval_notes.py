@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
-from common.domain.workflows.steps import listed_tasks, step_name
+from common.features.workflows.steps import listed_tasks, step_name
 from dts_client.errors import DtsError
 from dts_tools.cli.api_task import json_of
 from dts_tools.cli.connection import TaskConnection

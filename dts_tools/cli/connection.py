@@ -202,8 +202,8 @@ def backend(ctx: click.Context, redis_url: str | None) -> Iterator[Backend]:
         yield ctx.obj
         return
     from common.messaging.kafka.access import kafka_access
+    from common.startup.limits import limits_of
     from common.store.keys import Keys
-    from common.store.limits import limits_of
     from common.store.tasks import TaskStore
     from common.transports.redis.client import connect
 

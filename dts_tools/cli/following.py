@@ -6,8 +6,8 @@ from functools import cache, partial
 from typing import Any, NamedTuple
 
 from common.domain.status import Answer, Status
-from common.domain.timestamps import seconds_between
-from common.domain.workflows.steps import PAGE, Entry, counts_text, label, listed_tasks, steps_of
+from common.features.workflows.steps import PAGE, Entry, counts_text, label, listed_tasks, steps_of
+from common.text.timestamps import seconds_between
 from dts_client.status import Submitted
 from dts_tools.cli.api_task import AnyTask
 from dts_tools.cli.approval_notes import ApprovalNotes

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from functools import partial
 
-from common.domain.workflows.steps import Entry, failure_path, label, listed_tasks, state_of, step_name, steps_of
+from common.features.workflows.steps import Entry, failure_path, label, listed_tasks, state_of, step_name, steps_of
 from dts_tools.cli.api_task import AnyTask
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound

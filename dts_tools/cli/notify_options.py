@@ -9,7 +9,7 @@ import click
 from dts_tools.cli.options import F
 
 if TYPE_CHECKING:
-    from common.domain.notify import NotifyValue
+    from common.features.notifications.receivers import NotifyValue
 
 HEADER_HELP = "A header for the webhook, like 'Authorization: Bearer abc'; @FILE reads it from a file."
 
@@ -36,7 +36,7 @@ def notify_from(urls: Sequence[str], on: Sequence[str], headers: Sequence[str]) 
         if on or headers:
             raise click.UsageError("--notify-on and --notify-header need a receiver: add --notify URL.")
         return None
-    from common.domain.notify_options import notify_from_options
+    from common.features.notifications.options import notify_from_options
 
     try:
         return notify_from_options(urls, on, header_lines(headers))
@@ -47,7 +47,7 @@ def notify_from(urls: Sequence[str], on: Sequence[str], headers: Sequence[str]) 
 def header_lines(headers: Sequence[str]) -> list[str]:
     """Return the headers, with the lines of the file for each @FILE. Raises click.UsageError."""
     from common.domain.errors import BadText
-    from common.domain.text import decode_text
+    from common.text.decoding import decode_text
 
     lines = []
     for header in headers:

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from common.domain.stage5 import projects
 from common.domain.task_limits import TASK_ID_PATTERN
-from common.domain.text import trimmed
+from common.features.stage5.teams import projects
+from common.text.decoding import trimmed
 from dts_client.run_names import RunName
 from dts_tools.cli.context_keys import API_URL, PROJECT
 
@@ -28,7 +28,7 @@ class TaskIdType(click.ParamType):  # type: ignore[type-arg]  # generic only sin
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> str:
         task_id = trimmed(str(value))
         if not re.fullmatch(TASK_ID_PATTERN, task_id):
-            from common.domain.names import WORDS
+            from common.domain.parsing.names import WORDS
 
             self.fail(f"{value!r} is not a valid task id: it {WORDS[TASK_ID_PATTERN]}.", param, ctx)
         return task_id
@@ -90,7 +90,7 @@ class SecondsType(click.ParamType):  # type: ignore[type-arg]  # generic only si
     name = "duration"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        from common.domain.durations import EXAMPLES, parse_duration
+        from common.text.durations import EXAMPLES, parse_duration
 
         with suppress(ValueError):
             return float(value)

@@ -5,9 +5,9 @@ from contextlib import suppress
 from functools import cache, partial
 
 from common.domain.errors import DtsError
-from common.domain.stage5.revisions import Document, older_revision_notes, retried_runs
-from common.domain.stage5.run_warnings import NEWER_RUN, ROLLED_BACK
-from common.domain.workflows.steps import with_steps
+from common.features.stage5.jobs.revisions import Document, older_revision_notes, retried_runs
+from common.features.stage5.run_warnings import NEWER_RUN, ROLLED_BACK
+from common.features.workflows.steps import with_steps
 from dts_client.jobs import PATH
 from dts_client.resources import read_item
 from dts_tools.cli.connection import TaskConnection

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Self
 import click
 
 from common.domain.errors import InvalidTask, Unavailable
-from common.domain.schedules.unfinished import how_to_drop
 from common.domain.status import Status
 from common.domain.task_limits import TASK_ID_PATTERN
-from common.domain.workflows.steps import Entry, step_name
+from common.features.schedules.unfinished import how_to_drop
+from common.features.workflows.steps import Entry, step_name
 from dts_client import http
 from dts_client.errors import NotConnected
 from dts_client.query import Query

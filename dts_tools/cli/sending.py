@@ -65,8 +65,8 @@ def _to_api(api: "Http", fields: Fields, ids: Ids) -> tuple[Submitted, Fields]:
 
 
 def _to_store(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitted, Fields]:
-    from common.domain.mistakes.checks import warnings_about
-    from common.domain.stage5.projects import DEFAULT_PROJECT
+    from common.features.admission.checks import warnings_about
+    from common.features.stage5.teams.projects import DEFAULT_PROJECT
     from common.service.documents import PlacementCheck
 
     store, submission = place.service, validated(fields)

@@ -7,8 +7,8 @@ from typing import Any
 
 import click
 
-from common.domain.stage5.approval import waits_for_approval
 from common.domain.status import Status
+from common.features.stage5.jobs.approval import waits_for_approval
 
 Document = Mapping[str, Any]
 

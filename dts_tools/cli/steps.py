@@ -2,7 +2,7 @@
 
 import threading
 
-from common.domain.workflows.steps import with_steps
+from common.features.workflows.steps import with_steps
 from dts_client.http import Document, Refused
 from dts_client.resources import item_path
 from dts_client.workflows import PATH

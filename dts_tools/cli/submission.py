@@ -7,11 +7,11 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
-from common.domain.durations import parse_duration
 from common.domain.errors import BadText
-from common.domain.syntax.values import BadSyntax, DuplicateKey
 from common.domain.task_limits import CALL, MAX_CONTENT
-from common.domain.text import LONGEST_NAME, read_script, script_type, task_name_from_file
+from common.text.decoding import LONGEST_NAME, read_script, script_type, task_name_from_file
+from common.text.durations import parse_duration
+from common.text.syntax.values import BadSyntax, DuplicateKey
 from dts_tools.cli.notify_options import notify_from
 from dts_tools.output.console import print_note
 
@@ -86,7 +86,7 @@ def _arguments(args: str | None, kwargs: str | None, *, given: bool) -> dict[str
     found: dict[str, Any] = {}
     for name, text, example in (("args", args, '[17, "EUR"]'), ("kwargs", kwargs, '{"currency": "EUR"}')):
         if text is not None:
-            from common.domain.syntax.json_reader import load_json
+            from common.text.syntax.json_reader import load_json
 
             try:
                 found[name] = load_json(text)

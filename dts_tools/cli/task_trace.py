@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Any
 
-from common.domain.timestamps import to_seconds_or_zero
+from common.text.timestamps import to_seconds_or_zero
 from dts_tools.demo.engine.log_lines import LogLine, events
 
 STORE = "store"

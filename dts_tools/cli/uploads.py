@@ -5,7 +5,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from common.domain.syntax.values import to_plain
+from common.text.syntax.values import to_plain
 from dts_client.attempt import inherited_bundle
 from dts_client.selections import with_bundle_ids
 from dts_tools.cli.connection import is_attempt

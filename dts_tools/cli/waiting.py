@@ -9,7 +9,7 @@ from common.domain.output import as_bytes
 from common.domain.result import Reason
 from common.domain.status import Status
 from common.domain.task_limits import LARGEST_OUTPUT
-from common.domain.timestamps import seconds_between
+from common.text.timestamps import seconds_between
 from dts_client.encoding import plain_returned
 from dts_client.status import Submitted
 from dts_tools.cli.api_task import AnyTask, json_of

@@ -66,13 +66,13 @@ class _StoreWakeups:
     """Asks the store for a hint. It waits only for `rest`, because agents of 0.4.0 send none."""
 
     def __init__(self, service: "StoreService", clock: Clock) -> None:
-        from common.service.hints import HintListener
+        from common.features.queries.hints import HintListener
 
         self._service, self._clock = service, clock
         self._hints = HintListener(service, SystemClock())
 
     def wait_for_end(self, task_id: str, rest: float, *, brief: bool) -> None:
-        from common.store.watches import END
+        from common.features.queries.watches import END
 
         with self._hints.listening(task_id, END, woken := threading.Event()):
             progress = self._hints.watch(task_id, END)
@@ -80,7 +80,7 @@ class _StoreWakeups:
                 self._clock.wait(woken, rest)
 
     def wait_for_output(self, task_id: str, attempt: int, offset: int, rest: float, *, brief: bool) -> None:
-        from common.store.watches import CHANGE
+        from common.features.queries.watches import CHANGE
 
         with self._hints.listening(task_id, CHANGE, woken := threading.Event()):
             # No hint comes for what has happened since the last read.

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from typing import cast
 
 from common.domain.errors import InvalidWorkflow
-from common.domain.stage5.approval import why_retry_waits
 from common.domain.status import Answer
-from common.domain.workflows.steps import listed_tasks, state_of
+from common.features.stage5.jobs.approval import why_retry_waits
+from common.features.workflows.steps import listed_tasks, state_of
 from dts_client import http
 from dts_client.workflows import Workflows
 from dts_tools.cli.approval_notes import ApprovalNotes

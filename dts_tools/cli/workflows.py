@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from common.domain.formatting import plural
 from common.domain.status import Status
-from common.domain.workflows.steps import listed_tasks, steps_of
+from common.features.workflows.steps import listed_tasks, steps_of
+from common.text.formatting import plural
 from dts_client.workflows import last_to_end
 from dts_tools.cli.approval_notes import ApprovalNotes
 from dts_tools.cli.connection import TaskConnection

@@ -3,8 +3,8 @@
 from itertools import pairwise
 from typing import Any
 
-from common.domain.fields import MAX_DELAY
-from common.domain.schedules.schedule import Schedule
+from common.domain.parsing.field_types import MAX_DELAY
+from common.features.schedules.schedule import Schedule
 
 Document = dict[str, Any]
 FIRST, TIMES = 1_767_225_600, 50

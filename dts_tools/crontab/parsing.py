@@ -9,12 +9,12 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from common.domain.errors import InvalidSchedule
-from common.domain.mistakes.checks import mistakes_of
-from common.domain.mistakes.shell import unexpanded
-from common.domain.schedules.cron_syntax import DAYS, FIVE, normalize_cron
-from common.domain.schedules.schedule import Schedule, check_id
 from common.domain.task import MAX_TIMEOUT
-from common.domain.text import INVISIBLE, is_unicode, trimmed
+from common.features.admission.checks import mistakes_of
+from common.features.admission.shell_mistakes import unexpanded
+from common.features.schedules.cron_syntax import DAYS, FIVE, normalize_cron
+from common.features.schedules.schedule import Schedule, check_id
+from common.text.decoding import INVISIBLE, is_unicode, trimmed
 from dts_tools.crontab.commands import SH, command_in, notes_on, script_of
 from dts_tools.crontab.ids import free_id, names_of
 from dts_tools.crontab.users import ACCOUNTS, may_name_user, system_by_content

@@ -4,8 +4,8 @@ import re
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 
-from common.domain.passwords import is_password, passwords_in
-from common.domain.schedules.schedule import Schedule
+from common.features.schedules.schedule import Schedule
+from common.text.passwords import is_password, passwords_in
 from dts_tools.crontab.parsing import CrontabEntry
 
 IN_URL = "URL_PASSWORD"

@@ -14,8 +14,8 @@ from functools import cached_property
 from typing import Any
 
 from common.domain.errors import InvalidSchedule
-from common.domain.schedules.files import same_as, schedule_from_document
-from common.domain.schedules.schedule import Schedule
+from common.features.schedules.files import same_as, schedule_from_document
+from common.features.schedules.schedule import Schedule
 from dts_tools.crontab.commands import command_in
 from dts_tools.crontab.ids import free_id, name_of, program_of
 from dts_tools.crontab.parsing import CrontabEntry

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from common.domain.schedules.schedule import Schedule
+from common.features.schedules.schedule import Schedule
 
 AS_IN_CRON: Mapping[str, Any] = {"startByNext": True, "task": {"onAgentLost": "wait", "maxLost": 1}}
 OF_0_5: Mapping[str, Any] = {"task": {"onAgentLost": "wait"}}

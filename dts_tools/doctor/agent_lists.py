@@ -4,8 +4,8 @@ from collections.abc import Iterable, Sequence
 
 from redis import Redis
 
+from common.store import BATCH
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.rules import HOLDINGS, Finding, Findings
 from dts_tools.doctor.scanning import scan_members

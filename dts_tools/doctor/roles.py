@@ -5,11 +5,11 @@ from contextlib import suppress
 
 from common.contracts import Registry
 from common.domain.errors import Unavailable
-from common.domain.versions import DEPENDENCIES, JOINED_AGENTS, fields_lacking
+from common.features.queries.hold import Hold
+from common.features.queries.reader import TaskReader
+from common.features.upgrades.store import Features
+from common.features.upgrades.versions import DEPENDENCIES, JOINED_AGENTS, fields_lacking
 from common.startup.announcer import unannounced_processes
-from common.store.features import Features
-from common.store.hold import Hold
-from common.store.reading import TaskReader
 from dts_tools.doctor.verdicts import CheckResult, bad, ok, unknown, warn
 
 NAMES = ("scheduler", "task-manager", "task-api")

@@ -10,8 +10,8 @@ from redis import Redis
 
 from common.domain.status import IN_PROGRESS
 from common.domain.task import Task
+from common.features.queries.reader import TaskReader
 from common.store.keys import Keys
-from common.store.reading import TaskReader
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.rules import ENDLESS, HELD, KEPT, LEASES, OVERDUE, UNPLACED, UNREACHABLE, Finding
 from dts_tools.doctor.scanning import scan_members

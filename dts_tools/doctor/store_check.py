@@ -9,9 +9,9 @@ from redis import Redis
 
 from common.clock import Clock
 from common.domain.batches import batches
-from common.domain.versions import PROJECTS
+from common.features.upgrades.versions import PROJECTS
+from common.store import BATCH as PROMOTED_AT_ONCE
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH as PROMOTED_AT_ONCE
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.agent_lists import AgentListCheck
 from dts_tools.doctor.counts import count_findings

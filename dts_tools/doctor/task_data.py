@@ -7,9 +7,9 @@ from typing import NamedTuple
 from redis import Redis
 
 from common.domain.status import Status
-from common.domain.timestamps import to_ms
 from common.store.keys import Keys
 from common.store.scripts import Scripts
+from common.text.timestamps import to_ms
 
 BY = "doctor"
 NONE = "none"

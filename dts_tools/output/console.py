@@ -18,7 +18,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
-from common.domain.text import UNSAFE
+from common.text.decoding import UNSAFE
 
 if TYPE_CHECKING:
     from rich.console import Console

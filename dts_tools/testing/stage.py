@@ -9,15 +9,15 @@ import pytest
 
 from common.clock import SystemClock
 from common.domain.errors import BadSetting, InvalidTask
-from common.domain.formatting import json_object
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
 from common.process.linux import require_linux
 from common.process.settings import PREFIX, Settings
+from common.startup.limits import limits_of
 from common.store.keys import Keys
-from common.store.limits import limits_of
 from common.store.tasks import TaskStore
+from common.text.formatting import json_object
 from common.transports.redis.client import redis_errors
 from dts_client import Client, Task
 from dts_client.function_task import default_client

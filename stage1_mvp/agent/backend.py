@@ -35,8 +35,8 @@ class RedisBackend:
 
     def __init__(self, resources: Resources) -> None:
         # Imported here, so that agents with another backend don't load the Redis library.
+        from common.features.workflows.needed import NeededResults
         from common.store.leases import Leases
-        from common.store.needed import NeededResults
 
         seconds, keys = resources.settings.lease, resources.keys
         self._timing = LeaseTiming(seconds, answer_within=max(0.2, seconds / 10), renew_after=seconds / 5)

@@ -13,11 +13,11 @@ from common.domain.errors import BadMessage, InvalidTask
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission
+from common.features.admission.admit import admit, why_id_is_foreign
 from common.messaging.redis.list import RedisListQueue
 from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome
 from common.process.service import LONG_WAIT, Service, interrupt_of
-from common.service.admission import admit, why_id_is_foreign
 from common.startup.resources import Resources
 from common.store.tasks import TaskStore
 

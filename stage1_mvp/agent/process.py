@@ -14,7 +14,6 @@ from common.contracts import Cancellation, Inbox, Info, Report
 from common.domain.errors import BadSetting
 from common.domain.result import Reason
 from common.domain.task import Task
-from common.domain.versions import FIELDS, USER
 from common.executors.call import CallExecutor
 from common.executors.containment.auto import AutoEnclosures
 from common.executors.containment.enclosure import TaskLimits
@@ -23,6 +22,7 @@ from common.executors.context import ExecutorContext, ReuseLimits
 from common.executors.lookup import TaskUsers, custom_types, load_executors
 from common.executors.python_script import PythonScriptExecutor
 from common.executors.tracing import traced
+from common.features.upgrades.versions import FIELDS, USER
 from common.process.events import ForwardingEvent
 from common.process.release import release
 from common.process.running import Signals

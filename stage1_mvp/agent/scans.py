@@ -13,8 +13,8 @@ from common.domain.status import Answer
 from common.executors.commands import marker_variables
 from common.executors.containment.orphans import kill_marked
 from common.process.service import LONG_WAIT, Service
+from common.store import BATCH
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
 
 log = logging.getLogger("dts.scans")
 LISTEN = 1.0

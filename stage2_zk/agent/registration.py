@@ -9,10 +9,10 @@ from functools import cache
 
 from common.clock import Clock
 from common.contracts import Info, Registration, Registry, Report
-from common.domain.phrases import phrase
+from common.features.queries.reader import TaskReader
 from common.process.events import forward
 from common.process.service import UNTIL_WOKEN, Service
-from common.store.reading import TaskReader
+from common.text.phrases import phrase
 from stage1_mvp.agent.readiness import Readiness
 from stage2_zk.scheduler.live_agents import GROUP
 

@@ -17,7 +17,7 @@ from common.domain.term import Term
 from common.process.failpoints import failpoint
 from common.process.logs import task_fields
 from common.process.service import Service
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.tasks import TaskStore
 from stage2_zk.scheduler.batching import ReadyBatches
 from stage2_zk.scheduler.idle import Activity

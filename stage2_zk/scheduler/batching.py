@@ -8,7 +8,7 @@ from common.domain.status import Answer
 from common.domain.task import Task
 from common.domain.term import Term
 from common.process.service import LONG_WAIT
-from common.store.attempts import Deferral
+from common.store.assign import Deferral
 from common.store.tasks import TaskStore
 from stage2_zk.scheduler.idle import Activity
 from stage2_zk.scheduler.overtaking import Overtaking

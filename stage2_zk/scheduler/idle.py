@@ -7,8 +7,8 @@ import threading
 import time
 
 from common.domain.status import IN_PROGRESS, Status
+from common.features.queries.reader import TaskReader
 from common.process.service import Service
-from common.store.reading import TaskReader
 
 POLL_INTERVAL = 0.2
 """Seconds between two checks of the store."""

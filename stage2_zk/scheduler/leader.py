@@ -5,14 +5,14 @@ from collections.abc import Callable, Sequence
 from common.contracts import Candidate, Dispatches
 from common.domain.task import Task
 from common.domain.term import Term
-from common.domain.versions import STORED_BY_AGENT
+from common.features.upgrades.versions import STORED_BY_AGENT
 from common.process.service import UNTIL_WOKEN, Service
 from common.startup.member import RegisteredProcess
 from common.startup.resources import Resources
+from common.store.base import ScriptObserver
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal
-from common.store.writing import ScriptObserver
 from common.strategies.lookup import check_strategy, load_strategies
 from stage1_mvp.agent.intake import Intake, pushed_tasks
 from stage1_mvp.agent.scans import DependencyScan, ExpiryScan, PromotionScan, PurgeScan

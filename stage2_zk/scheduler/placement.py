@@ -18,13 +18,13 @@ from pydantic_core import to_json
 
 from common.clock import Clock
 from common.contracts import Candidate, Strategy
-from common.domain.phrases import Phrase, id_of, phrase, phrases_in, values_of
-from common.domain.stage5.projects import DEFAULT_PROJECT, no_machine, open_offer
-from common.domain.stage5.trust import KINDS, NOT_TRUSTED
 from common.domain.task import UNPLACEABLE, Task
-from common.domain.versions import SANDBOX, STAGE_5_FIELDS, fields_used, lacks_only_uv
-from common.store.attempts import Assignment, Deferral
-from common.store.reading import TaskReader
+from common.features.queries.reader import TaskReader
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, no_machine, open_offer
+from common.features.stage5.trust import KINDS, NOT_TRUSTED
+from common.features.task_hooks import STAGE_5_FIELDS
+from common.features.upgrades.versions import SANDBOX, fields_used, lacks_only_uv
+from common.store.assign import Assignment, Deferral
 from common.store.reasons import load_phrase
 from common.strategies.guard import StrategyFailed, placeholders
 from common.strategies.lookup import guarded
@@ -38,6 +38,7 @@ from common.strategies.pool import (
     requirements_of,
     room_for,
 )
+from common.text.phrases import Phrase, id_of, phrase, phrases_in, values_of
 from stage2_zk.scheduler.live_agents import UNREADY
 
 log = logging.getLogger("dts.assigner")

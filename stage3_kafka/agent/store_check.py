@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from redis import Redis
 
 from common.domain.attempt import Attempt
-from common.domain.stage5.trust import SHARED
 from common.domain.status import Answer, Status
+from common.features.stage5.trust import SHARED
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors

@@ -6,8 +6,8 @@ from common.clock import Clock
 from common.contracts import Beats, Bus, Candidate
 from common.domain.messages import Heartbeat, agent_loads
 from common.domain.task import Task
+from common.features.queries.reader import TaskReader
 from common.process.service import Service
-from common.store.reading import TaskReader
 
 LISTEN, REST = 0.2, 0.3
 """How long one step waits for heartbeats, and the pause after it, in seconds."""

@@ -9,7 +9,7 @@ from common.contracts import Queue
 from common.domain.errors import DtsError
 from common.domain.messages import MARKER, StatusUpdate
 from common.domain.task import Task
-from common.store.reading import TaskReader
+from common.features.queries.reader import TaskReader
 
 log = logging.getLogger("dts.scans")
 

@@ -4,8 +4,8 @@ from typing import Annotated
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from common.domain.audit import AuditQuery
-from common.domain.fields import Instant
+from common.domain.parsing.field_types import Instant
+from common.features.audit.entry import AuditQuery
 from common.service.store_service import StoreService
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.requests import IN_DIGITS, LARGEST_PAGE

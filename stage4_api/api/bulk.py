@@ -5,12 +5,12 @@ from contextlib import suppress
 from typing import Any
 
 from common.domain.errors import DtsError, InvalidTask, Unanswered
-from common.domain.mistakes.checks import mistakes_of, warnings_about
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import acting_as
+from common.features.admission.checks import mistakes_of, warnings_about
+from common.features.schedules.operations import Document
 from common.service.operations import role_of
-from common.service.schedules import Document
 from common.service.store_service import StoreService
 from dts_client.api import WITH_TASK
 from stage4_api.api import models, requests

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field, replace
 from flask import g, has_request_context, request
 
 from common.clock import Clock
-from common.domain.audit import REFUSED, AuditEntry
 from common.domain.errors import DtsError
+from common.features.audit.entry import REFUSED, AuditEntry
 from common.process.service import Service
 from common.service.tasks import TaskService
 

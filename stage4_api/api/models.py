@@ -4,7 +4,7 @@ from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, JsonValue
 
-from common.domain.names import TaskId
+from common.domain.parsing.names import TaskId
 from common.domain.result import Reason
 from common.domain.status import Status
 from common.domain.task import TaskSpec

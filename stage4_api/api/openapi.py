@@ -7,7 +7,7 @@ from typing import Any
 from pydantic import BaseModel, TypeAdapter
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaMode
 
-from common.domain.coercion import widen_schema
+from common.domain.parsing.coercion import widen_schema
 from common.domain.task import Submission
 from common.moved.schemas import RENAMED_SCHEMAS
 from common.process.release import release

@@ -12,9 +12,9 @@ from flask import Response
 
 from common.domain.errors import DtsError, Unavailable
 from common.domain.responses import LogPage
+from common.features.queries.reader import Progress
 from common.service.operations import role_of
 from common.service.store_service import StoreService
-from common.store.reading import Progress
 from stage4_api.api import models, requests
 from stage4_api.api.access import Logins
 from stage4_api.api.long_polling import preferred_wait

@@ -19,8 +19,8 @@ from common.domain.errors import (
     Unanswered,
     Unavailable,
 )
-from common.domain.phrases import id_of, phrase
 from common.domain.status import Answer
+from common.text.phrases import id_of, phrase
 from dts_client.bundle_format import InvalidBundle
 
 CONTENT_TYPE = "application/problem+json"

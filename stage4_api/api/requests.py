@@ -16,19 +16,19 @@ from pydantic_core import ErrorDetails
 from werkzeug.datastructures import MultiDict
 from werkzeug.exceptions import ClientDisconnected, RequestEntityTooLarge
 
-from common.domain.coercion import EXTENSION, parse_json, validate_json
 from common.domain.errors import BadText, InvalidCalendar, InvalidJob, InvalidSchedule, InvalidTask, InvalidWorkflow
-from common.domain.fields import Instant, text_encoding
-from common.domain.names import TagAsked, TaskId, error_message
-from common.domain.phrases import phrase
+from common.domain.parsing.coercion import EXTENSION, parse_json, validate_json
+from common.domain.parsing.field_types import Instant, text_encoding
+from common.domain.parsing.names import TagAsked, TaskId, error_message
 from common.domain.query import Query
-from common.domain.stage5.job_patterns import MAX_PATTERNS, PATTERN
-from common.domain.stage5.projects import PROJECT_ID
 from common.domain.status import Status
-from common.domain.syntax.json_reader import load_json, split_json
-from common.domain.syntax.values import BadSyntax, DuplicateKey
-from common.domain.text import json_document
-from common.domain.timestamps import to_seconds
+from common.features.stage5.teams.projects import PROJECT_ID
+from common.text.decoding import json_document
+from common.text.name_patterns import MAX_PATTERNS, PATTERN
+from common.text.phrases import phrase
+from common.text.syntax.json_reader import load_json, split_json
+from common.text.syntax.values import BadSyntax, DuplicateKey
+from common.text.timestamps import to_seconds
 from stage4_api.api import problems
 from stage4_api.api.problems import Problem
 from stage4_api.api.routes import IN_PATH, ApiModel, Body

@@ -4,11 +4,11 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from common.domain.fields import Instant
-from common.domain.names import TaskId
-from common.domain.schedules.schedule import Schedule, ScheduleId, Timetable
+from common.domain.parsing.field_types import Instant
+from common.domain.parsing.names import TaskId
 from common.domain.status import Status
-from common.domain.workflows.workflow import WorkflowId
+from common.features.schedules.schedule import Schedule, ScheduleId, Timetable
+from common.features.workflows.workflow import WorkflowId
 from stage4_api.api.models import RunWarning
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel

@@ -1,15 +1,15 @@
 """Routes for schedules."""
 
 from common.domain.errors import Rejected
-from common.domain.mistakes.checks import warnings_about
 from common.domain.responses import ChangeResult
-from common.domain.schedules.schedule import Schedule
-from common.domain.schedules.timing import parse_time
 from common.domain.status import Answer
+from common.features.admission.checks import warnings_about
+from common.features.schedules.documents import preview_of
+from common.features.schedules.operations import Document
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.timing import parse_time
 from common.process.tokens import Role
 from common.service.documents import with_warnings
-from common.service.schedule_documents import preview_of
-from common.service.schedules import Document
 from common.service.store_service import StoreService
 from stage4_api.api import schedule_models as models
 from stage4_api.api.operation_routes import page_of, plain_route, route_for

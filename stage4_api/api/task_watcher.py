@@ -14,10 +14,10 @@ from common.clock import Clock
 from common.domain.batches import batches
 from common.domain.errors import DtsError
 from common.domain.tracing import as_server
-from common.service.hints import HintListener
+from common.features.queries.hints import HintListener
+from common.features.queries.reader import Progress
+from common.features.queries.watches import CHANGE, END
 from common.service.tasks import TaskService
-from common.store.reading import Progress
-from common.store.watches import CHANGE, END
 
 T = TypeVar("T")
 

@@ -9,12 +9,12 @@ from functools import partial
 from typing import Any
 
 from common.domain.errors import InvalidTask, Unanswered
-from common.domain.mistakes.checks import warnings_about
 from common.domain.status import Answer, Status
 from common.domain.task import MAX_CONTENT, Submission
+from common.features.admission.checks import warnings_about
+from common.features.schedules.operations import Document
 from common.process.logs import log_by_outcome
 from common.service.documents import task_document
-from common.service.schedules import Document
 from common.service.store_service import StoreService
 from stage4_api.api import models, requests
 from stage4_api.api.long_polling import awaited_task, preferred_wait

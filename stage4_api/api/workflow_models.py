@@ -4,9 +4,9 @@ from typing import Annotated, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from common.domain.names import TaskId
+from common.domain.parsing.names import TaskId
 from common.domain.status import Status
-from common.domain.workflows.workflow import WorkflowId
+from common.features.workflows.workflow import WorkflowId
 from stage4_api.api.models import ApprovalState, JobRun, RunDecision, RunWarning
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel

@@ -1,14 +1,14 @@
 """Workflows: submit them, look at them, cancel them, and run them again."""
 
 from common.domain.errors import Unanswered, Unavailable, UnknownMethod
-from common.domain.mistakes.checks import warnings_about
-from common.domain.phrases import phrase
-from common.domain.stage5.approval import why_retry_waits
 from common.domain.status import Answer, Status
-from common.domain.workflows.steps import with_steps
-from common.domain.workflows.workflow import LARGEST, MAX_TASKS, Workflow
-from common.service.schedules import Document
+from common.features.admission.checks import warnings_about
+from common.features.schedules.operations import Document
+from common.features.stage5.jobs.approval import why_retry_waits
+from common.features.workflows.steps import with_steps
+from common.features.workflows.workflow import LARGEST, MAX_TASKS, Workflow
 from common.service.store_service import StoreService
+from common.text.phrases import phrase
 from dts_client.workflows import last_to_end
 from stage4_api.api import workflow_models as models
 from stage4_api.api.long_polling import preferred_wait

@@ -10,9 +10,9 @@ from typing import Any
 from common.clock import Clock
 from common.contracts import Beats, Bus, Info, Registry
 from common.domain.messages import Heartbeat
-from common.domain.notify_headers import hide_headers_in
-from common.domain.notify_urls import hide_urls_in
-from common.domain.overview import Cluster, Destination, Leader, Letter, Load, Member
+from common.features.notifications.headers import hide_headers_in
+from common.features.notifications.urls import hide_urls_in
+from common.features.queries.overview import Cluster, Destination, Leader, Letter, Load, Member
 from common.messaging.dead_letters import DeadLetter, DeadLetters
 from common.process.service import Service
 from common.process.settings import Settings

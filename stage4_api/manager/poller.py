@@ -7,7 +7,7 @@ from typing import Generic, TypeVar
 
 from common.clock import Clock
 from common.domain.errors import DtsError
-from common.domain.overview import Health
+from common.features.queries.overview import Health
 from common.process.service import UNTIL_WOKEN, Service
 
 T = TypeVar("T")

@@ -4,14 +4,14 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol, TypedDict, cast
 
 from common.domain.errors import DtsError
-from common.domain.overview import Agent
-from common.domain.phrases import in_sequence, phrase
 from common.domain.rights import EVERYWHERE, Grant
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.stage5.trust import RUN
-from common.domain.workflows.expansion import AGENT_LABEL
+from common.features.queries.overview import Agent
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.trust import RUN
+from common.features.workflows.expansion import AGENT_LABEL
 from common.process.tokens import Role
 from common.service.tasks import TaskService
+from common.text.phrases import in_sequence, phrase
 
 NAMED = 5
 """How many agents a warning names."""

@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from common.clock import SystemClock
 from common.domain.rights import EVERYWHERE
-from common.service.audit import AuditRecorder, audit_entry
+from common.features.audit.recording import AuditRecorder, audit_entry
 from common.service.tasks import TaskService
 from common.store.tasks import TaskStore
 from stage5_ops.access.tokens.operations import REVOKED, StoreTokens

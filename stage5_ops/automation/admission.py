@@ -1,20 +1,20 @@
-"""The guards of stage 5 in the one admission (common.service.admission). Internal."""
+"""The guards of stage 5 in the one admission (common.features.admission.admit). Internal."""
 
 from functools import cache
 
 from common.domain.errors import InvalidWorkflow, NeedsAdmin
-from common.domain.notify import secrets_of_receivers
-from common.domain.phrases import phrase
-from common.domain.stage5.budget import check_budget
-from common.domain.stage5.job_run import JobRun, MayBeRun, Origin
 from common.domain.task import Submission, TaskSpec
 from common.domain.tracing import caller
-from common.domain.versions import STEPS
-from common.domain.work import Way, Work
-from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.admission.work import Way, Work
+from common.features.notifications.receivers import secrets_of_receivers
+from common.features.stage5.flows.budget import check_budget
+from common.features.stage5.jobs.job_run import JobRun, MayBeRun, Origin
+from common.features.upgrades.versions import STEPS
+from common.features.workflows.store import StoredWorkflow
+from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.service import stage5
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.phrases import phrase
 from stage5_ops.access.secrets.checks import check_receivers, check_secrets, why_outdated
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.borders import Borders

@@ -7,17 +7,17 @@ their own checks, and common/store/scripts/stage5/borders.lua has those that mus
 from collections.abc import Iterable, Iterator
 
 from common.domain.errors import InvalidWorkflow
-from common.domain.phrases import phrase
-from common.domain.schedules.schedule import Timetable
-from common.domain.stage5.job_run import MayBeRun
-from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.task import Submission
-from common.domain.work import Way, Work
-from common.domain.workflows.workflow import Workflow
-from common.store.codec import StoredRun
-from common.store.names import Names
+from common.features.admission.work import Way, Work
+from common.features.schedules.schedule import Timetable
+from common.features.stage5.jobs.job_run import MayBeRun
+from common.features.stage5.stored_run import StoredRun
+from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.workflows.store import StoredWorkflow
+from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.phrases import phrase
 from dts_client.inheritance import RANDOM_ID
 from stage5_ops.automation.jobs.changes import JobChange
 from stage5_ops.base import project_refusals as refusals

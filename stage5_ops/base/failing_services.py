@@ -12,10 +12,10 @@ from pydantic import AfterValidator, BaseModel, ConfigDict
 
 from common.contracts import Registration
 from common.domain.errors import DtsError
-from common.domain.text import UNSAFE
 from common.process.logs import secret_masker
 from common.process.service import Service
 from common.startup.resources import Resources
+from common.text.decoding import UNSAFE
 
 GROUP = "failing-services"
 FAILS_FOR, HANGS_FOR = 10.0, 90.0

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import TypedDict, cast
 
-from common.domain.overview import Cluster, Health, Overview
+from common.features.queries.overview import Cluster, Health, Overview
 from stage5_ops.base.problems import ProblemListDocument
 
 

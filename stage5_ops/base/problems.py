@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import NotRequired, Self, TypedDict
 
-from common.domain.stage5.projects import DEFAULT_PROJECT, PROJECT_ID
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, PROJECT_ID
 from dts_client.run_names import RunId
 from stage5_ops.base.runs import RunRef
 

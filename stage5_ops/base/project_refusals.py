@@ -1,9 +1,9 @@
 """The refusals at the border of a project. Each names its rule and who can help, but nothing foreign. Internal."""
 
 from common.domain.errors import NeedsAdmin, NeedsProject
-from common.domain.phrases import phrase
 from common.domain.rights import Rights, Role
-from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.text.phrases import phrase
 
 
 def only_for_server(role: Role) -> NeedsAdmin:

@@ -7,12 +7,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, Self, TypedDict
 
-from common.domain.stage5.approval import waits_for_approval
-from common.domain.stage5.parameter_values import Value
-from common.domain.stage5.run_warnings import Warnings
 from common.domain.status import Status
-from common.domain.timestamps import seconds_between
-from common.domain.workflows.dependencies import WorkflowTaskState
+from common.features.stage5.jobs.approval import waits_for_approval
+from common.features.stage5.jobs.parameter_values import Value
+from common.features.stage5.run_warnings import Warnings
+from common.features.workflows.dependencies import WorkflowTaskState
+from common.text.timestamps import seconds_between
 from dts_client.run_names import RunId
 from dts_client.status import warning_documents, warnings_of
 

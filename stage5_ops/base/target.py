@@ -11,8 +11,8 @@ from redis import Redis
 
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
+from common.startup.limits import limits_of
 from common.store.keys import Keys
-from common.store.limits import limits_of
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from stage5_ops.base.data_directory import DataDirectory

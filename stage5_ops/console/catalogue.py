@@ -5,9 +5,9 @@ from functools import cache
 
 from werkzeug.datastructures import LanguageAccept
 
-from common.domain.phrases import Phrase
 from common.process.catalogue import LANGUAGES, read_catalogue
 from common.process.plugins import plugin_modules
+from common.text.phrases import Phrase
 
 __all__ = ["LANGUAGES", "Catalogue", "language_of", "load_catalogue"]
 

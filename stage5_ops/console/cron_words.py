@@ -4,8 +4,8 @@ import re
 from collections.abc import Callable
 from functools import lru_cache
 
-from common.domain.schedules.cron import Cron, Zone
-from common.domain.schedules.cron_syntax import normalize_cron, split_zone
+from common.features.schedules.cron import Cron, Zone
+from common.features.schedules.cron_syntax import normalize_cron, split_zone
 from stage5_ops.console.catalogue import Catalogue
 
 MOST_TIMES = 4

@@ -8,9 +8,9 @@ from itertools import pairwise
 
 from markupsafe import Markup, escape
 
-from common.domain.formatting import format_size
-from common.domain.phrases import Phrase, values_of
-from common.domain.timestamps import to_seconds_or_none
+from common.text.formatting import format_size
+from common.text.phrases import Phrase, values_of
+from common.text.timestamps import to_seconds_or_none
 from stage5_ops.console.catalogue import Catalogue
 
 INVISIBLE = re.compile(

@@ -10,7 +10,7 @@ from jinja2 import Environment
 
 from common.domain.errors import DtsError
 from common.domain.rights import EVERYWHERE, Grant, Rights
-from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.process.settings import Settings
 from common.process.tokens import Role, Token
 from common.service.tasks import TaskService

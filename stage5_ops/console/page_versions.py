@@ -3,8 +3,8 @@
 from collections.abc import Hashable, Sequence
 
 from common.clock import Clock
-from common.domain.audit import AuditQuery
 from common.domain.errors import DtsError
+from common.features.audit.entry import AuditQuery
 from common.service.tasks import TaskService
 from stage4_api.api.routes import encode_json
 from stage5_ops.base.overview import FullOverview, full_overview

@@ -9,10 +9,10 @@ from urllib.parse import parse_qsl, quote, urlsplit
 from flask import Request, Response, g, request
 
 from common.domain.errors import Unavailable
-from common.domain.phrases import phrase
 from common.domain.task import MAX_CONTENT
 from common.domain.tracing import caller
 from common.process.tokens import Role, Token
+from common.text.phrases import phrase
 from stage4_api.api.problems import FORBIDDEN, UNAVAILABLE, Problem
 from stage4_api.api.requests import chosen_project
 from stage5_ops.console.caching_service import stale

@@ -5,8 +5,8 @@ from typing import Any
 
 from markupsafe import Markup
 
-from common.domain.terminal import LineRenderer
-from common.domain.timestamps import seconds_between, to_seconds_or_none
+from common.text.terminal import LineRenderer
+from common.text.timestamps import seconds_between, to_seconds_or_none
 from stage5_ops.base.runs import shown_state
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.formats import escape_character, format_duration, format_elapsed, format_output

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from functools import cache
 from typing import TYPE_CHECKING
 
-from common.domain.phrases import Phrase
 from common.process.catalogue import read_catalogue
+from common.text.phrases import Phrase
 
 if TYPE_CHECKING:
     # Task-managers translate notifications, and need no web framework.

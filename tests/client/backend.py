@@ -10,11 +10,11 @@ from common.clock import SystemClock
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.ids import IdGenerator
 from common.domain.result import success
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.process.service import ServiceHost
 from common.process.settings import Settings
 from common.service.store_service import StoreService
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore

@@ -15,9 +15,9 @@ from typing import Any
 
 import pytest
 
-from common.domain.schedules.schedule import Schedule
 from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.workflow import Workflow
 from common.service.client import Client as FullClient
 from dts_client import submittable
 from dts_client.errors import InvalidTask

@@ -13,7 +13,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from common.domain.status import Answer
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
 from common.service.client import Client as FullClient
 from dts_client import Client, Query, Rejected
 from dts_client.http import Refused

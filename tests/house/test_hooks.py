@@ -2,10 +2,10 @@
 
 from typing import TypeVar
 
+from common.features.audit import store as audit
 from common.process.plugins import Hook, installed_entry_points
 from common.service import stage5
 from common.service.operations import operations_of
-from common.store import audit
 from dts_tools.course import sandboxed
 from dts_tools.doctor.history import archived
 from stage4_api.api import access

@@ -27,10 +27,10 @@ UNMISTAKABLE = re.compile(
 CLIENT = re.compile(r"(redis|pipe|pipeline)(\(.*\))?$", re.IGNORECASE)
 
 OWNERS = {
-    "common/domain/stage5/steps.py": {"unresolved"},
-    "common/store/codec.py": {"stub", "jobNumber", "jobRevision", "jobRequest", "jobStartedBy"},
-    "common/store/workflows.py": {"parentRound"},
-    "common/store/scheduling.py": {"ranEarly", "troubleId"},
+    "common/features/stage5/flows/phases.py": {"unresolved"},
+    "common/features/stage5/stored_run.py": {"stub", "jobNumber", "jobRevision", "jobRequest", "jobStartedBy"},
+    "common/features/workflows/store.py": {"parentRound"},
+    "common/features/schedules/store.py": {"ranEarly", "troubleId"},
     "stage5_ops/base/store/tasks.py": {
         *("vouched", "vouchedRevision", "stepRound", "stepWakes", "stepValues"),
         *("childRound", "childSucceeded", "itemOf", "itemCount", "itemsDigest", "itemsMade"),
@@ -90,7 +90,7 @@ def test_stage_5_spells_a_field_only_where_it_is_declared() -> None:
 def test_one_module_of_dts_spells_the_field_unresolved() -> None:
     everything = sources("common", "dts_*", "stage*", "simulation").items()
     spelling = [path for path, source in everything if "unresolved" in source and fields_in(source, ["unresolved"])]
-    assert spelling == ["common/domain/stage5/steps.py"]
+    assert spelling == ["common/features/stage5/flows/phases.py"]
 
 
 @pytest.mark.parametrize(

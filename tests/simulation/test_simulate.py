@@ -82,7 +82,7 @@ from simulation.cluster import Cluster
 from simulation.plan import ClusterSize, Fault, Plan
 from simulation.run import run_cluster, simulation
 from common.domain.errors import Unavailable
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
 
 def submit():
     cluster.loop.sleep(20)

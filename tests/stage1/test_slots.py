@@ -7,8 +7,8 @@ from common.domain.attempt import Attempt
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
 from common.domain.task import Submission
+from common.store import BATCH
 from common.store.leases import Leases
-from common.store.writing import BATCH
 from dts_tools.lab.until import until
 from stage1_mvp.agent.inbox import TaskInbox
 from tests.stage1.conftest import StartThreadAgent

@@ -9,7 +9,7 @@ from common.domain.messages import Dispatch
 from common.domain.result import success
 from common.domain.status import Status
 from common.messaging.redis.list import RedisDispatches
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.strategies.built_in import LeastLoad
 from stage2_zk.scheduler.batching import FEW, MARK_WITHIN
 from tests.stage2.conftest import EPOCH, LeaderHarness

@@ -6,7 +6,7 @@ import pytest
 
 from common.domain.status import Status
 from common.process.service import Service
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from stage2_zk.scheduler.idle import Activity, SkipWhenIdle, SlowWhenQuiet
 from tests.stage2.conftest import EPOCH, LeaderHarness
 

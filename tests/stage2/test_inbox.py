@@ -14,7 +14,7 @@ from common.domain.messages import Dispatch
 from common.domain.status import Status
 from common.domain.task import Task
 from common.messaging.redis.list import RedisDispatches, RedisListQueue
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.keys import Keys
 from stage1_mvp.agent.inbox import POLL_INTERVAL
 from stage1_mvp.agent.reporter import StoreReport

@@ -2,8 +2,8 @@
 
 import json
 
-from common.domain.workflows.expansion import AGENT_LABEL
-from common.store.attempts import Deferral
+from common.features.workflows.expansion import AGENT_LABEL
+from common.store.assign import Deferral
 from stage2_zk.scheduler.scans.pinned import GRACE_PERIOD, PinnedTaskScan
 from tests.stage2.conftest import EPOCH, LeaderHarness
 

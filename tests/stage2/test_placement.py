@@ -4,7 +4,7 @@ import json
 
 from common.contracts import Candidate
 from common.domain.status import Status
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from stage2_zk.scheduler.batching import READ_EVERY
 from stage2_zk.scheduler.placement import Placement, PrefetchCredits
 from tests.stage2.conftest import EPOCH, LeaderHarness

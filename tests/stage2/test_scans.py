@@ -6,7 +6,7 @@ from common.domain.attempt import Attempt
 from common.domain.errors import Unavailable
 from common.domain.status import Answer, Status
 from common.domain.term import Term
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from stage2_zk.scheduler.scans import rebalance as rebalance_module
 from stage2_zk.scheduler.scans.crash_loops import BOOTS, QUARANTINE_FOR, WITHIN, CrashLoopScan
 from stage2_zk.scheduler.scans.lost_agents import LostAgentScan

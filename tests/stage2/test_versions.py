@@ -6,9 +6,10 @@ from typing import Any
 
 import pytest
 
-from common.domain.stage5.trust import SHARED, WITHHELD
 from common.domain.task import TaskSpec
-from common.domain.versions import FIELDS, STAGE_5_FIELDS, STORED_BY_AGENT, fields_lacking, fields_used
+from common.features.stage5.trust import SHARED, WITHHELD
+from common.features.task_hooks import STAGE_5_FIELDS
+from common.features.upgrades.versions import FIELDS, STORED_BY_AGENT, fields_lacking, fields_used
 from common.service.documents import agent_documents
 from dts_tools.lab.until import until
 from stage1_mvp.agent.readiness import Readiness

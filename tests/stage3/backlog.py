@@ -11,7 +11,7 @@ from common.domain.ids import IdGenerator
 from common.domain.messages import StartedAttempt, StatusUpdate, Update
 from common.domain.result import success
 from common.domain.task import Submission
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 

@@ -4,8 +4,8 @@ import json
 from typing import Any
 
 from common.domain.rights import Grant, Rights, Role
-from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
-from common.domain.versions import PROJECTS
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
+from common.features.upgrades.versions import PROJECTS
 from common.service.tasks import TaskService
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.store import JobStore

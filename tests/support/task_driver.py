@@ -10,7 +10,7 @@ from common.domain.ids import IdGenerator
 from common.domain.result import Reason, Result, failure, success
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 

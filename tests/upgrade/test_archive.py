@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from common.domain.query import Query
-from common.store.project_indexes import RunScope, with_scope
+from common.features.stage5.teams.indexes import RunScope, with_scope
 from dts_tools.lab.until import until
 from stage5_ops.history.archive.sql.database import ArchiveDatabase
 from stage5_ops.history.archive.sql.migrations import project_columns

@@ -15,7 +15,7 @@ from common.domain.task import Submission
 from common.messaging.redis.list import RedisDispatches, RedisListQueue
 from common.process.service import Service
 from common.process.settings import Settings
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until

@@ -9,7 +9,6 @@ from pathlib import Path
 
 from common.domain.output import as_bytes
 from common.domain.result import Result
-from common.domain.stage5.job_run import RUN_VARIABLES
 from common.domain.task import Task, TaskSpec
 from common.executors.commands import NEEDS, CommandRunner, inherited_environment
 from common.executors.containment.enclosure import LimitNotEnforceable
@@ -22,6 +21,7 @@ from common.executors.task_files import environment_python, import_roots
 from common.executors.warm.interpreter import InterpreterSpec, program_for
 from common.executors.warm.program import ROOM
 from common.executors.warm.requests import needs_new_python
+from common.features.stage5.jobs.job_run import RUN_VARIABLES
 
 _ADDED_TO_ENV = ("TASK_ARTIFACTS", "TASK_SCHEDULED_AT", "TASK_SHARD", "TASK_API_TOKEN")
 """The variables that dts itself adds to `env`, with another value for each attempt, run or shard."""

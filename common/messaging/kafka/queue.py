@@ -12,8 +12,8 @@ from kafka import OffsetAndMetadata, TopicPartition
 
 from common.contracts import Message
 from common.domain.errors import BadMessage, Unavailable
-from common.domain.timestamps import from_datetime
 from common.messaging.kafka.dead_letters import settled_beyond
+from common.text.timestamps import from_datetime
 from common.transports.kafka.client import ANSWER_WITHIN, LARGEST, STUCK_AFTER, KafkaConnections, Topic, end_offsets
 from common.transports.kafka.errors import kafka_errors
 from common.transports.kafka.internals import Consumer

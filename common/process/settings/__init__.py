@@ -14,8 +14,7 @@ from urllib.parse import unquote, urlsplit
 from pydantic import BaseModel, ConfigDict, ValidationError, field_validator
 
 from common.domain.errors import BadSetting
-from common.domain.names import limit_message
-from common.domain.text import trimmed
+from common.domain.parsing.names import limit_message
 from common.process.environment import (
     PREFIX,
     may_be_unset,
@@ -30,6 +29,7 @@ from common.process.settings.execution import ExecutionSettings
 from common.process.settings.monitoring import MonitoringSettings
 from common.process.settings.redis import RedisSettings
 from common.process.settings.storage import StorageSettings
+from common.text.decoding import trimmed
 from common.transports.redis.url import uses_sentinels, uses_tls, with_credentials, with_options
 from common.transports.tls import Tls
 

@@ -22,8 +22,8 @@ from kazoo.protocol.serialization import Connect
 from kazoo.protocol.states import KazooState
 
 from common.domain.errors import BadSetting, Unavailable
-from common.domain.text import strip_credentials
 from common.registries.zookeeper.errors import zookeeper_errors
+from common.text.decoding import strip_credentials
 from common.transports.tls import context_without_cas
 
 ANSWER_WITHIN = 3.0

@@ -41,7 +41,7 @@ from dts_client.webhooks import Webhooks
 from dts_client.workflows import Receivers, Workflows
 
 if TYPE_CHECKING:
-    from common.domain.workflows.workflow import Workflow
+    from common.features.workflows.workflow import Workflow
 
 __all__ = ["LOOK", "PATIENCE", "Client"]
 

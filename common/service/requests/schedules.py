@@ -20,13 +20,13 @@ from dts_client.selections import uploader, with_bundle_ids
 from dts_client.times import Time
 
 if TYPE_CHECKING:
-    from common.domain.schedules.schedule import Schedule
+    from common.features.schedules.schedule import Schedule
 
 _REFUSED = {"NOT_FOUND": Answer.NOT_FOUND, "SCHEDULE_CHANGED": Answer.CONFLICT, "RUN_UNDER_WAY": Answer.CONFLICT}
 
 
 class ApiSchedules(Schedules):
-    """The operations of common.service.schedules.StoreSchedules by the REST API. Thread-safe.
+    """The operations of common.features.schedules.operations.StoreSchedules by the REST API. Thread-safe.
 
     Raises Unavailable, Unanswered, Refused, and InvalidSchedule, whose text says how to correct the schedule.
     """
@@ -48,7 +48,7 @@ class ApiSchedules(Schedules):
 
     def apply_schedule(self, schedule_id: str, **fields: Any) -> Document:
         """Validate a schedule, then create or change it. Returns it with its next times."""
-        from common.domain.schedules.schedule import Schedule
+        from common.features.schedules.schedule import Schedule
 
         document = with_bundle_ids(schedule_document(fields), uploader(self._http))
         return self.put_schedule(schedule_id, Schedule.of(document)).document or {}

@@ -15,7 +15,7 @@ from dts_client.status import Submitted
 from dts_client.workflows import PATH, Workflows
 
 if TYPE_CHECKING:
-    from common.domain.workflows.workflow import Workflow
+    from common.features.workflows.workflow import Workflow
 
 T = TypeVar("T")
 
@@ -29,7 +29,7 @@ _REFUSED = {
 
 
 class ApiWorkflows(Workflows):
-    """Workflows behind an API, like common.service.workflows.StoreWorkflows. Thread-safe.
+    """Workflows behind an API, like common.features.workflows.operations.StoreWorkflows. Thread-safe.
 
     Raises Unavailable, Unanswered, Refused; InvalidWorkflow, whose text says what to write instead.
     """

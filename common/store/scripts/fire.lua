@@ -78,7 +78,7 @@ local function note(schedule, outcome, time, detail)
 end
 
 -- Returns the JSON members for a reason, given its English text and optionally its id and values
--- (common/domain/phrases.py).
+-- (common/text/phrases.py).
 local function because(reason, ...)
   return ',"reason":' .. cjson.encode(reason) .. (... and ',"reasonId":' .. cjson.encode({ ... }) or '')
 end

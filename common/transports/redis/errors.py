@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from redis import exceptions
 
 from common.domain.errors import CorruptTask, Unanswered, Unavailable, Unready
-from common.domain.phrases import Phrase
+from common.text.phrases import Phrase
 
 
 @dataclass(frozen=True, slots=True)

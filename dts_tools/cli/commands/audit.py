@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from common.domain.timestamps import from_datetime
+from common.text.timestamps import from_datetime
 from dts_tools.cli.options import json_option, tasks_option
 from dts_tools.output.console import on_terminal, print_json, print_note
 
 if TYPE_CHECKING:
-    from common.domain.audit import AuditQuery
+    from common.features.audit.entry import AuditQuery
     from dts_tools.cli.connection import TaskConnection
 
 PAGE = 1000
@@ -82,7 +82,7 @@ def audit(
     \b
     Exit codes: 0 shown, even if there is none · 4 the token is not an admin's · 5 no server
     """
-    from common.domain.audit import AuditQuery
+    from common.features.audit.entry import AuditQuery
     from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.run_names import id_of
     from dts_tools.cli.views.audit import print_entries, print_entry

@@ -171,6 +171,6 @@ def _fields(letter: "DeadLetter") -> dict[str, Any]:
 
 
 def _body(letter: "DeadLetter") -> str:
-    from common.domain.notify_headers import hide_headers_in
+    from common.features.notifications.headers import hide_headers_in
 
     return hide_headers_in(letter.body)

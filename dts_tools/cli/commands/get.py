@@ -115,7 +115,7 @@ def _show_task(place: "TaskConnection", task: "AnyTask", options: Mapping[str, A
 
 
 def _show_steps(place: "TaskConnection", workflow_id: str, step: str, options: Mapping[str, Any]) -> None:
-    from common.domain.workflows.steps import PAGE, listed_tasks
+    from common.features.workflows.steps import PAGE, listed_tasks
     from dts_tools.cli.approval_notes import ApprovalNotes
     from dts_tools.cli.workflows import print_workflow, read_to_show
 

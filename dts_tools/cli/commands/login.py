@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 import click
 
 from common.domain.errors import BadText
-from common.domain.text import decode_text, trimmed
+from common.text.decoding import decode_text, trimmed
 from dts_client.clock import SystemClock
 from dts_client.errors import BadSetting, DtsError, NotAllowed, Unavailable, Untrusted
 from dts_tools.cli.errors import Refused, Unreachable

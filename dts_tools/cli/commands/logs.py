@@ -121,7 +121,7 @@ def _log_document(place: "TaskConnection", task: "AnyTask", attempt: int, encodi
 
 
 def _encoding(name: str) -> str:
-    from common.domain.fields import text_encoding
+    from common.domain.parsing.field_types import text_encoding
 
     try:
         return text_encoding(name) or "utf-8"

@@ -79,8 +79,8 @@ def next(  # noqa: A001  the command's name
     \b
     Exit codes: 0 shown · 2 the expression is invalid; the message says what to write · 5 no server
     """
-    from common.domain.schedules.schedule import Timetable, to_utc
-    from common.domain.schedules.timing import parse_time
+    from common.features.schedules.schedule import Timetable, to_utc
+    from common.features.schedules.timing import parse_time
     from dts_tools.cli.commands.schedule_preview import print_preview
 
     given["onDayOff"] = given.pop("on_day_off")
@@ -172,7 +172,7 @@ def pause(ctx: click.Context, schedule_id: str, until: str | None, redis_url: st
     \b
     Exit codes: 0 paused · 3 there is no such schedule · 5 no server
     """
-    from common.domain.schedules.schedule import to_utc
+    from common.features.schedules.schedule import to_utc
     from dts_tools.cli.connection import open_tasks
 
     with open_tasks(ctx, redis_url) as place:
@@ -255,7 +255,7 @@ def backfill(
     Exit codes: 0 done, even if none was missing · 2 too many, or an invalid time · 3 there is no such schedule ·
     5 no server · 1 with --wait: one failed or was cancelled
     """
-    from common.domain.schedules.schedule import to_utc
+    from common.features.schedules.schedule import to_utc
     from dts_tools.cli.connection import open_tasks
 
     with open_tasks(ctx, redis_url) as place:

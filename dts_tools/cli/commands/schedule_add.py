@@ -62,7 +62,7 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
     Exit codes: 0 created, or already there with the same fields · 2 a field is invalid
       4 refused: the id exists with other fields · 5 no server
     """
-    from common.domain.schedules.schedule import Schedule, check_id
+    from common.features.schedules.schedule import Schedule, check_id
     from dts_tools.cli.connection import open_connection
     from dts_tools.cli.uploads import Uploads
 
@@ -114,7 +114,7 @@ def _typed(service: object, job_id: str, pairs: Sequence[tuple[str, str]]) -> di
     """Convert values to the types of the job's parameters. Invalid text stays, so that the server refuses it."""
     import shlex
 
-    from common.domain.stage5.parameter_values import list_warnings, texts_by_name, typed_value
+    from common.features.stage5.jobs.parameter_values import list_warnings, texts_by_name, typed_value
     from common.service import stage5
 
     declared = (stage5.operations(service).job(job_id) or {}).get("params") or {}

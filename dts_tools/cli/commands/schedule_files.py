@@ -24,7 +24,7 @@ from dts_tools.cli.options import json_option, tasks_option
 from dts_tools.output.console import print_json, print_note, print_table
 
 if TYPE_CHECKING:
-    from common.domain.schedules.schedule import Schedule
+    from common.features.schedules.schedule import Schedule
     from dts_tools.cli.uploads import Uploads
 
 # All except `apply` are here for programs that were written for version 0.2.0.
@@ -85,8 +85,8 @@ def _refuse_managed(wanted: dict[str, "Schedule"], stored: list[dict[str, Any]])
 
 def _read(files: Sequence[BinaryIO], uploads: "Uploads") -> dict[str, "Schedule"]:
     """Return the schedules of all files by id. Raises InvalidSchedule if two files disagree about one."""
-    from common.domain.schedules.files import parse_schedules
-    from common.domain.yaml_files import read_file
+    from common.features.schedules.files import parse_schedules
+    from common.text.yaml_files import read_file
 
     wanted: dict[str, Schedule] = {}
     origins: dict[str, str] = {}

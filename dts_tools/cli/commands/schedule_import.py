@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from common.domain.errors import InvalidSchedule
-from common.domain.text import decode_by_bom, decode_text, detect_encoding, trimmed
+from common.text.decoding import decode_by_bom, decode_text, detect_encoding, trimmed
 from dts_tools.cli.commands.schedule_passwords import note_passwords, printable, with_secrets
 from dts_tools.cli.commands.schedule_storing import (
     all_schedules,
@@ -100,7 +100,7 @@ def import_crontab(
     \b
     Exit codes: 0 all lines converted · 2 some were not, or there is none; standard error says why · 5 no server
     """
-    from common.domain.stage5.projects import DEFAULT_PROJECT
+    from common.features.stage5.teams.projects import DEFAULT_PROJECT
     from dts_tools.cli.commands.schedule_projects import ProjectLines, writable_projects
     from dts_tools.cli.connection import open_connection
     from dts_tools.cli.problem_notes import warn_without_receiver
@@ -150,7 +150,7 @@ def import_crontab(
 
 
 def _options(given: dict[str, Any]) -> "ImportOptions":
-    from common.domain.schedules.schedule import ID
+    from common.features.schedules.schedule import ID
     from dts_tools.crontab.plan import ImportOptions
 
     source, prefix = trimmed(given["source"] or ""), given["prefix"]
@@ -171,7 +171,7 @@ def _options(given: dict[str, Any]) -> "ImportOptions":
 
 def _entries(file: Any, zone: str, *, system: bool | None) -> list["CrontabEntry"]:
     """Read the crontab. Raises InvalidSchedule if it has no job, or if its meaning is unclear."""
-    from common.domain.schedules.schedule import Timetable
+    from common.features.schedules.schedule import Timetable
     from dts_tools.crontab.parsing import parse_crontab
     from dts_tools.crontab.users import system_by_place
 
@@ -200,7 +200,7 @@ def _entries(file: Any, zone: str, *, system: bool | None) -> list["CrontabEntry
 
 
 def _note_lines(entries: Sequence["CrontabEntry"], plan: "ImportPlan") -> None:
-    from common.domain.mistakes.checks import warnings_about
+    from common.features.admission.checks import warnings_about
     from dts_tools.cli.views.schedule import mark_printed
 
     steps = {step.line: step for step in plan.steps}
@@ -219,7 +219,7 @@ def _note_lines(entries: Sequence["CrontabEntry"], plan: "ImportPlan") -> None:
 
 
 def _preview(plan: "ImportPlan", *, as_json: bool, as_jobs: bool, compared: bool) -> None:
-    from common.domain.yaml_files import yaml_text
+    from common.text.yaml_files import yaml_text
     from dts_tools.crontab.jobs import job_and_schedule
 
     steps = [step for step in plan.steps if step.action != "refuse"]

@@ -6,10 +6,10 @@ from typing import Any
 import click
 
 from common.domain.errors import InvalidSchedule
-from common.domain.mistakes.checks import warnings_about
-from common.domain.schedules.schedule import Timetable
-from common.domain.schedules.timing import format_time
-from common.service.schedule_documents import preview_document, preview_of
+from common.features.admission.checks import warnings_about
+from common.features.schedules.documents import preview_document, preview_of
+from common.features.schedules.schedule import Timetable
+from common.features.schedules.timing import format_time
 from dts_tools.cli.views.schedule import print_warnings, skipped_days
 from dts_tools.output.console import on_terminal, print_note, print_table
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from common.domain.errors import DtsError
-from common.domain.stage5.projects import DEFAULT_PROJECT, only_project, project_of_name
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, only_project, project_of_name
 
 if TYPE_CHECKING:
     from dts_tools.cli.connection import Connection

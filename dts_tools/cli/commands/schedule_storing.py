@@ -16,7 +16,7 @@ from dts_tools.cli.options import PairType
 from dts_tools.output.console import print_json, print_note, print_table, waiting
 
 if TYPE_CHECKING:
-    from common.domain.schedules.schedule import Schedule
+    from common.features.schedules.schedule import Schedule
     from common.service.documents import Agents
     from common.service.tasks import Tasks
 
@@ -59,7 +59,7 @@ def changed_fields(schedule: "Schedule", stored: dict[str, Any]) -> list[str]:
 
 def print_difference(schedule: "Schedule", stored: dict[str, Any]) -> None:
     """Print the old and new values of the fields that differ, on stderr."""
-    from common.domain import diff
+    from common.service import diff
     from dts_tools.cli.views.diff import print_changes
 
     if fields := diff.changed_fields(*_compared(schedule, stored)):
@@ -68,8 +68,8 @@ def print_difference(schedule: "Schedule", stored: dict[str, Any]) -> None:
 
 
 def _compared(schedule: "Schedule", stored: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
-    from common.domain.notify_headers import hide_headers
-    from common.domain.schedules.files import schedule_from_document
+    from common.features.notifications.headers import hide_headers
+    from common.features.schedules.files import schedule_from_document
 
     new = hide_headers(schedule.document())
     try:
@@ -169,7 +169,7 @@ def delete_all(tasks: "Tasks", schedule_ids: Sequence[str], report: Report) -> N
 
 def note_unfinished(before: Mapping[str, Any] | None, after: Mapping[str, Any] | None = None) -> None:
     """Warn of the runs that go on or are dropped, for a schedule that was just paused or deleted."""
-    from common.domain.schedules.unfinished import schedule_stop_warnings
+    from common.features.schedules.unfinished import schedule_stop_warnings
 
     for warning in schedule_stop_warnings(before, after):
         print_note(f"warning: {warning}")
@@ -222,8 +222,8 @@ def show(done: Iterable[Done], *, as_json: bool) -> None:
 
 def check_mistakes(schedules: Mapping[str, "Schedule"], stored: Iterable[Mapping[str, Any]]) -> None:
     """Warn about likely mistakes. Raises InvalidSchedule for a certain one that is not in the `stored` schedules."""
-    from common.domain.mistakes.checks import mistakes_of, refuse_certain, warnings_about
-    from common.domain.schedules.files import schedule_from_document
+    from common.features.admission.checks import mistakes_of, refuse_certain, warnings_about
+    from common.features.schedules.files import schedule_from_document
     from dts_tools.cli.views.schedule import print_warnings
 
     before = {document["scheduleId"]: document for document in stored}
@@ -241,7 +241,7 @@ def check_mistakes(schedules: Mapping[str, "Schedule"], stored: Iterable[Mapping
 
 def warn_of_machines(tasks: "Tasks", schedule: "Schedule") -> None:
     """Warn if the schedule's task may run on any of several machines, or if no agent has its labels."""
-    from common.domain.workflows.expansion import AGENT_LABEL
+    from common.features.workflows.expansion import AGENT_LABEL
     from common.service.documents import placement_warning
 
     if schedule.task is None:

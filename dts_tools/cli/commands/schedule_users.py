@@ -18,7 +18,7 @@ def for_agents(
     options: "ImportOptions", agents: Sequence[Mapping[str, Any]], *, storing: bool = False
 ) -> "ImportOptions":
     """Return the options with the defaults that suit these agents. `storing`: without agents, `put_lines` decides."""
-    from common.domain.versions import WAIT
+    from common.features.stage5.fields import WAIT
     from dts_tools.crontab.run_limit import fewest_slots
 
     options = replace(options, slots=fewest_slots(agents, options.labels or {}))

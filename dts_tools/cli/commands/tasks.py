@@ -97,7 +97,7 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
 
 def _query(options: Mapping[str, Any]) -> "Query":
     from common.domain.query import Query
-    from common.domain.stage5.job_patterns import checked_patterns
+    from common.text.name_patterns import checked_patterns
 
     try:
         patterns = checked_patterns(options["jobs"]) if options["jobs"] else ()

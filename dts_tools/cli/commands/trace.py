@@ -10,7 +10,7 @@ from typing import IO, TYPE_CHECKING
 import click
 
 from common.domain.errors import Unavailable
-from common.domain.text import as_utf8
+from common.text.decoding import as_utf8
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.options import RUN, json_option, tasks_option
 from dts_tools.output.console import print_json, print_note
@@ -76,7 +76,7 @@ def trace(ctx: click.Context, task_id: str, paths: Sequence[str], as_json: bool,
 
 def _histories(ctx: click.Context, redis_url: str | None, name: str) -> tuple[str, dict[str, list["TraceEvent"]]]:
     """Return the id of the run, and the stored history of each of its tasks. A large step has only its first page."""
-    from common.domain.workflows.steps import listed_tasks
+    from common.features.workflows.steps import listed_tasks
     from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.run_names import run_to_read
     from dts_tools.cli.steps import read_steps

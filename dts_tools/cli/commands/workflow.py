@@ -12,7 +12,7 @@ from dts_tools.cli.status_filter import ShownStatus, has_status, status_option
 from dts_tools.output.console import on_terminal, print_json, print_line, print_note, print_table
 
 if TYPE_CHECKING:
-    from common.domain.workflows.workflow import Workflow
+    from common.features.workflows.workflow import Workflow
 
 BY = "cli"
 MOST = 200
@@ -75,10 +75,10 @@ def submit(
     """
     from common.domain.errors import InvalidWorkflow
     from common.domain.ids import IdGenerator
-    from common.domain.mistakes.checks import mistakes_of, refuse_certain
-    from common.domain.workflows.files import parse_workflow
-    from common.domain.workflows.workflow import check_id
-    from common.domain.yaml_files import read_file
+    from common.features.admission.checks import mistakes_of, refuse_certain
+    from common.features.workflows.files import parse_workflow
+    from common.features.workflows.workflow import check_id
+    from common.text.yaml_files import read_file
     from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.resubmission import reporting_stored, submit_with_retries
     from dts_tools.cli.uploads import Uploads
@@ -161,7 +161,7 @@ def list_workflows(
 
 
 def _warn_of_mistakes(wanted: "Workflow") -> None:
-    from common.domain.mistakes.checks import warnings_about
+    from common.features.admission.checks import warnings_about
 
     for warning in warnings_about(wanted):
         print_note(f"warning: {warning}")
@@ -169,8 +169,8 @@ def _warn_of_mistakes(wanted: "Workflow") -> None:
 
 def _preview(workflow_id: str | None, wanted: "Workflow", *, as_json: bool) -> None:
     """Print the workflow as it would be stored, without the values of its notifications' headers."""
-    from common.domain.notify_headers import hide_headers
-    from common.domain.yaml_files import yaml_text
+    from common.features.notifications.headers import hide_headers
+    from common.text.yaml_files import yaml_text
 
     fields = {**({"workflowId": workflow_id} if workflow_id else {}), **hide_headers(wanted.document())}
     if as_json:

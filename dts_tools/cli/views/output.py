@@ -4,7 +4,7 @@ import sys
 from codecs import getincrementaldecoder
 
 from common.domain.output import as_bytes
-from common.domain.terminal import TerminalFilter
+from common.text.terminal import TerminalFilter
 from dts_tools.output.console import colour_wanted, on_terminal
 
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import click
 
-from common.domain.schedules.summary import command_of
+from common.features.schedules.summary import command_of
 from dts_tools.cli.views.task import state_cell
 from dts_tools.output.console import Cell, on_terminal, print_note, print_table, status_cell
 

@@ -4,14 +4,14 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from common.domain.formatting import shorten_value
 from common.domain.output import EXCERPT_HEAD, EXCERPT_TAIL
-from common.domain.stage5.approval import waits_for_approval
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.stage5.revisions import commit_text
 from common.domain.task_limits import UNPLACEABLE
-from common.domain.terminal import render_plain
-from common.domain.timestamps import seconds_between, to_seconds_or_none
+from common.features.stage5.jobs.approval import waits_for_approval
+from common.features.stage5.jobs.revisions import commit_text
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.text.formatting import shorten_value
+from common.text.terminal import render_plain
+from common.text.timestamps import seconds_between, to_seconds_or_none
 from dts_client.encoding import readable
 from dts_tools.cli.api_task import AnyTask, json_of
 from dts_tools.cli.views.times import ago, format_duration

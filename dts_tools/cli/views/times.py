@@ -1,6 +1,6 @@
 """Formats times and durations for people. Invalid times are shown unchanged."""
 
-from common.domain.timestamps import to_seconds_or_none
+from common.text.timestamps import to_seconds_or_none
 
 MINUTE, HOUR, DAY = 60, 3600, 86_400
 

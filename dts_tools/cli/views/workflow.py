@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from common.domain.stage5.approval import decision_text
-from common.domain.timestamps import seconds_between, to_seconds_or_none
-from common.domain.workflows.steps import counts_text, first_failure, step_name, visible_tasks, with_steps
+from common.features.stage5.jobs.approval import decision_text
+from common.features.workflows.steps import counts_text, first_failure, step_name, visible_tasks, with_steps
+from common.text.timestamps import seconds_between, to_seconds_or_none
 from dts_client.run_names import RunName
 from dts_tools.cli.views.task import job_details, state_cell
 from dts_tools.cli.views.times import ago, format_duration

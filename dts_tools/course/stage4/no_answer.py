@@ -77,4 +77,4 @@ def show(trial: CheckRun) -> None:
     trial.tell("show.end")
 
 
-STEP = Step("no_answer", check, show, (SourceRef("common/store/writing.py"),), API)
+STEP = Step("no_answer", check, show, (SourceRef("common/store/submit.py"),), API)

@@ -10,7 +10,7 @@ from common.clock import Clock
 from common.contracts import Registry
 from common.domain.errors import Unavailable
 from common.domain.status import IN_PROGRESS
-from common.store.reading import TaskReader
+from common.features.queries.reader import TaskReader
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from dts_tools.demo.engine.task_processes import task_processes

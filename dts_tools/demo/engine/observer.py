@@ -6,9 +6,9 @@ from functools import cache, partial
 from typing import Any
 
 from common.domain.errors import Unavailable
-from common.domain.formatting import json_object
 from common.domain.status import Status
 from common.rpc.providers import TASK_MANAGER, provider_group
+from common.text.formatting import json_object
 from common.transports.redis.client import redis_errors
 from dts_tools.demo.engine.metrics import METRICS, scrape
 from dts_tools.demo.engine.names import ScenarioNames

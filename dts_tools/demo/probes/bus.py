@@ -3,9 +3,9 @@
 import json
 from collections.abc import Callable, Sequence
 
-from common.domain.formatting import json_object
 from common.domain.messages import agent_loads
 from common.store.keys import Keys
+from common.text.formatting import json_object
 from dts_tools.demo.engine.names import STATUS_TOPIC
 from dts_tools.demo.engine.observer import HEAD
 from dts_tools.demo.engine.probe import Probe, at_least_one

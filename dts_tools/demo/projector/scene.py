@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from dataclasses import asdict
 from typing import Any
 
-from common.domain.formatting import json_object
 from common.domain.status import FINAL
+from common.text.formatting import json_object
 from dts_tools.demo.engine.snapshot import SystemSnapshot, TaskSnapshot
 
 MOST = 60

@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import unquote
 
-from common.domain.formatting import json_object
 from common.rpc.providers import TASK_MANAGER, provider_group
+from common.text.formatting import json_object
 from dts_tools.demo.engine.scenario import AGENTS, BUS, LOGS, MANAGERS, PROCESSES, QUEUES, SCHEDULERS, TASKS
 from dts_tools.demo.engine.snapshot import RegistrySnapshot, SystemSnapshot, TaskSnapshot
 from dts_tools.demo.engine.texts import Texts, load

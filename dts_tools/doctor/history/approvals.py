@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence, Set
 from dataclasses import dataclass, field, replace
 
 from common.domain.status import Verb
-from common.domain.timestamps import to_seconds_or_zero
+from common.text.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.invariants import I25, Violation
 from dts_tools.doctor.history.records import Entry, StoredApproval, StoredTask, TaskRecords
 

@@ -7,9 +7,9 @@ import re
 from collections.abc import Iterator
 from functools import lru_cache
 
-from common.domain.formatting import json_object
 from common.domain.status import Verb
-from common.domain.timestamps import to_seconds_or_zero
+from common.text.formatting import json_object
+from common.text.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.invariants import I47, I48, Violation
 from dts_tools.doctor.history.records import Entry, TaskRecords
 from dts_tools.doctor.history.trust import Lookup

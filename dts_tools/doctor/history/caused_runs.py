@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from functools import lru_cache
 
-from common.domain.timestamps import to_seconds_or_zero
+from common.text.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.invariants import I35, I36, Violation
 from dts_tools.doctor.history.records import TaskRecords
 from dts_tools.doctor.history.trust import Lookup

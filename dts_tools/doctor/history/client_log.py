@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from common.domain.errors import BadMessage
-from common.domain.text import as_utf8
+from common.text.decoding import as_utf8
 from dts_tools.doctor.history.records import ClientCall
 
 OUTCOMES = ("ok", "fail", "unknown")

@@ -13,10 +13,10 @@ from typing import Any
 from redis import Redis
 
 from common.domain.errors import InvalidSchedule
-from common.domain.schedules.schedule import load_zone
-from common.domain.schedules.timing import Timing
-from common.domain.timestamps import to_seconds_or_zero
+from common.features.schedules.schedule import load_zone
+from common.features.schedules.timing import Timing
 from common.store.keys import Keys
+from common.text.timestamps import to_seconds_or_zero
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.invariants import I27, Violation
 from dts_tools.doctor.history.schedule_times import ScheduleHistory

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from common.domain.formatting import json_object
-from common.domain.stage5.projects import project_fields
-from common.domain.timestamps import to_seconds_or_zero
+from common.features.stage5.teams.projects import project_fields
+from common.text.formatting import json_object
+from common.text.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.invariants import I28, Violation
 from dts_tools.doctor.history.records import TaskRecords
 from dts_tools.doctor.history.trust import Lookup

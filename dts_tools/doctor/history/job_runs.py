@@ -10,12 +10,12 @@ from typing import Any
 
 from redis import Redis
 
-from common.domain.schedules.runs import SCHEDULED_AT
-from common.domain.stage5.steps import UNRESOLVED
-from common.domain.stage5.trust import SHARED
-from common.domain.workflows.expansion import MACHINE, SHARD, SHARDS
+from common.features.schedules.runs import SCHEDULED_AT
+from common.features.stage5.flows.phases import UNRESOLVED
+from common.features.stage5.flows.shared_values import PARTS, PLACEHOLDER
+from common.features.stage5.trust import SHARED
+from common.features.workflows.expansion import MACHINE, SHARD, SHARDS
 from common.store.keys import Keys
-from common.store.shared_values import PARTS, PLACEHOLDER
 from common.transports.redis.client import redis_errors
 from dts_client.encoding import plain
 from dts_tools.doctor.history.invariants import I22, Violation

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from common.domain.errors import BadMessage
-from common.domain.text import as_utf8
+from common.text.decoding import as_utf8
 from dts_tools.doctor.history.records import JournalLine
 
 FILES = "*journal"

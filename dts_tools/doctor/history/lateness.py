@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from common.domain.timestamps import to_seconds_or_zero
+from common.text.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.invariants import I26, Violation
 from dts_tools.doctor.history.records import Entry, TaskRecords

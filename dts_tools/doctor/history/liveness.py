@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Mapping, Set
 from dataclasses import dataclass, field
 
-from common.domain.stage5.steps import OPEN
 from common.domain.status import Status
-from common.domain.timestamps import to_seconds_or_zero
+from common.features.stage5.flows.phases import OPEN
+from common.text.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.approvals import open_until
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.invariants import I2, Violation

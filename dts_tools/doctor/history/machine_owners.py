@@ -9,11 +9,11 @@ from dataclasses import dataclass, field
 
 from redis import Redis
 
-from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership
 from common.domain.status import Verb
-from common.domain.timestamps import to_seconds
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, Ownership
+from common.features.stage5.teams.store import read_ownerships
 from common.store.keys import Keys
-from common.store.projects import read_ownerships
+from common.text.timestamps import to_seconds
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.holds import HoldPeriod
 from dts_tools.doctor.history.invariants import I42, Violation

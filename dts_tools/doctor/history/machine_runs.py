@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from functools import lru_cache
 
-from common.domain.formatting import json_object
 from common.domain.status import Verb
-from common.domain.timestamps import to_seconds_or_zero
-from common.domain.workflows.expansion import AGENT_LABEL
+from common.features.workflows.expansion import AGENT_LABEL
+from common.text.formatting import json_object
+from common.text.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.invariants import I40, Violation
 from dts_tools.doctor.history.records import TaskRecords
 from dts_tools.doctor.history.trust import Lookup

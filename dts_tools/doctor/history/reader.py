@@ -8,16 +8,16 @@ from typing import Any
 from redis import Redis
 
 from common.domain.batches import batches
-from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership
-from common.domain.stage5.run_limit import TO_FILL_NEEDS, TO_START
-from common.domain.stage5.steps import UNRESOLVED
-from common.domain.stage5.trust import REFUSE
 from common.domain.status import Status
-from common.domain.timestamps import to_seconds, to_seconds_or_zero
+from common.features.queries.reader import TaskReader
+from common.features.stage5.flows.phases import UNRESOLVED
+from common.features.stage5.flows.shared_values import FOR_READERS, add_shared
+from common.features.stage5.run_limit import TO_FILL_NEEDS, TO_START
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, Ownership
+from common.features.stage5.teams.store import read_ownerships, read_projects
+from common.features.stage5.trust import REFUSE
 from common.store.keys import Keys
-from common.store.projects import read_ownerships, read_projects
-from common.store.reading import TaskReader
-from common.store.shared_values import FOR_READERS, add_shared
+from common.text.timestamps import to_seconds, to_seconds_or_zero
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.archived import ArchivedTask, ArchiveRecords
 from dts_tools.doctor.history.liveness import AvailableAgents

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from common.domain.status import Status, Verb
-from common.domain.timestamps import to_seconds, to_seconds_or_zero
+from common.text.timestamps import to_seconds, to_seconds_or_zero
 
 _LATE, _FILES = '"verb":"late"', '"verb":"files"'
 
@@ -139,7 +139,7 @@ class StoredTask:
     """The revision of its job that it runs."""
     trusted: bool = False
     input: str = ""
-    """From which needed tasks it gets results (common.domain.stage5.trust)."""
+    """From which needed tasks it gets results (common.features.stage5.trust)."""
     created: float = 0.0
     """Its `createdAt`. For an item, that is the time of its workflow, and earlier than its history."""
     allows_failure: bool = False

@@ -3,7 +3,7 @@
 import json
 from typing import Any
 
-from common.store.shared_values import PLACEHOLDER
+from common.features.stage5.flows.shared_values import PLACEHOLDER
 
 ITEM = "item"
 NOTHING = object()

@@ -5,7 +5,7 @@ from itertools import pairwise
 
 from common.domain.result import CHARGED
 from common.domain.status import Status, Verb
-from common.domain.timestamps import to_seconds_or_zero
+from common.text.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.invariants import I9, I10, Violation
 from dts_tools.doctor.history.records import Entry, TaskRecords
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 
 from common.domain.result import Reason
 from common.domain.status import Status, Verb
-from common.domain.timestamps import to_seconds_or_zero
+from common.text.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.invariants import I4, I41, Violation
 from dts_tools.doctor.history.records import Entry, StoredTask, TaskRecords
 

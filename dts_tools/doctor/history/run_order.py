@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from functools import lru_cache
 from typing import NamedTuple
 
-from common.domain.formatting import json_object
-from common.domain.stage5.run_warnings import NEWER_RUN
 from common.domain.status import Verb
-from common.domain.timestamps import to_seconds_or_zero
+from common.features.stage5.run_warnings import NEWER_RUN
+from common.text.formatting import json_object
+from common.text.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.invariants import I45, I46, Violation
 from dts_tools.doctor.history.records import TaskRecords
 from dts_tools.doctor.history.trust import Lookup

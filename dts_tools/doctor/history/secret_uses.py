@@ -13,13 +13,13 @@ from typing import Any
 from redis import Redis
 
 from common.domain.attempt import Attempt
-from common.domain.stage5.job_patterns import matches
-from common.domain.stage5.job_run import Origin
-from common.domain.stage5.trust import ORIGIN
 from common.domain.status import Verb
-from common.domain.timestamps import to_seconds
-from common.domain.workflows.expansion import AGENT_LABEL
+from common.features.stage5.jobs.job_run import Origin
+from common.features.stage5.trust import ORIGIN
+from common.features.workflows.expansion import AGENT_LABEL
 from common.store.keys import Keys
+from common.text.name_patterns import matches
+from common.text.timestamps import to_seconds
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.invariants import I23, Violation

@@ -9,13 +9,13 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from common.domain.stage5.parameter_values import RELATIVE_DAYS
-from common.domain.stage5.references import ITEM, BadValue, Condition, Reference, reference_in
-from common.domain.stage5.steps import StepPlan
-from common.domain.stage5.trust import SHARED
 from common.domain.status import FINAL, Status, Verb
-from common.domain.timestamps import to_seconds, to_seconds_or_zero
-from common.store.shared_values import PLACEHOLDER
+from common.features.stage5.flows.references import ITEM, BadValue, Condition, Reference, reference_in
+from common.features.stage5.flows.shared_values import PLACEHOLDER
+from common.features.stage5.flows.steps import StepPlan
+from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
+from common.features.stage5.trust import SHARED
+from common.text.timestamps import to_seconds, to_seconds_or_zero
 from dts_client.encoding import plain
 from dts_tools.doctor.history.invariants import I33, I34, Violation
 from dts_tools.doctor.history.records import TaskRecords

@@ -4,8 +4,8 @@ import math
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from common.domain.stage5.steps import OPEN
 from common.domain.status import Status
+from common.features.stage5.flows.phases import OPEN
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.invariants import I2, I14, Violation
 from dts_tools.doctor.history.liveness import WITHIN

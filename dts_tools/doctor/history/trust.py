@@ -14,9 +14,9 @@ from itertools import takewhile
 from typing import NamedTuple
 
 from common.domain.result import Reason
-from common.domain.stage5.trust import ANY, NOTHING
 from common.domain.status import Status, Verb
-from common.domain.timestamps import to_seconds, to_seconds_or_zero
+from common.features.stage5.trust import ANY, NOTHING
+from common.text.timestamps import to_seconds, to_seconds_or_zero
 from dts_tools.doctor.history.invariants import I25, I29, I30, Violation
 from dts_tools.doctor.history.records import StoredTask, TaskRecords
 

@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 
 from common.domain.errors import DtsError
-from common.domain.formatting import plural
 from common.store.keys import Keys
+from common.text.formatting import plural
 from dts_tools.lab.cluster import launch
 from dts_tools.lab.home import Home
 

@@ -7,11 +7,11 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from common.contracts import Report
-from common.domain.phrases import phrase
 from common.executors.containment.orphans import kill_marked
 from common.executors.containment.stale_groups import kill_recorded_groups, record_groups
 from common.executors.directory import ShortPathLink, lock_directory, remove_directory
 from common.process.service import Service
+from common.text.phrases import phrase
 from stage1_mvp.agent.safety.spool import Spool
 
 

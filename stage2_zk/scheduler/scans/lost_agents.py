@@ -12,8 +12,8 @@ from common.domain.task import Task
 from common.domain.term import Term
 from common.process.logs import task_fields
 from common.process.service import Service
+from common.store import BATCH
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
 from stage2_zk.scheduler.live_agents import GROUP
 
 log = logging.getLogger("dts.scans")

@@ -4,11 +4,11 @@ import logging
 
 from common.domain.status import Answer
 from common.domain.term import Term
-from common.domain.timestamps import to_seconds
 from common.process.logs import task_fields
 from common.process.service import Service
+from common.store import BATCH
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
+from common.text.timestamps import to_seconds
 
 log = logging.getLogger("dts.scans")
 

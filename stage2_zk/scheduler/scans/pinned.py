@@ -5,11 +5,11 @@ from collections.abc import Callable, Sequence
 
 from common.clock import Clock
 from common.contracts import Candidate
-from common.domain.stage5.projects import Ownership
 from common.domain.status import Answer
 from common.domain.task import Task
 from common.domain.term import Term
-from common.domain.workflows.expansion import AGENT_LABEL
+from common.features.stage5.teams.projects import Ownership
+from common.features.workflows.expansion import AGENT_LABEL
 from common.process.service import Service
 from common.store.tasks import TaskStore
 

@@ -6,18 +6,18 @@ from collections.abc import Callable, Sequence
 
 from common.clock import Clock
 from common.domain.errors import InvalidSchedule, Rejected
-from common.domain.phrases import phrase
-from common.domain.schedules.decision import decide
-from common.domain.schedules.runs import PendingRun
-from common.domain.schedules.schedule import Schedule
 from common.domain.term import Term
+from common.features.admission.admit import scheduled_run
+from common.features.schedules.decision import decide
+from common.features.schedules.runs import PendingRun
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.store import DueSchedule, ScheduleChange, ScheduleChangeResult, StoredSchedule
+from common.features.stage5.teams.names import Names
 from common.process.logs import task_fields
 from common.process.service import LONG_WAIT, Service
 from common.service import stage5
-from common.service.admission import scheduled_run
-from common.store.names import Names
-from common.store.scheduling import DueSchedule, ScheduleChange, ScheduleChangeResult, StoredSchedule
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage2_zk.scheduler.scans.rewind import Rewinder
 
 log = logging.getLogger("dts.schedules")

@@ -8,8 +8,8 @@ from common.contracts import Dispatches
 from common.domain.messages import Cancel, Drain, Order
 from common.domain.task import Task
 from common.process.service import Service
+from common.store import BATCH
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
 from stage3_kafka.scheduler.heartbeats import HeartbeatReader
 
 EVERY = 0.1

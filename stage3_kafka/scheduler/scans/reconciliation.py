@@ -9,11 +9,11 @@ from common.contracts import Dispatches
 from common.domain.messages import Cancel, Heartbeat
 from common.domain.status import IN_PROGRESS, Answer, Status
 from common.domain.term import Term
-from common.domain.timestamps import to_seconds_or_zero
 from common.process.logs import task_fields
 from common.process.service import Service
+from common.store import BATCH
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
+from common.text.timestamps import to_seconds_or_zero
 from stage3_kafka.scheduler.heartbeats import HeartbeatReader
 
 log = logging.getLogger("dts.scans")

@@ -13,7 +13,7 @@ from urllib.parse import urlencode, urlsplit
 from flask import Response, request
 
 from common.domain.errors import DtsError, Unavailable
-from common.domain.timestamps import to_seconds
+from common.text.timestamps import to_seconds
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.access.login.access import current_login
 from stage5_ops.access.login.errors import LoginRefused, ProviderRefused, ProviderUnavailable, problem_of

@@ -5,11 +5,11 @@ from collections.abc import Mapping, Sequence
 from typing import Any, TypeVar
 
 from common.domain.status import Answer
-from common.domain.timestamps import to_seconds
+from common.features.stage5.teams.store import Project, read_projects
 from common.service.operations import Document
-from common.store.projects import Project, read_projects
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
+from common.text.timestamps import to_seconds
 from common.transports.redis.client import redis_errors
 from stage5_ops.access.login.documents import RoleFields, StoredSession
 from stage5_ops.access.login.identity import person_id

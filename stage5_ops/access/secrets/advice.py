@@ -3,7 +3,7 @@
 import shlex
 from collections.abc import Mapping, Sequence
 
-from common.domain.phrases import find_phrase
+from common.text.phrases import find_phrase
 from stage5_ops.access.secrets.checks import job_options
 from stage5_ops.access.secrets.users import secrets_in
 

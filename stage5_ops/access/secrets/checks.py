@@ -3,12 +3,12 @@
 from collections.abc import Iterable, Mapping
 
 from common.domain.errors import Rejected
-from common.domain.notify import NotifyValue, secrets_of_receivers
-from common.domain.phrases import phrase
-from common.domain.stage5.job_patterns import matches
-from common.domain.stage5.job_run import JobRun
 from common.domain.task import TaskSpec
+from common.features.notifications.receivers import NotifyValue, secrets_of_receivers
+from common.features.stage5.jobs.job_run import JobRun
 from common.store.tasks import TaskStore
+from common.text.name_patterns import matches
+from common.text.phrases import phrase
 from stage5_ops.access.secrets.store import Secret, SecretStore
 from stage5_ops.base.store.jobs import JobHash, read_job
 

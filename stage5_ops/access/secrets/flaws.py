@@ -4,7 +4,7 @@ import re
 import string
 from collections.abc import Iterator
 
-from common.domain.phrases import phrase
+from common.text.phrases import phrase
 
 FINAL_NEWLINE = "final-newline"
 _BLANKS = string.whitespace + "\u00a0\u200b\u200e\u200f\u2060\u3000\ufeff"

@@ -7,14 +7,14 @@ from collections.abc import Mapping, Sequence
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.errors import CorruptTask
 from common.domain.result import Reason, Result
-from common.domain.stage5.job_run import Origin
-from common.domain.stage5.secret_values import ATTEMPT_TOKEN, GRANTED, SecretValues
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.domain.tracing import caller
-from common.domain.workflows.expansion import AGENT_LABEL
-from common.store.attempts import Grant
+from common.features.stage5.jobs.job_run import Origin
+from common.features.stage5.secret_values import ATTEMPT_TOKEN, GRANTED, SecretValues
+from common.features.workflows.expansion import AGENT_LABEL
 from common.store.codec import decode_task
+from common.store.start import Grant
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.checks import present_revision, why_outdated
 from stage5_ops.access.secrets.keyring import Keyring

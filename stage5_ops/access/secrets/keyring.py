@@ -6,10 +6,10 @@ from pathlib import Path
 from typing import Protocol
 
 from common.domain.errors import BadSetting, DtsError, Unavailable
-from common.domain.phrases import phrase
 from common.process.service import Service
 from common.rpc.server import Methods
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.access.secrets.key_file import Key, add_keys, read_keys
 from stage5_ops.access.secrets.store import KeyIds, SecretError, SecretStore
 

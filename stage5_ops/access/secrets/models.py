@@ -6,10 +6,10 @@ from typing import Any, Self
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
 
-from common.domain.documents import DOCUMENT_CONFIG
-from common.domain.names import LabelName, LabelValue, error_message
-from common.domain.phrases import phrase
-from common.domain.stage5.job_patterns import checked_patterns
+from common.domain.parsing.documents import DOCUMENT_CONFIG
+from common.domain.parsing.names import LabelName, LabelValue, error_message
+from common.text.name_patterns import checked_patterns
+from common.text.phrases import phrase
 from stage5_ops.access.secrets.documents import SecretFields
 from stage5_ops.access.secrets.store import Record, SecretError
 

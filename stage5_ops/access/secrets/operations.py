@@ -2,20 +2,20 @@
 
 from typing import cast
 
-from common.domain.phrases import phrase
-from common.domain.stage5.projects import Ownership
-from common.domain.stage5.scope import scope
 from common.domain.status import Answer
-from common.domain.versions import SECRETS
-from common.domain.workflows.expansion import AGENT_LABEL
+from common.features.audit.recording import Audited
+from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.projects import Ownership
+from common.features.stage5.teams.scope import scope
+from common.features.stage5.teams.store import read_ownerships
+from common.features.upgrades.versions import SECRETS
+from common.features.workflows.expansion import AGENT_LABEL
 from common.process.tokens import Role
 from common.rpc.privacy import SECRET
-from common.service.audit import Audited
 from common.service.codecs import Codec
 from common.service.operations import From, Operations, changes, reads
-from common.store.names import Names
-from common.store.projects import read_ownerships
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from dts_client.secrets import KEY_PATH, PATH
 from stage5_ops.access.secrets.documents import ListedSecret, RotationState, SecretList, SecretRemoval, StoredSecret
 from stage5_ops.access.secrets.flaws import flaws_of

@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from common.domain.phrases import Phrase, phrase
 from common.domain.task import Task
 from common.store.tasks import TaskStore
+from common.text.phrases import Phrase, phrase
 from stage5_ops.access.secrets.store import SecretStore
 
 

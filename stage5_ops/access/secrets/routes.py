@@ -8,9 +8,9 @@ import flask
 from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.errors import Rejected
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.syntax.json_reader import load_json
-from common.domain.syntax.values import BadSyntax, DuplicateKey
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.text.syntax.json_reader import load_json
+from common.text.syntax.values import BadSyntax, DuplicateKey
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, NOT_JSON, SECRET_IN_USE, SECRET_REFUSED, Problem
 from stage4_api.api.requests import json_body

@@ -10,13 +10,13 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from pydantic.alias_generators import to_camel
 
 from common.domain.errors import Rejected, Unavailable
-from common.domain.phrases import phrase
-from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
 from common.domain.status import Answer
-from common.domain.timestamps import from_seconds
-from common.store.names import Names
+from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
+from common.text.timestamps import from_seconds
 from common.transports.redis.client import redis_errors
 from stage5_ops.access.secrets.keys import SecretKeys
 

@@ -5,13 +5,13 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
 from common.domain.batches import batches
-from common.domain.notify import secrets_of_receivers
-from common.domain.phrases import phrase
-from common.domain.stage5.job_patterns import matches
-from common.domain.stage5.projects import project_of_name
-from common.store.names import Names
-from common.store.projects import read_projects
+from common.features.notifications.receivers import secrets_of_receivers
+from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.projects import project_of_name
+from common.features.stage5.teams.store import read_projects
 from common.store.tasks import TaskStore
+from common.text.name_patterns import matches
+from common.text.phrases import phrase
 from stage5_ops.access.secrets.checks import job_options
 from stage5_ops.access.secrets.store import Record
 from stage5_ops.base.job_keys import JobKeys

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from common.domain.audit import AuditEntry
-from common.domain.phrases import phrase
-from common.domain.stage5.projects import DEFAULT_PROJECT, OF_PROJECT
-from common.domain.stage5.secret_values import SecretValues
 from common.domain.status import Answer
+from common.features.audit.entry import AuditEntry
+from common.features.stage5.secret_values import SecretValues
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, OF_PROJECT
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.access.secrets.checks import why_refused
 from stage5_ops.access.secrets.keyring import HELP, keyring_of
 from stage5_ops.access.secrets.models import SecretChange

@@ -108,7 +108,7 @@ def new(
     Exit codes: 0 created · 2 the name is invalid or taken, or the file can't be written · 4 not allowed ·
     5 no server
     """
-    from common.domain.stage5.projects import PROJECT_ID
+    from common.features.stage5.teams.projects import PROJECT_ID
     from common.process.tokens import NAME, jobs_of_role
     from stage5_ops.access.tokens.places import ApiTokens
 

@@ -9,8 +9,8 @@ from common.domain.errors import Rejected
 from common.domain.ids import IdGenerator
 from common.service.store_service import StoreService
 from common.service.tasks import TaskService
+from common.startup.limits import limits_of
 from common.store.keys import Keys
-from common.store.limits import limits_of
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from stage5_ops.access.tokens import operations

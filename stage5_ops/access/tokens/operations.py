@@ -7,15 +7,15 @@ from datetime import UTC, date, datetime, timedelta
 
 from common.domain.errors import Rejected, Unanswered, Unavailable, UnknownMethod
 from common.domain.rights import Grant
-from common.domain.stage5.scope import scope
 from common.domain.status import Answer
 from common.domain.tracing import caller
+from common.features.audit.recording import Audited, audit_entry
+from common.features.stage5.teams.scope import scope
+from common.features.stage5.teams.store import read_projects
 from common.process.tokens import NAME, Role, hash_secret, jobs_of_role
-from common.service.audit import Audited, audit_entry
 from common.service.codecs import ANSWER
 from common.service.operations import From, Operations, changes, reads, retry_once
 from common.service.tasks import TaskService
-from common.store.projects import read_projects
 from stage5_ops.access.exposure import ExposureWarning, exposure_warning
 from stage5_ops.access.tokens.documents import (
     LinkCreation,

@@ -3,10 +3,10 @@
 from collections.abc import Container, Sequence
 
 from common.domain.errors import NeedsAdmin, Rejected
-from common.domain.phrases import phrase
 from common.domain.rights import EVERYWHERE, Role
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.stage5.scope import callers_project, in_scope, is_admin_of, scope
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.scope import callers_project, in_scope, is_admin_of, scope
+from common.text.phrases import phrase
 from stage5_ops.access.tokens.documents import TokenRecord
 from stage5_ops.access.tokens.places import STORED_NAME
 from stage5_ops.base.project_refusals import lacks_role, unknown_project

@@ -6,7 +6,7 @@ from pydantic import Field
 
 from common.domain.errors import NeedsAdmin, NeedsProject, Rejected
 from common.domain.rights import Role
-from common.domain.stage5.projects import PROJECT_ID
+from common.features.stage5.teams.projects import PROJECT_ID
 from common.process.tokens import NAME, jobs_of_role
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, OPEN_API, TOKEN_REFUSED, Problem

@@ -12,12 +12,12 @@ from common.clock import SystemClock
 from common.domain.errors import Rejected
 from common.domain.rights import Grant
 from common.domain.status import Answer
-from common.domain.timestamps import to_seconds
+from common.features.audit.recording import AuditRecorder, audit_entry
+from common.features.stage5.teams.store import read_projects
 from common.process.tokens import Role, Token, hash_secret, jobs_of_role
-from common.service.audit import AuditRecorder, audit_entry
-from common.store.projects import read_projects
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
+from common.text.timestamps import to_seconds
 from common.transports.redis.client import redis_errors
 from stage5_ops.access.tokens.documents import PublicLink, TokenRecord
 from stage5_ops.access.tokens.keys import TokenKeys

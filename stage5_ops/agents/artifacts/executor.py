@@ -6,12 +6,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from common.contracts import Cancellation, Executor, Output
-from common.domain.mistakes.mistake import COMMENT
 from common.domain.result import Result
-from common.domain.stage5.run_warnings import ARTIFACT_DROPPED
 from common.domain.task import Task
 from common.executors.failures import machine_failure
 from common.executors.needs import with_warning
+from common.features.admission.mistake import COMMENT
+from common.features.stage5.run_warnings import ARTIFACT_DROPPED
 from stage5_ops.agents.artifacts.collector import Collector
 from stage5_ops.agents.artifacts.directories import ArtifactDirectories, Directory
 from stage5_ops.agents.artifacts.server import KnownLimits

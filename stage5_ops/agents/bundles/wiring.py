@@ -1,6 +1,6 @@
 """Internal. Builds `files` into an agent of stage 5, direct or joined."""
 
-from common.domain.versions import FILES
+from common.features.upgrades.versions import FILES
 from stage1_mvp.agent.process import AgentProcess
 from stage5_ops.agents.artifacts.server import Server
 from stage5_ops.agents.bundles.cache import BundleCache

@@ -15,10 +15,10 @@ from packaging.specifiers import SpecifierSet
 
 from common.contracts import Output
 from common.domain.result import Reason, Result, failure
-from common.domain.script_header import ScriptHeader
-from common.domain.stage5.attempt_paths import AttemptPaths
 from common.executors.commands import inherited_environment
 from common.executors.context import ExecutorContext
+from common.features.stage5.attempt_paths import AttemptPaths
+from common.features.stage5.script_header import ScriptHeader
 from dts_client.project import CLIENT, Project, package_name, without_client
 from stage5_ops.agents.dependencies.environments import Environments
 from stage5_ops.agents.dependencies.project_install import (

@@ -9,11 +9,11 @@ from pathlib import Path
 
 from common.contracts import Cancellation, Executor, Output
 from common.domain.result import Reason, Result, failure, stopped_result
-from common.domain.script_header import ScriptHeader, read_header
 from common.domain.task import Task
 from common.executors.context import ExecutorContext
 from common.executors.failures import machine_failure
 from common.executors.task_files import VIRTUAL_ENV, with_python_path
+from common.features.stage5.script_header import ScriptHeader, read_header
 from dts_client.project import Project, package_name
 from dts_client.project_checks import scheduler_from_index, unused_settings
 from dts_client.project_exports import export_warnings

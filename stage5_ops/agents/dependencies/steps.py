@@ -10,12 +10,12 @@ from dataclasses import dataclass, replace
 
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, stopped_result
-from common.domain.stage5.attempt_paths import NO_PATHS, AttemptPaths
 from common.domain.task import Task
 from common.executors.commands import marker_variables
 from common.executors.context import ExecutorContext
 from common.executors.process import run_process
 from common.executors.spawn import Command
+from common.features.stage5.attempt_paths import NO_PATHS, AttemptPaths
 
 AGAIN = 0.05
 """Seconds between two tries to get a lock."""

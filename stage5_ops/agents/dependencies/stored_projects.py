@@ -8,11 +8,11 @@ from pathlib import Path
 from typing import Protocol
 
 from common.domain.errors import Unavailable
-from common.domain.function_names import tasks_by_path
-from common.domain.script_header import read_header
-from common.domain.stage5.files import nearest_files
 from common.domain.task import TaskSpec
-from common.domain.workflows.workflow import Workflow
+from common.features.stage5.files import nearest_files
+from common.features.stage5.script_header import read_header
+from common.features.workflows.function_names import tasks_by_path
+from common.features.workflows.workflow import Workflow
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
 from dts_client.bundle_format import InvalidBundle

@@ -15,8 +15,9 @@ from common.contracts import Cancellation, Executor, Output
 from common.domain.errors import BadSetting
 from common.domain.result import Result
 from common.domain.task import Task
-from common.domain.versions import DEPENDENCIES, PROJECT
 from common.executors.call import CallExecutor
+from common.features.stage5.fields import PROJECT
+from common.features.upgrades.versions import DEPENDENCIES
 from common.process.service import Service
 from common.process.settings import Settings
 from stage1_mvp.agent.process import AgentProcess

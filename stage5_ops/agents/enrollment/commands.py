@@ -106,7 +106,7 @@ def token(
 def _check(labels: Mapping[str, str], expires: float, uses: int, reuse: str) -> None:
     from pydantic import ValidationError
 
-    from common.domain.names import error_message
+    from common.domain.parsing.names import error_message
     from stage5_ops.agents.enrollment.models import MAX_SECONDS, NewJoinToken
 
     if not (isfinite(expires) and 0 < expires <= MAX_SECONDS):
@@ -232,7 +232,7 @@ def label(agent: str, labels: Sequence[tuple[str, str]], remove: Sequence[str], 
     """
     from pydantic import ValidationError
 
-    from common.domain.names import error_message
+    from common.domain.parsing.names import error_message
     from stage5_ops.agents.enrollment.models import AGENT_ID, LabelChange
 
     if not (labels or remove):

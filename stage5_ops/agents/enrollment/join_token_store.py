@@ -6,11 +6,11 @@ from typing import Any
 
 from redis import Redis
 
-from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Answer
-from common.domain.timestamps import to_seconds
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.store.keys import Keys
 from common.store.scripts import Scripts
+from common.text.timestamps import to_seconds
 from common.transports.redis.client import redis_errors
 from stage5_ops.agents.enrollment.documents import ListedJoinToken
 from stage5_ops.agents.enrollment.keys import EnrollmentKeys

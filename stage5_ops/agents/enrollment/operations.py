@@ -4,19 +4,19 @@ from dataclasses import replace
 from typing import Any
 
 from common.domain.errors import NeedsProject, Rejected
-from common.domain.phrases import phrase
 from common.domain.rights import EVERYWHERE
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.stage5.scope import callers_project, in_scope, is_admin_of, scope
 from common.domain.status import Answer
 from common.domain.tracing import caller
-from common.domain.versions import AGENT_LABELS
+from common.features.audit.recording import Audited
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.scope import callers_project, in_scope, is_admin_of, scope
+from common.features.stage5.teams.store import read_projects
+from common.features.upgrades.versions import AGENT_LABELS
 from common.process.tokens import Role
-from common.service.audit import Audited
 from common.service.codecs import ANSWER
 from common.service.operations import Document, From, Operations, changes, reads, retry_once
 from common.service.tasks import TaskService
-from common.store.projects import read_projects
+from common.text.phrases import phrase
 from stage5_ops.agents.enrollment.documents import (
     EnrolledAgent,
     IssuedJoinToken,

@@ -7,9 +7,9 @@ from flask import Response, request
 from pydantic import ValidationError
 
 from common.domain.errors import Rejected
-from common.domain.phrases import phrase
 from common.domain.status import Answer
 from common.service.operations import retry_once, role_of
+from common.text.phrases import phrase
 from stage4_api.api.problems import LABELS_REFUSED, NOT_FOUND, Problem
 from stage4_api.api.requests import chosen_project, parse_path
 from stage5_ops.agents.enrollment.join_command import choose_url, join_command, url_problem

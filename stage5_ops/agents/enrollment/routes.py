@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, LABELS_REFUSED, NOT_FOUND, TOKEN_REFUSED, Problem
 from stage4_api.api.requests import json_body

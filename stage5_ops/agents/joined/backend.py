@@ -10,9 +10,9 @@ from common.domain.batches import batches
 from common.domain.errors import CorruptTask, Unavailable
 from common.domain.needed import NeededResult
 from common.domain.responses import LogPage
-from common.domain.stage5.secret_values import GRANTED, SecretValues
 from common.domain.status import Answer
 from common.domain.task import Task
+from common.features.stage5.secret_values import GRANTED, SecretValues
 from stage5_ops.agents.joined.client import GatewayClient, Revoked
 from stage5_ops.agents.joined.lease import GatewayLeases
 from stage5_ops.base.agent_api import protocol

@@ -9,7 +9,7 @@ from pydantic import ValidationError
 
 from common.clock import Clock
 from common.domain.errors import Rejected, Unavailable, Unready
-from common.domain.text import UNSAFE
+from common.text.decoding import UNSAFE
 from stage5_ops.agents.joined.http import Connection, Response
 from stage5_ops.base.agent_api.protocol import A, Call, Q, Refused, WrongServer
 

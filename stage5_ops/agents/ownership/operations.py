@@ -7,19 +7,19 @@ from typing import NamedTuple, NotRequired
 from typing_extensions import TypedDict
 
 from common.domain.errors import NeedsProject, Rejected
-from common.domain.phrases import phrase
-from common.domain.stage5.projects import PROJECT_ID
-from common.domain.stage5.scope import in_scope, scope
 from common.domain.status import Answer
-from common.domain.versions import takes_guests
+from common.features.audit.recording import Audited
+from common.features.stage5.teams.projects import PROJECT_ID
+from common.features.stage5.teams.scope import in_scope, scope
+from common.features.stage5.teams.store import read_projects
+from common.features.upgrades.versions import takes_guests
+from common.features.workflows.left_out import joined_agents
 from common.process.tokens import Role
-from common.service.audit import Audited
 from common.service.codecs import Codec
 from common.service.operations import From, Operations, changes, reads
 from common.service.tasks import TaskService
-from common.store.left_out import joined_agents
-from common.store.projects import read_projects
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.agents.ownership.store import Change, Machines, no_guests, unknown_machine
 from stage5_ops.base.project_refusals import unknown_project
 

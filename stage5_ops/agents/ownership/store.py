@@ -3,12 +3,12 @@
 from typing import Literal
 
 from common.domain.errors import Rejected
-from common.domain.phrases import phrase
-from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Answer
-from common.store.left_out import joined_agents
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.workflows.left_out import joined_agents
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.base.project_refusals import unknown_project
 
 MAX_LOANS = 100

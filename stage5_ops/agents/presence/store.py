@@ -6,12 +6,12 @@ from collections.abc import Iterable
 from redis import Redis
 
 from common.domain.messages import Heartbeat
-from common.domain.phrases import encode_phrases, phrase
 from common.domain.status import Answer
+from common.features.workflows.left_out import BACK_WITHIN, OUTAGE
+from common.store.base import milliseconds
 from common.store.keys import Keys
-from common.store.left_out import BACK_WITHIN, OUTAGE
 from common.store.scripts import Scripts
-from common.store.writing import milliseconds
+from common.text.phrases import encode_phrases, phrase
 from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.base.store.leases import StoredLease
 

@@ -15,7 +15,6 @@ from dataclasses import dataclass, replace
 
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, failure
-from common.domain.stage5.attempt_paths import AttemptPaths
 from common.executors.containment.enclosure import Enclosures
 from common.executors.failures import machine_failure, spawn_failure
 from common.executors.launch.launcher import join_with_nulls
@@ -23,6 +22,7 @@ from common.executors.process import run_process
 from common.executors.spawn import Command, NoSandbox, spawn
 from common.executors.user import TaskUser
 from common.executors.warm.requests import private_file
+from common.features.stage5.attempt_paths import AttemptPaths
 from stage5_ops.agents.sandbox.mounts import Mounts
 from stage5_ops.agents.sandbox.paths import SYSTEM
 from stage5_ops.agents.sandbox.python import Installation, modules_in

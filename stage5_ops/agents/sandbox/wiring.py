@@ -4,11 +4,11 @@ import logging
 from dataclasses import dataclass, replace
 
 from common.contracts import Cancellation, Executor, Output
-from common.domain import versions
 from common.domain.result import Reason, Result, failure
-from common.domain.stage5.trust import REFUSE, RUN, SANDBOX
 from common.domain.task import Task
 from common.executors.spawn import NoSandbox
+from common.features.stage5.trust import REFUSE, RUN, SANDBOX
+from common.features.upgrades import versions
 from stage1_mvp.agent.process import AgentProcess
 from stage5_ops.agents.sandbox.executors import SandboxExecutors
 from stage5_ops.agents.users.task_users import AgentUsers

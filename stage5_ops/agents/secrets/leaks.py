@@ -3,9 +3,9 @@
 from functools import cached_property
 
 from common.domain.result import Result
-from common.domain.stage5.run_warnings import SECRET_IN_ARTIFACT
-from common.domain.stage5.secret_values import SecretValues
 from common.executors.needs import with_warning
+from common.features.stage5.run_warnings import SECRET_IN_ARTIFACT
+from common.features.stage5.secret_values import SecretValues
 from stage5_ops.access.secrets.forms import printed_forms
 from stage5_ops.agents.secrets.patterns import CONTEXT, Patterns
 

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable
 
 from common.contracts import Output
-from common.domain.stage5.gaps import MASK
+from common.features.stage5.flows.gaps import MASK
 from stage5_ops.access.secrets.forms import encoded
 from stage5_ops.agents.secrets.patterns import CONTEXT, Patterns, Span
 

@@ -8,9 +8,9 @@ from functools import cached_property
 from itertools import islice
 from typing import Any
 
-from common.domain.formatting import compact_json
 from common.domain.result import Result
-from common.domain.stage5.gaps import MASK, MASKED, encode_gaps, masked_gaps
+from common.features.stage5.flows.gaps import MASK, MASKED, encode_gaps, masked_gaps
+from common.text.formatting import compact_json
 from dts_client.encoding import MARK, decode, kind_of
 from dts_client.status import Raised
 from stage5_ops.agents.secrets.patterns import Patterns, Span

@@ -3,7 +3,7 @@
 from functools import partial
 
 from common.domain.task import Task
-from common.domain.versions import SECRET_FILES, SECRETS
+from common.features.upgrades.versions import SECRET_FILES, SECRETS
 from stage1_mvp.agent.process import AgentProcess
 from stage5_ops.agents.secrets.executor import SecretsExecutor
 from stage5_ops.agents.secrets.files import Owner, remove_abandoned_files

@@ -10,9 +10,9 @@ from pathlib import Path
 from common.contracts import Cancellation, Executor, Output
 from common.domain.errors import BadSetting
 from common.domain.result import Reason, Result, failure
-from common.domain.stage5.secret_values import ATTEMPT_TOKEN
 from common.domain.task import Task
 from common.executors.failures import machine_failure
+from common.features.stage5.secret_values import ATTEMPT_TOKEN
 from dts_client.attempt import BUNDLE, CA, TOKEN, URL
 
 FindApi = Callable[[], tuple[str, str]]

@@ -3,7 +3,7 @@
 from functools import partial
 
 from common.domain.errors import BadSetting
-from common.domain.versions import SUBMITS
+from common.features.upgrades.versions import SUBMITS
 from common.process.settings import Settings
 from dts_client.tls import certificates_in
 from stage1_mvp.agent.process import AgentProcess

@@ -1,10 +1,10 @@
 """The operations on agents for which tasks with `onAgentLost: wait` are waiting. Internal."""
 
-from common.domain.stage5.scope import in_scope
 from common.domain.status import Answer
 from common.domain.task import Task
+from common.features.audit.recording import Audited
+from common.features.stage5.teams.scope import in_scope
 from common.process.tokens import Role
-from common.service.audit import Audited
 from common.service.operations import From, Operations, changes, reads
 from stage5_ops.agents.presence.store import Presence
 from stage5_ops.agents.unreachable.documents import LostAgent, WaitingTask

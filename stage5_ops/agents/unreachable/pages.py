@@ -2,8 +2,8 @@
 
 from flask import Response
 
-from common.domain.phrases import phrase
 from common.service.operations import retry_once, role_of
+from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path
 from stage5_ops.agents.unreachable.documents import LostAgent, task_count

@@ -3,15 +3,15 @@
 from redis import Redis
 
 from common.domain.batches import batches
-from common.domain.overview import UnreachableAgent
 from common.domain.status import Answer, Status
-from common.store.attempts import EVICTED_FOR
-from common.store.field_reads import read_fields
+from common.features.queries.overview import UnreachableAgent
+from common.store import BATCH
+from common.store.assign import EVICTED_FOR
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
 from common.transports.redis.client import redis_errors
+from stage5_ops.base.store.field_reads import read_fields
 from stage5_ops.base.store.tasks import StoredTask
 
 _OF_WAITING = (StoredTask.status, StoredTask.agent, StoredTask.unreachable_since, StoredTask.wait_until)

@@ -10,12 +10,12 @@ from pathlib import Path
 from common.contracts import Cancellation, Executor, Output
 from common.domain.result import CHARGED, Reason, Result, failure
 from common.domain.task import Task
-from common.domain.text import interpreter_of, normalize_script
 from common.executors.call import CallExecutor
 from common.executors.commands import DEFAULT_PATH
 from common.executors.context import ExecutorContext
 from common.executors.python_script import PythonScriptExecutor
 from common.executors.shell import ShellExecutor
+from common.text.decoding import interpreter_of, normalize_script
 from dts_client.outcomes import CANT_GET
 from stage5_ops.agents.users.account import Account
 from stage5_ops.agents.users.policy import AS_ROOT

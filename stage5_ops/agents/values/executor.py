@@ -8,16 +8,16 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from common.contracts import Cancellation, Executor, Output
-from common.domain.mistakes.fields import return_warning
-from common.domain.phrases import in_sequence
 from common.domain.result import Reason, Result
-from common.domain.stage5.gaps import MASK, masked_gaps
-from common.domain.stage5.parameter_values import as_text
 from common.domain.status import Status
 from common.domain.task import CALL, Task
 from common.executors.directory import FREE, remove_directory
 from common.executors.failures import machine_failure
 from common.executors.needs import with_warning
+from common.features.admission.field_mistakes import return_warning
+from common.features.stage5.flows.gaps import MASK, masked_gaps
+from common.features.stage5.jobs.parameter_values import as_text
+from common.text.phrases import in_sequence
 from stage5_ops.agents.secrets.files import Owner
 from stage5_ops.agents.values.return_file import read_return
 

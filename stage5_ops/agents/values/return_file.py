@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from common.domain.result import LARGEST_RETURN
-from common.domain.stage5.parameter_values import lines_of
+from common.features.stage5.jobs.parameter_values import lines_of
 from dts_client.outcomes import DEEPEST, returned_json
 from stage5_ops.access.secrets.forms import printed_forms
 from stage5_ops.agents.secrets.results import ResultMasker

@@ -2,7 +2,8 @@
 
 from functools import partial
 
-from common.domain.versions import PARAM_FILES, RETURNS
+from common.features.stage5.fields import PARAM_FILES
+from common.features.upgrades.versions import RETURNS
 from stage1_mvp.agent.process import AgentProcess
 from stage5_ops.agents.secrets.wiring import owner_of
 from stage5_ops.agents.users.task_users import AgentUsers

@@ -11,8 +11,8 @@ from typing import Any
 
 from common.domain.batches import batches
 from common.domain.errors import DtsError, Rejected, Unanswered, Unavailable
-from common.domain.schedules.schedule import Schedule
-from common.domain.schedules.unfinished import schedule_stop_warnings
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.unfinished import schedule_stop_warnings
 from common.service import stage5
 from stage4_api.api.problems import APPLY_CONFLICT, INVALID_FILES, Problem
 from stage4_api.api.routes import Context

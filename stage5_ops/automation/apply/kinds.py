@@ -11,22 +11,22 @@ from pydantic import BaseModel
 from pydantic.alias_generators import to_camel
 
 from common.domain.errors import Rejected
-from common.domain.notify_headers import restore_headers
-from common.domain.phrases import phrase
-from common.domain.schedules import files, schedule
-from common.domain.schedules.decision import initial_decision
-from common.domain.schedules.schedule import Schedule
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.stage5.scope import scope
 from common.domain.status import Answer
 from common.domain.tracing import acting_as
-from common.domain.work import Way
+from common.features.admission.work import Way
+from common.features.notifications.headers import restore_headers
+from common.features.schedules import files, schedule
+from common.features.schedules.decision import initial_decision
+from common.features.schedules.operations import check_schedule
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.store import ScheduleWrite
+from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.scope import scope
 from common.service.operations import Document
-from common.service.schedules import check_schedule
 from common.service.stage5 import stored_calendars
-from common.store.names import Names
-from common.store.scheduling import ScheduleWrite
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.automation.calendars import model as calendar
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.operations import check_calendar, still_used

@@ -5,7 +5,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import Field, model_validator
 from typing_extensions import TypedDict
 
-from common.domain.diff import FieldChange
+from common.service.diff import FieldChange
 from dts_client.bundle_format import ID
 from stage4_api.api.routes import ApiModel
 

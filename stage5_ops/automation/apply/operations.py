@@ -11,19 +11,19 @@ from functools import partial
 from itertools import takewhile
 from typing import TypedDict
 
-from common.domain.audit import AuditEntry
 from common.domain.errors import Rejected
-from common.domain.phrases import Phrase, values_of
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.stage5.scope import in_scope
 from common.domain.status import Answer
 from common.domain.tracing import acting_as, as_caller
+from common.features.audit.entry import AuditEntry
+from common.features.audit.recording import audit_entry
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.scope import in_scope
+from common.features.upgrades.store import only_checking
 from common.process.failpoints import failpoint
 from common.process.tokens import Role
-from common.service.audit import audit_entry
 from common.service.codecs import Codec, many
 from common.service.operations import From, Operations, changes, reads
-from common.store.features import only_checking
+from common.text.phrases import Phrase, values_of
 from stage5_ops.automation.apply.kinds import KINDS, Caller, Step, Stored, put_schedules, reference_problems
 from stage5_ops.automation.apply.rights import ApplyRights, lock_name
 from stage5_ops.automation.apply.store import ApplyLock

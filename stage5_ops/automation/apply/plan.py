@@ -6,10 +6,10 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
-from common.domain.diff import FieldChange, changed_fields
 from common.domain.errors import Rejected
-from common.domain.schedules.schedule import Schedule
 from common.domain.tracing import caller
+from common.features.schedules.schedule import Schedule
+from common.service.diff import FieldChange, changed_fields
 from common.service.operations import Document
 from stage5_ops.automation.apply.kinds import KINDS, Key, Step, Stored
 from stage5_ops.automation.apply.models import Action, AppliedChange, ApplyRequest

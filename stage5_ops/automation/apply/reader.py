@@ -9,16 +9,16 @@ from typing import Any
 
 from pydantic.alias_generators import to_snake
 
-from common.domain.coercion import EXTENSION
 from common.domain.errors import BadText, Rejected
-from common.domain.mistakes.mistake import Mistake
-from common.domain.phrases import find_phrase, id_of, values_of
-from common.domain.schedules.schedule import Schedule
-from common.domain.stage5.projects import name_warnings
-from common.domain.syntax.values import BadSyntax, LocatedMapping, line_of, to_plain, without_keys
-from common.domain.syntax.yaml_reader import parse_yaml
-from common.domain.text import decode_text, trimmed
-from common.domain.yaml_files import parse_typed_documents
+from common.domain.parsing.coercion import EXTENSION
+from common.features.admission.mistake import Mistake
+from common.features.schedules.schedule import Schedule
+from common.features.stage5.teams.projects import name_warnings
+from common.text.decoding import decode_text, trimmed
+from common.text.phrases import find_phrase, id_of, values_of
+from common.text.syntax.values import BadSyntax, LocatedMapping, line_of, to_plain, without_keys
+from common.text.syntax.yaml_reader import parse_yaml
+from common.text.yaml_files import parse_typed_documents
 from stage5_ops.automation.apply.kinds import KINDS, Key, Kind
 from stage5_ops.automation.apply.models import AppliedFile
 from stage5_ops.automation.apply.selections import Selection, with_sent_bundles

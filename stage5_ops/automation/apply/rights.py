@@ -2,10 +2,10 @@
 
 from common.domain.errors import Rejected
 from common.domain.rights import EVERYWHERE, Role
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.stage5.scope import in_scope, is_admin_of
 from common.domain.tracing import caller
-from common.store.names import Names
+from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.scope import in_scope, is_admin_of
 from common.store.tasks import TaskStore
 from stage5_ops.automation.apply.kinds import Caller, Step, Stored
 from stage5_ops.base.project_refusals import foreign_name, lacks_role

@@ -5,8 +5,8 @@ from typing import Any
 
 from pydantic.json_schema import models_json_schema
 
-from common.domain.coercion import EXTENSION, widen_schema
-from common.domain.schedules.schedule import ID
+from common.domain.parsing.coercion import EXTENSION, widen_schema
+from common.features.schedules.schedule import ID
 from stage5_ops.automation.apply.kinds import KINDS, Kind
 
 Schema = dict[str, Any]

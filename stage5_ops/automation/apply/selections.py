@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any, TypedDict
 
-from common.domain.syntax.values import UnquotedScalar, line_of, to_plain
+from common.text.syntax.values import UnquotedScalar, line_of, to_plain
 from dts_client.selections import with_bundle_ids
 from stage5_ops.automation.apply.models import AppliedFile
 

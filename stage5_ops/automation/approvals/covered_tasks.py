@@ -6,16 +6,17 @@ from typing import Any
 from pydantic.alias_generators import to_camel
 
 from common.domain.errors import Rejected
-from common.domain.formatting import json_object
-from common.domain.stage5.files import nearest_files
-from common.domain.stage5.job_run import JobRun
+from common.domain.ids import name_of
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
-from common.domain.workflows.expansion import AGENT_LABEL, MACHINE, SHARD, SHARDS, name_of
-from common.domain.workflows.workflow import WorkflowTaskSpec
+from common.features.stage5.files import nearest_files
+from common.features.stage5.jobs.job_run import JobRun
+from common.features.workflows.expansion import AGENT_LABEL, MACHINE, SHARD, SHARDS
+from common.features.workflows.store import StoredWorkflow
+from common.features.workflows.workflow import WorkflowTaskSpec
 from common.service.operations import Document
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.formatting import json_object
 from stage5_ops.automation.jobs.flows.review import review_step
 from stage5_ops.automation.jobs.machines import jobs_of_step
 from stage5_ops.automation.jobs.references.runs import CHILD_STEP, Lookup

@@ -4,18 +4,18 @@ from collections.abc import Sequence
 from dataclasses import replace
 from unicodedata import category
 
-from common.domain.audit import REFUSED
 from common.domain.errors import InvalidTask
-from common.domain.phrases import phrase
-from common.domain.stage5.approval import APPROVED, REJECTED
-from common.domain.stage5.scope import scope
 from common.domain.status import Answer
 from common.domain.task import Task
 from common.domain.tracing import caller
+from common.features.audit.entry import REFUSED
+from common.features.audit.recording import Audited, AuditRecorder, audit_entry
+from common.features.stage5.jobs.approval import APPROVED, REJECTED
+from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
-from common.service.audit import Audited, AuditRecorder, audit_entry
 from common.service.operations import Document, From, Operations, changes, reads
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.automation.approvals import refusals
 from stage5_ops.automation.approvals.covered_tasks import approval_of
 from stage5_ops.automation.approvals.refusals import Refusal

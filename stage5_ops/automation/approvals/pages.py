@@ -9,7 +9,7 @@ from functools import partial
 from flask import Response, request
 
 from common.domain.errors import InvalidTask
-from common.domain.stage5.approval import with_short_values
+from common.features.stage5.jobs.approval import with_short_values
 from common.service.operations import Document, retry_once, role_of
 from stage4_api.api.problems import BAD_REQUEST, INVALID_BODY, Problem, task_not_found
 from stage4_api.api.requests import parse_path

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from common.domain.phrases import phrase
-from common.domain.stage5.approval import APPROVED, EXPIRED, LATER, REJECTED, WAITING
+from common.features.stage5.jobs.approval import APPROVED, EXPIRED, LATER, REJECTED, WAITING
+from common.text.phrases import phrase
 from stage5_ops.access.login.identity import caller_id
 
 OWN, EXPIRED_CODE, CLOSED, FORBIDDEN = "OWN_APPROVAL", "APPROVAL_EXPIRED", "NOT_WAITING", "FORBIDDEN"

@@ -4,11 +4,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache
 
-from common.domain.stage5.approval import LATER, WAITING, WITHDRAWN, decode_approval
 from common.domain.task import Task
+from common.features.stage5.jobs.approval import LATER, WAITING, WITHDRAWN, decode_approval
+from common.features.workflows.store import StoredWorkflow
 from common.service.operations import Document
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.approvals.covered_tasks import CoveredTasks, approval_of, run_of, step_name
 from stage5_ops.automation.approvals.run_context import run_context
 from stage5_ops.automation.approvals.same_work import earlier_approvers, requesters, work_of

@@ -3,14 +3,14 @@
 from collections.abc import Iterator, Sequence
 
 from common.domain.errors import CorruptTask, Unavailable
-from common.domain.stage5.approval import decisions_in
 from common.domain.status import Status
 from common.domain.task import Task
-from common.domain.workflows.steps import label
+from common.features.stage5.jobs.approval import decisions_in
+from common.features.workflows.operations import task_documents
+from common.features.workflows.steps import label
+from common.features.workflows.store import StoredWorkflow
 from common.service.operations import Document
-from common.service.workflows import task_documents
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
 from dts_client.status import warning_documents
 from stage5_ops.history.archive.sql.search.excerpts import plain_text
 

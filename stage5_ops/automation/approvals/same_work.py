@@ -10,10 +10,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from common.domain.errors import InvalidWorkflow, Unavailable
-from common.domain.formatting import json_object
-from common.domain.stage5.references import BadValue
 from common.domain.task import Task
+from common.features.stage5.flows.references import BadValue
 from common.store.tasks import TaskStore
+from common.text.formatting import json_object
 from stage5_ops.access.login.identity import caller_id
 from stage5_ops.automation.approvals.covered_tasks import CoveredTasks, approval_of, run_of, step_name
 from stage5_ops.automation.approvals.store import attempts_with_artifacts

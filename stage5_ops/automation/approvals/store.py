@@ -4,12 +4,12 @@ from collections.abc import Mapping, Sequence
 from itertools import compress
 from typing import Any, NamedTuple
 
-from common.domain.formatting import compact_json
-from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Status
-from common.store.projects import read_projects
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.store import read_projects
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
+from common.text.formatting import compact_json
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.approvals.keys import waiting_key
 from stage5_ops.base.store.tasks import StoredTask, read_tasks

@@ -8,8 +8,8 @@ from typing import Any
 
 import click
 
-from common.domain.stage5.approval import decision_text, with_short_values
-from common.domain.stage5.revisions import commit_text
+from common.features.stage5.jobs.approval import decision_text, with_short_values
+from common.features.stage5.jobs.revisions import commit_text
 from dts_client.approvals import Approvals
 from dts_client.errors import NotAllowed
 from dts_client.http import Document, Http

@@ -291,7 +291,7 @@ def _given_twice(marks: Sequence[tuple[str, list[date], str]]) -> date | None:
 
 
 def _print_yaml(name: str, definition: "Calendar") -> None:
-    from common.domain.yaml_files import yaml_text
+    from common.text.yaml_files import yaml_text
 
     click.echo(many_lines(yaml_text([{"calendarId": name} | definition.document()])), nl=False)
 

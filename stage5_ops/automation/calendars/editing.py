@@ -5,7 +5,7 @@ from datetime import date, timedelta
 from typing import Any, Literal, get_args
 
 from common.domain.errors import InvalidCalendar
-from common.domain.phrases import values_of
+from common.text.phrases import values_of
 from stage5_ops.automation.calendars.model import Calendar
 
 Mark = Literal["holiday", "workday", "usual"]

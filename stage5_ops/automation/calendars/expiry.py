@@ -2,7 +2,7 @@
 
 from datetime import UTC, date, datetime
 
-from common.domain.phrases import phrase
+from common.text.phrases import phrase
 
 WARN_DAYS = 30
 

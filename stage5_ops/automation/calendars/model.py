@@ -9,12 +9,12 @@ from typing import Annotated, Any, Literal, Self, get_args
 
 from pydantic import BaseModel, Field, StringConstraints, TypeAdapter, field_validator, model_validator
 
-from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
 from common.domain.errors import InvalidCalendar
-from common.domain.phrases import phrase
-from common.domain.schedules.schedule import ID, Days
-from common.domain.syntax.json_reader import load_json
-from common.domain.syntax.values import BadSyntax
+from common.domain.parsing.documents import DOCUMENT_CONFIG, DocumentReader
+from common.features.schedules.schedule import ID, Days
+from common.text.phrases import phrase
+from common.text.syntax.json_reader import load_json
+from common.text.syntax.values import BadSyntax
 
 Weekday = Literal["MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN"]
 WEEKDAYS: tuple[Weekday, ...] = get_args(Weekday)

@@ -6,9 +6,9 @@ from datetime import date, datetime, timedelta
 from heapq import merge
 from itertools import takewhile
 
-from common.domain.phrases import phrase
-from common.domain.schedules.cron import Cron
-from common.domain.schedules.timing import LAST_DAY, MOST_DAYS_OFF, Interval, Timing
+from common.features.schedules.cron import Cron
+from common.features.schedules.timing import LAST_DAY, MOST_DAYS_OFF, Interval, Timing
+from common.text.phrases import phrase
 from stage5_ops.automation.calendars.model import Calendar
 
 DAY = timedelta(days=1)

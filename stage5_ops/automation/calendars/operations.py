@@ -6,20 +6,20 @@ from datetime import date
 from typing import Any, cast
 
 from common.domain.errors import InvalidCalendar, InvalidSchedule
-from common.domain.phrases import phrase
 from common.domain.responses import ChangeResult
-from common.domain.schedules.schedule import Timetable
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.stage5.scope import scope
 from common.domain.status import Answer
-from common.domain.versions import CALENDAR
+from common.features.schedules.documents import preview_document
+from common.features.schedules.schedule import Timetable
+from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.scope import scope
+from common.features.upgrades.versions import CALENDAR
 from common.process.tokens import Role
 from common.service.codecs import CHANGED
 from common.service.operations import Document, From, Operations, changes, reads
-from common.service.schedule_documents import preview_document
 from common.service.stage5 import with_calendar
-from common.store.names import Names
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.automation.calendars.documents import CalendarListed, CalendarShown
 from stage5_ops.automation.calendars.expiry import expiry_warning, utc_day
 from stage5_ops.automation.calendars.model import Calendar, check_name

@@ -6,10 +6,10 @@ from datetime import date
 from flask import Response, request
 
 from common.domain.errors import InvalidCalendar, Rejected
-from common.domain.phrases import find_phrase, phrase
 from common.domain.status import Answer
-from common.domain.text import trimmed
 from common.service.operations import role_of
+from common.text.decoding import trimmed
+from common.text.phrases import find_phrase, phrase
 from stage4_api.api.problems import BAD_QUERY, Problem
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.calendars.documents import CalendarShown

@@ -4,9 +4,9 @@ from pydantic import BaseModel, ConfigDict, Field
 from typing_extensions import TypedDict
 
 from common.domain.rights import Role
-from common.domain.schedules.schedule import ID
-from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Answer
+from common.features.schedules.schedule import ID
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from stage4_api.api import problems
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import NOT_FOUND, Problem

@@ -10,16 +10,16 @@ from redis import Redis
 
 from common.domain.errors import InvalidCalendar
 from common.domain.status import Answer
-from common.store.field_reads import read_row
-from common.store.fields import text_field
+from common.features.stage5.teams.names import Names
 from common.store.keys import Keys
-from common.store.names import Names
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
+from common.transports.redis.fields import text_field
 from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.calendars.keys import CalendarKeys
 from stage5_ops.automation.calendars.model import Calendar
+from stage5_ops.base.store.field_reads import read_row
 
 
 @dataclass(frozen=True, slots=True)

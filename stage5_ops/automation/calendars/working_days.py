@@ -9,11 +9,11 @@ from functools import lru_cache
 from redis import Redis
 
 from common.domain.errors import InvalidCalendar, InvalidSchedule
-from common.domain.overview import ExpiringCalendar
-from common.domain.phrases import phrase
-from common.domain.schedules.timing import END_OF_TIME, LAST_DAY, Timing
+from common.features.queries.overview import ExpiringCalendar
+from common.features.schedules.timing import END_OF_TIME, LAST_DAY, Timing
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.automation.calendars.expiry import WARN_DAYS, expiry_warning, utc_day
 from stage5_ops.automation.calendars.model import WEEKDAYS, Calendar
 from stage5_ops.automation.calendars.moved_runs import DAY, FARTHEST, MovedRuns
@@ -26,7 +26,7 @@ MOST_SKIPPED, MOST_EXAMINED = 50, 1500
 
 
 class WorkingDays:
-    """One revision of a calendar. Implements common.domain.schedules.timing.WorkingDays. Thread-safe."""
+    """One revision of a calendar. Implements common.features.schedules.timing.WorkingDays. Thread-safe."""
 
     def __init__(self, name: str, revision: str, calendar: Calendar) -> None:
         self.name, self.revision, self.calendar = name, revision, calendar

@@ -2,10 +2,10 @@
 
 from collections.abc import Sequence
 
-from common.domain.stage5.family import Family
-from common.domain.stage5.job_run import Origin
 from common.domain.task import Task
-from common.store.codec import StoredRun
+from common.features.stage5.family import Family
+from common.features.stage5.jobs.job_run import Origin
+from common.features.stage5.stored_run import StoredRun
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.descendants.keys import CANCELS

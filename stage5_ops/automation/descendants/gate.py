@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from functools import cached_property
 
-from common.domain.stage5.secret_values import ATTEMPT_TOKEN, SecretValues
-from common.domain.stage5.trust import Trust
 from common.domain.tracing import caller
+from common.features.stage5.secret_values import ATTEMPT_TOKEN, SecretValues
+from common.features.stage5.trust import Trust
 from stage5_ops.access.secrets.gate import SecretGate
 from stage5_ops.access.secrets.store import SecretError
 from stage5_ops.automation.descendants.token_store import AttemptTokens

@@ -3,7 +3,7 @@
 import threading
 from collections.abc import Collection, Sequence
 
-from common.domain.versions import SUBMITS
+from common.features.upgrades.versions import SUBMITS
 from common.process.service import UNTIL_WOKEN, Service
 from common.startup.resources import Resources
 from common.store.tasks import TaskStore

@@ -9,13 +9,14 @@ from functools import cached_property
 from common.clock import SystemClock
 from common.domain.errors import NeedsAdmin, NotAllowed, Unready
 from common.domain.ids import IdGenerator
-from common.domain.notify import NotifyValue
-from common.domain.stage5.job_run import Origin
-from common.domain.stage5.trust import Submitter, Trust, trust_of
 from common.domain.status import Answer
 from common.domain.task import Submission, TaskSpec
 from common.domain.tracing import called_by, caller
-from common.domain.workflows.workflow import Workflow
+from common.features.notifications.receivers import NotifyValue
+from common.features.stage5.jobs.job_run import Origin
+from common.features.stage5.trust import Submitter, Trust, trust_of
+from common.features.task_hooks import CHILD_RULES
+from common.features.workflows.workflow import Workflow
 from common.process.tokens import Role
 from common.service.codecs import SUBMISSION, SUBMITTED, WORKFLOW, Codec, many
 from common.service.operations import Document, From, Operations, changes, reads
@@ -63,7 +64,9 @@ class StoreSubmitting(Operations):
     def submit_children(self, proof: Proof, submissions: Sequence[Submission], by: str) -> list[Submitted]:
         """Like `submit_all`, for tasks that have their ids already."""
         with self._as_parent(proof) as (parent, trust):
-            children = [Submission.of(**child_task(parent, SUBMISSION.write(task))) for task in submissions]
+            children = [
+                Submission.of(**child_task(parent, SUBMISSION.write(task), CHILD_RULES)) for task in submissions
+            ]
             self._check_ids(proof, [child.task_id or "" for child in children])
             marked = _note_priorities(trust, {task.task_id or "": task for task in submissions})
             answers = self._service.submit_all([child.with_trust(marked) for child in children], by)
@@ -74,7 +77,9 @@ class StoreSubmitting(Operations):
     def submit_child_workflow(self, proof: Proof, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
         """Like `submit_workflow`."""
         with self._as_parent(proof) as (parent, trust):
-            child = Workflow.of(child_workflow(parent, WORKFLOW.write(workflow) | {"workflowId": workflow_id}))
+            child = Workflow.of(
+                child_workflow(parent, WORKFLOW.write(workflow) | {"workflowId": workflow_id}, CHILD_RULES)
+            )
             self._check_ids(proof, [workflow_id])
             marked = _note_priorities(trust, workflow.tasks)
             found = self._service.submit_workflow(workflow_id, child.with_trust(marked), by)

@@ -5,15 +5,15 @@ import secrets
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from common.domain.phrases import phrase
-from common.domain.stage5.job_run import Origin, OriginRun
+from common.domain.ids import name_of
 from common.domain.status import Status
 from common.domain.task_limits import TASK_ID_PATTERN
-from common.domain.workflows.expansion import name_of
+from common.features.stage5.jobs.job_run import Origin, OriginRun
+from common.features.workflows.store import StoredWorkflow
 from common.process.tokens import ATTEMPT_PREFIX, hash_secret
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.phrases import phrase
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_task
 

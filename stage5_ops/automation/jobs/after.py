@@ -4,9 +4,9 @@ from typing import Any, Literal
 
 from pydantic import BaseModel, Field, field_validator
 
-from common.domain.documents import DOCUMENT_CONFIG, checking
-from common.domain.stage5.fields import JobName
-from common.domain.stage5.references import Reference, reference_in
+from common.domain.parsing.documents import DOCUMENT_CONFIG, checking
+from common.features.stage5.fields import JobName
+from common.features.stage5.flows.references import Reference, reference_in
 
 
 class After(BaseModel):

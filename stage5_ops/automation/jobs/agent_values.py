@@ -4,15 +4,15 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
-from common.domain.phrases import phrase
-from common.domain.stage5.job_run import JobRun, MayBeRun
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.timestamps import to_seconds_or_zero
-from common.domain.work import Way, Work
-from common.domain.workflows.expansion import Agent
-from common.store.left_out import EXPECTED_FOR, agent_of
-from common.store.projects import read_project_of
+from common.features.admission.work import Way, Work
+from common.features.stage5.jobs.job_run import JobRun, MayBeRun
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.store import read_project_of
+from common.features.workflows.expansion import Agent
+from common.features.workflows.left_out import EXPECTED_FOR, agent_of
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
+from common.text.timestamps import to_seconds_or_zero
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.automation.jobs.documents import AllowedAgent
 from stage5_ops.automation.jobs.errors import InvalidJob

@@ -4,10 +4,10 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from common.domain.names import RequestId, TaskId
-from common.domain.schedules.schedule import ID
+from common.domain.parsing.names import RequestId, TaskId
 from common.domain.status import Status
-from common.domain.workflows.workflow import WorkflowId
+from common.features.schedules.schedule import ID
+from common.features.workflows.workflow import WorkflowId
 from stage4_api.api.models import RunWarning
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import IN_DIGITS

@@ -5,9 +5,9 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, BeforeValidator, Field, field_validator
 
-from common.domain.documents import DOCUMENT_CONFIG
-from common.domain.durations import parse_duration
-from common.domain.phrases import Phrase, phrase
+from common.domain.parsing.documents import DOCUMENT_CONFIG
+from common.text.durations import parse_duration
+from common.text.phrases import Phrase, phrase
 
 LONGEST = 30 * 86_400
 """The longest wait, in seconds."""

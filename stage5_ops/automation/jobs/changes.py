@@ -3,11 +3,20 @@
 from dataclasses import dataclass
 from functools import partial
 
-from common.domain.mistakes.checks import refuse_certain
-from common.domain.versions import ALLOW_EMPTY, APPROVAL, DEFAULT, FROM_PARAMETER, HOOK, JOBS, PARAMS_0_7, features_used
-from common.domain.work import Way, Work
-from common.service.admission import admit
-from common.store.projects import read_project_of
+from common.features.admission.admit import admit
+from common.features.admission.checks import refuse_certain
+from common.features.admission.work import Way, Work
+from common.features.stage5.teams.store import read_project_of
+from common.features.upgrades.versions import (
+    ALLOW_EMPTY,
+    APPROVAL,
+    DEFAULT,
+    FROM_PARAMETER,
+    HOOK,
+    JOBS,
+    PARAMS_0_7,
+    features_used,
+)
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.mistakes import mistakes_in

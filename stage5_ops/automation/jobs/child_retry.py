@@ -5,12 +5,12 @@ Its step would not take the result, and the retry would bypass the step's approv
 
 from collections.abc import Iterator
 
-from common.domain.phrases import phrase
-from common.domain.stage5.steps import OPEN
 from common.domain.status import Status
-from common.domain.workflows.dependencies import WorkflowTaskState
+from common.features.stage5.flows.phases import OPEN
+from common.features.workflows.dependencies import WorkflowTaskState
+from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.phrases import phrase
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
 

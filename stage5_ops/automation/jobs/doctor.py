@@ -6,16 +6,16 @@ from contextlib import suppress
 from functools import partial
 
 from common.domain.errors import Rejected
-from common.domain.formatting import json_object
-from common.domain.function_names import tasks_by_path
-from common.domain.schedules.schedule import Schedule
-from common.domain.stage5.projects import name_warnings
-from common.domain.versions import JOBS
+from common.features.admission.admit import visible_projects
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.store import StoredSchedule
+from common.features.stage5.teams.projects import name_warnings
+from common.features.upgrades.versions import JOBS
+from common.features.workflows.function_names import tasks_by_path
 from common.process.settings import Settings
-from common.service.admission import visible_projects
-from common.store.scheduling import StoredSchedule
+from common.store.base import Limits
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
+from common.text.formatting import json_object
 from dts_tools.doctor.verdicts import CheckResult, ok, warn
 from stage5_ops.agents.dependencies.stored_projects import project_findings
 from stage5_ops.automation.jobs.flows.doctor import changed_references

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any, NotRequired, TypedDict
 
-from common.domain.stage5.projects import InProject
+from common.features.stage5.teams.projects import InProject
 from dts_client.run_names import RunId
 from stage5_ops.base.runs import BriefRunDocument, Kind, RunDocument, RunRef
 

@@ -3,12 +3,12 @@
 import re
 from collections.abc import Iterator
 
-from common.domain.function_names import tasks_by_path
-from common.domain.mistakes.fields import no_effect, notify_mistakes
-from common.domain.mistakes.mistake import Mistake, Path
-from common.domain.mistakes.schedules import fixed_times, zone_warning
-from common.domain.phrases import phrase
 from common.domain.task import TaskSpec
+from common.features.admission.field_mistakes import no_effect, notify_mistakes
+from common.features.admission.mistake import Mistake, Path
+from common.features.schedules.mistakes import fixed_times, zone_warning
+from common.features.workflows.function_names import tasks_by_path
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.model import Job
 
 _PASSWORD = re.compile(r"(?:password|passwd|passphrase|api_?key)$", re.IGNORECASE)

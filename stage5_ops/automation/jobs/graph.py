@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable
 
-from common.domain.phrases import phrase
+from common.text.phrases import phrase
 
 
 def paths_from(start: str, neighbours: Callable[[str], Iterable[str]]) -> dict[str, list[str]]:

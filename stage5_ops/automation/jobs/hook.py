@@ -6,9 +6,9 @@ from typing import Annotated
 
 from pydantic import BaseModel, Field, StringConstraints, field_validator
 
-from common.domain.documents import DOCUMENT_CONFIG
-from common.domain.phrases import phrase
-from common.domain.stage5.references import check_pointer
+from common.domain.parsing.documents import DOCUMENT_CONFIG
+from common.features.stage5.flows.references import check_pointer
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.parameters import Parameter
 
 MAX_ITEMS = 50

@@ -2,8 +2,8 @@
 
 from collections.abc import Callable, Sequence
 
-from common.domain.stage5.trust import FROM_TRUSTED, NOTHING, UNTRUSTED, Trust, callers_trust
-from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.stage5.trust import FROM_TRUSTED, NOTHING, UNTRUSTED, Trust, callers_trust
+from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 
 SHOWN = 5
 """How many names a message lists."""

@@ -6,13 +6,14 @@ from dataclasses import dataclass, replace
 from functools import cache
 
 from common.domain.errors import InvalidWorkflow
-from common.domain.phrases import phrase
-from common.domain.stage5.run_warnings import OTHER_MACHINE, encode_warnings
-from common.domain.stage5.steps import KeptRevision, StepPlan
-from common.domain.workflows.expansion import AGENT_LABEL, MACHINE, pinned_to, task_id_of
-from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.domain.ids import task_id_of
+from common.features.stage5.flows.steps import KeptRevision, StepPlan
+from common.features.stage5.run_warnings import OTHER_MACHINE, encode_warnings
+from common.features.workflows.expansion import AGENT_LABEL, MACHINE, pinned_to
+from common.features.workflows.store import StoredWorkflow
+from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.phrases import phrase
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.protection import Protection

@@ -5,15 +5,15 @@ from collections.abc import Collection, Iterator
 from difflib import get_close_matches
 from itertools import islice
 
-from common.domain.function_names import tasks_by_path
-from common.domain.mistakes.checks import MOST, mistakes_of, plain_references, task_mistakes, unused_files
-from common.domain.mistakes.fields import label_mistakes
-from common.domain.mistakes.mistake import COMMENT, Mistake, Path
-from common.domain.mistakes.schedules import schedule_mistakes
-from common.domain.phrases import phrase
-from common.domain.schedules.schedule import Schedule
 from common.domain.task import TaskSpec
-from common.domain.workflows.workflow import WorkflowTaskSpec
+from common.features.admission.checks import MOST, mistakes_of, plain_references, task_mistakes, unused_files
+from common.features.admission.field_mistakes import label_mistakes
+from common.features.admission.mistake import COMMENT, Mistake, Path
+from common.features.schedules.mistakes import schedule_mistakes
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.function_names import tasks_by_path
+from common.features.workflows.workflow import WorkflowTaskSpec
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.field_mistakes import job_field_mistakes
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.parameter_uses import script_and_words

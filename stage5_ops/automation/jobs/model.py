@@ -10,19 +10,19 @@ from typing import Annotated, Any, ClassVar, Literal, Self
 from pydantic import BaseModel, Field, StringConstraints, field_validator, model_validator
 from pydantic_core import to_json
 
-from common.domain.coercion import coerce_parameter
-from common.domain.documents import DOCUMENT_CONFIG, DocumentReader, checking
-from common.domain.durations import parse_duration
-from common.domain.notify import NotifyField, NotifyValue
-from common.domain.phrases import Phrase, in_sequence, phrase
-from common.domain.schedules.schedule import ID, LARGEST, Timetable, load_zone
-from common.domain.stage5.fields import LATE_AFTER, LateAfter
-from common.domain.stage5.files import FILES_OF_TASKS, BundleId, bundles_of, check_projects
-from common.domain.stage5.parameter_names import check_names
-from common.domain.syntax.json_reader import load_json
-from common.domain.syntax.values import BadSyntax, DuplicateKey, without_keys
+from common.domain.parsing.coercion import coerce_parameter
+from common.domain.parsing.documents import DOCUMENT_CONFIG, DocumentReader, checking
 from common.domain.task import MAX_CONTENT, TOO_LARGE_HINT, TaskSpec
-from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.notifications.receivers import NotifyField, NotifyValue
+from common.features.schedules.schedule import ID, LARGEST, Timetable, load_zone
+from common.features.stage5.fields import LATE_AFTER, LateAfter
+from common.features.stage5.files import FILES_OF_TASKS, BundleId, bundles_of, check_projects
+from common.features.stage5.jobs.parameter_names import check_names
+from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.text.durations import parse_duration
+from common.text.phrases import Phrase, in_sequence, phrase
+from common.text.syntax.json_reader import load_json
+from common.text.syntax.values import BadSyntax, DuplicateKey, without_keys
 from stage5_ops.automation.jobs.after import After
 from stage5_ops.automation.jobs.approval import Approval, ApprovalField
 from stage5_ops.automation.jobs.errors import InvalidJob

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
+from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
 from stage5_ops.base.runs import Run
 from stage5_ops.history.runs.reader import RunReader
 

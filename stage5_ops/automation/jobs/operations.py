@@ -6,24 +6,24 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, cast
 
-from common.domain.notify_headers import hide_headers, restore_headers
 from common.domain.responses import ChangeResult
-from common.domain.stage5.job_patterns import matches
-from common.domain.stage5.projects import name_warnings
-from common.domain.stage5.scope import scope
 from common.domain.status import Answer
 from common.domain.tracing import acting_as
-from common.domain.work import Way
+from common.features.admission.admit import visible_projects
+from common.features.admission.work import Way
+from common.features.audit.recording import Audited, AuditRecorder
+from common.features.notifications.headers import hide_headers, restore_headers
+from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.projects import name_warnings
+from common.features.stage5.teams.scope import scope
+from common.features.upgrades.store import only_checking
 from common.process.tokens import Role
 from common.service import stage5
-from common.service.admission import visible_projects
-from common.service.audit import Audited, AuditRecorder
 from common.service.codecs import ANSWER, CHANGED, Codec
 from common.service.documents import with_warnings
 from common.service.operations import Document, From, Operations, changes, reads
-from common.store.features import only_checking
-from common.store.names import Names
 from common.store.tasks import TaskStore
+from common.text.name_patterns import matches
 from dts_client.run_names import RunId
 from stage5_ops.automation.jobs import documents
 from stage5_ops.automation.jobs.agent_values import allowed_agents

@@ -7,15 +7,15 @@ from typing import Annotated, Any
 from pydantic import Field, PlainSerializer, TypeAdapter, ValidationError, ValidatorFunctionWrapHandler, WrapValidator
 from typing_extensions import TypedDict
 
-from common.domain.documents import BadField, checking
-from common.domain.names import EnvName, LabelName, LabelValue
-from common.domain.phrases import phrase
-from common.domain.stage5.parameter_values import as_text
-from common.domain.stage5.references import ITEM, Condition, Reference
+from common.domain.parsing.documents import BadField, checking
+from common.domain.parsing.names import EnvName, LabelName, LabelValue
 from common.domain.task import CALL, TaskSpec
-from common.domain.task_spec import MAX_ARGUMENTS
-from common.domain.workflows.value_types import ValueType, check_use
-from common.domain.workflows.workflow import WorkflowTaskSpec
+from common.domain.task_fields import MAX_ARGUMENTS
+from common.features.stage5.flows.references import ITEM, Condition, Reference
+from common.features.stage5.jobs.parameter_values import as_text
+from common.features.workflows.value_types import ValueType, check_use
+from common.features.workflows.workflow import WorkflowTaskSpec
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.values import Parameters, message_of, undeclared

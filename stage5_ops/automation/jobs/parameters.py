@@ -17,11 +17,11 @@ from pydantic import (
 )
 from pydantic.alias_generators import to_camel
 
-from common.domain.documents import DOCUMENT_CONFIG
-from common.domain.names import LabelName, LabelValue
-from common.domain.phrases import Phrase, phrase
-from common.domain.stage5.parameter_values import JSON_TYPES, RELATIVE_DAYS, Value, as_text, typed_value
-from common.domain.text import is_unicode
+from common.domain.parsing.documents import DOCUMENT_CONFIG
+from common.domain.parsing.names import JSON_TYPES, LabelName, LabelValue
+from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS, Value, as_text, typed_value
+from common.text.decoding import is_unicode
+from common.text.phrases import Phrase, phrase
 from stage5_ops.automation.jobs.patterns import MAX_PATTERN, anchored, check_pattern, longest_text, matches
 
 DEFAULT_LENGTH, MAX_LENGTH = 10_000, 30_000

@@ -10,7 +10,7 @@ from functools import lru_cache
 
 from pydantic_core import SchemaError, SchemaValidator, core_schema
 
-from common.domain.phrases import Phrase
+from common.text.phrases import Phrase
 
 MAX_PATTERN = 500
 """Characters of a pattern."""

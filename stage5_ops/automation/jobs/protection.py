@@ -5,11 +5,11 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import cache
 
-from common.domain.notify import NotifyValue, secrets_of_receivers
-from common.domain.phrases import phrase
-from common.domain.schedules.schedule import Schedule
-from common.store.names import Names
+from common.features.notifications.receivers import NotifyValue, secrets_of_receivers
+from common.features.schedules.schedule import Schedule
+from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.access.secrets.checks import why_refused
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.jobs.errors import InvalidJob

@@ -6,19 +6,19 @@ from dataclasses import replace
 from functools import partial
 
 from common.domain.errors import InvalidSchedule, InvalidWorkflow, Unavailable
-from common.domain.phrases import phrase
-from common.domain.schedules.runs import PendingRun
-from common.domain.schedules.schedule import Schedule
-from common.domain.stage5.trust import Trust
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.domain.work import Way
-from common.domain.workflows.workflow import Workflow
+from common.features.admission.admit import admit
+from common.features.admission.work import Way
+from common.features.schedules.runs import PendingRun
+from common.features.schedules.schedule import Schedule
+from common.features.stage5.teams.store import read_projects
+from common.features.stage5.trust import Trust
+from common.features.workflows.store import StoredWorkflow
+from common.features.workflows.workflow import Workflow
 from common.service import stage5
-from common.service.admission import admit
-from common.store.projects import read_projects
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.phrases import phrase
 from dts_client.status import Submitted
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.references.checks import ANY_TIME, stored_jobs

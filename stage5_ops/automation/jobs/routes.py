@@ -1,7 +1,7 @@
 """Jobs in the REST API: write and read them. The routes of their runs are in run_routes.py."""
 
-from common.domain.schedules.schedule import LARGEST
 from common.domain.status import Answer
+from common.features.schedules.schedule import LARGEST
 from common.service.documents import with_warnings
 from common.service.operations import role_of
 from stage4_api.api import problems

@@ -4,9 +4,9 @@ import re
 from contextlib import suppress
 
 from common.domain.errors import DtsError, InvalidTask, Unanswered, Unavailable
-from common.domain.phrases import phrase
-from common.domain.schedules.schedule import LARGEST
 from common.domain.status import Answer, Status
+from common.features.schedules.schedule import LARGEST
+from common.text.phrases import phrase
 from dts_client.run_names import NUMBER
 from stage4_api.api import problems
 from stage4_api.api.long_polling import preferred_wait

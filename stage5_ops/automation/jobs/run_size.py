@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from common.domain.stage5.references import ITEM, BadValue, Condition, Reference, reference_in
-from common.domain.workflows.workflow import Workflow
+from common.features.stage5.flows.references import ITEM, BadValue, Condition, Reference, reference_in
+from common.features.workflows.workflow import Workflow
 from stage5_ops.automation.jobs.references.runs import Lookup
 
 Known = Mapping[str, Any]

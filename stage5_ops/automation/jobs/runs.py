@@ -10,15 +10,15 @@ from typing import Any, TypeVar
 
 from pydantic_core import to_json
 
-from common.domain.phrases import phrase
-from common.domain.schedules.schedule import load_zone
-from common.domain.stage5.fields import shortest
-from common.domain.stage5.files import nearest_files
-from common.domain.stage5.job_run import JobRun
-from common.domain.stage5.parameter_values import as_text
-from common.domain.stage5.trust import ANY, FROM_TRUSTED, Trust
 from common.domain.task import CALL, MAX_CONTENT, Submission, TaskSpec
-from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.schedules.schedule import load_zone
+from common.features.stage5.fields import shortest
+from common.features.stage5.files import nearest_files
+from common.features.stage5.jobs.job_run import JobRun
+from common.features.stage5.jobs.parameter_values import as_text
+from common.features.stage5.trust import ANY, FROM_TRUSTED, Trust
+from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.approval import combined
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.model import Job, JobWorkflowTask

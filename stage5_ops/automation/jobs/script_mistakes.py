@@ -3,9 +3,9 @@
 import re
 from collections.abc import Iterator
 
-from common.domain.mistakes.mistake import COMMENT, Mistake, Path
-from common.domain.phrases import phrase
 from common.domain.task import TaskSpec
+from common.features.admission.mistake import COMMENT, Mistake, Path
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.parameter_uses import script_and_words
 from stage5_ops.automation.jobs.values import Parameters, variable_of
 

@@ -10,20 +10,20 @@ from typing import Any
 from common.clock import SystemClock
 from common.domain.errors import DtsError, InvalidJob, QueueFull, Rejected, Unavailable
 from common.domain.ids import IdGenerator
-from common.domain.phrases import phrase
-from common.domain.schedules.runs import PendingRun
-from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
-from common.domain.stage5.scope import in_scope, scope
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.domain.work import Way
-from common.domain.workflows.workflow import Workflow
-from common.service.admission import admit
+from common.features.admission.admit import admit
+from common.features.admission.work import Way
+from common.features.schedules.runs import PendingRun
+from common.features.stage5.stored_run import StoredRun
+from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
+from common.features.stage5.teams.scope import in_scope, scope
+from common.features.stage5.teams.store import Project, read_project_of, read_projects
+from common.features.workflows.workflow import Workflow
 from common.service.documents import PlacementCheck, agent_documents
-from common.store.codec import StoredRun
-from common.store.names import Names
-from common.store.projects import Project, read_project_of, read_projects
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.agent_values import agent_problems
 from stage5_ops.automation.jobs.documents import Started, started_document
 from stage5_ops.automation.jobs.errors import InvalidParams

@@ -7,15 +7,15 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
 
-from common.domain.durations import parse_duration
-from common.domain.formatting import compact_json
-from common.domain.phrases import Phrase
 from common.domain.status import Answer
+from common.features.schedules.store import StoredSchedule
+from common.features.stage5.teams.names import Names
 from common.service.operations import Document
-from common.store.names import Names
-from common.store.scheduling import StoredSchedule
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
+from common.text.durations import parse_duration
+from common.text.formatting import compact_json
+from common.text.phrases import Phrase
 from common.transports.redis.client import redis_errors
 from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.jobs.approval import strictest

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from common.domain.schedules.unfinished import schedule_stop_warnings, unfinished_warnings
+from common.features.schedules.unfinished import schedule_stop_warnings, unfinished_warnings
 from stage5_ops.base.runs import Run
 
 

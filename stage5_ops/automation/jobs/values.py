@@ -5,9 +5,9 @@ from datetime import date, timedelta
 from difflib import get_close_matches
 from typing import Any
 
-from common.domain.phrases import Phrase, phrase
-from common.domain.stage5.parameter_names import variable_of as variable_of  # noqa: PLC0414
-from common.domain.stage5.parameter_values import RELATIVE_DAYS, Value, as_text, list_warning, read_value
+from common.features.stage5.jobs.parameter_names import variable_of as variable_of  # noqa: PLC0414
+from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS, Value, as_text, list_warning, read_value
+from common.text.phrases import Phrase, phrase
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.parameters import EMPTY, Parameter, shown
 

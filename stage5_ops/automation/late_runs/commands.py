@@ -40,7 +40,7 @@ def late(ctx: click.Context, /, as_json: bool, redis_url: str | None, **asked: A
     \b
     Exit codes: 0 listed, even if there is none · 2 the server is not of stage 5 · 5 no server
     """
-    from common.domain.stage5.job_patterns import checked_patterns
+    from common.text.name_patterns import checked_patterns
     from dts_tools.cli.connection import open_tasks
 
     try:

@@ -6,8 +6,8 @@ from typing import Any, Literal, Self, cast
 
 from pydantic.alias_generators import to_camel, to_snake
 
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.timestamps import from_seconds
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.text.timestamps import from_seconds
 from stage5_ops.base.overview import LateDocument, LateName
 from stage5_ops.base.runs import KINDS, Kind, RunRef
 

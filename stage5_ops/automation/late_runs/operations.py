@@ -3,11 +3,11 @@
 from collections.abc import Iterator, Sequence
 from itertools import islice
 
-from common.domain.stage5.job_patterns import matches
-from common.domain.stage5.scope import scope
+from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
 from common.service.codecs import Codec
 from common.service.operations import From, Operations, reads
+from common.text.name_patterns import matches
 from stage5_ops.automation.late_runs.model import LateList, LateRun
 from stage5_ops.automation.late_runs.store import LateStore
 

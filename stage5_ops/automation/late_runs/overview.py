@@ -2,8 +2,8 @@
 
 from collections.abc import Callable, Container
 
-from common.domain.overview import Cluster
-from common.domain.versions import LATE_AFTER
+from common.features.queries.overview import Cluster
+from common.features.upgrades.versions import LATE_AFTER
 from common.store.tasks import TaskStore
 from stage5_ops.automation.late_runs.operations import StoreLateRuns
 from stage5_ops.base.overview import FullCluster, full_cluster

@@ -4,8 +4,8 @@ from typing import Annotated, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from common.domain.stage5.job_patterns import PATTERN
 from common.domain.status import Status
+from common.text.name_patterns import PATTERN
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec

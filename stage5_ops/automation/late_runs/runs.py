@@ -8,11 +8,11 @@ checked before the report arrives.
 from typing import Any
 
 from common.domain.status import FINAL, Status
-from common.domain.timestamps import to_seconds
-from common.domain.workflows.steps import step_name
+from common.features.stage5.stored_run import StoredRun
+from common.features.workflows.steps import step_name
 from common.service.documents import NO_DECISION
-from common.store.codec import StoredRun
 from common.store.tasks import TaskStore
+from common.text.timestamps import to_seconds
 from stage5_ops.automation.late_runs.model import LateRun, stamp
 from stage5_ops.base.runs import Run
 from stage5_ops.base.store.tasks import StoredTask

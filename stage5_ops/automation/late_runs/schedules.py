@@ -8,16 +8,16 @@ from heapq import merge
 from itertools import groupby, islice, takewhile
 from typing import Any
 
-from common.domain.schedules.runs import PendingRun
-from common.domain.schedules.schedule import Schedule
-from common.domain.schedules.timing import parse_time
-from common.domain.stage5.fields import shortest
 from common.domain.status import Answer
 from common.domain.task import TaskSpec
-from common.domain.timestamps import to_seconds
+from common.features.schedules.runs import PendingRun
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.timing import parse_time
+from common.features.stage5.fields import shortest
+from common.features.stage5.teams.names import Names
 from common.service.stage5 import with_calendar
-from common.store.names import Names
 from common.store.tasks import TaskStore
+from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
 from stage5_ops.automation.late_runs.model import Cause, Check, LateRun, stamp

@@ -10,14 +10,14 @@ from dataclasses import replace
 
 from common.domain.errors import CorruptTask, InvalidSchedule
 from common.domain.status import Answer
-from common.domain.timestamps import to_seconds
-from common.domain.versions import LATE_AFTER
+from common.features.stage5.stored_run import StoredRun
+from common.features.upgrades.versions import LATE_AFTER
 from common.process.failpoints import failpoint
 from common.process.service import UNTIL_WOKEN, Service
 from common.startup.resources import Resources
-from common.store.codec import StoredRun
+from common.store import BATCH
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
+from common.text.timestamps import to_seconds
 from stage5_ops.automation.late_runs.model import Check, LateRun
 from stage5_ops.automation.late_runs.runs import FIELDS, details, ended_by, late_run
 from stage5_ops.automation.late_runs.schedules import ScheduleChecks

@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from common.domain.notify import Notify, NotifyValue, check_notify, list_receivers
-from common.domain.schedules.runs import TAG
-from common.domain.stage5.job_run import Origin
-from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
-from common.store.projects import read_projects
+from common.features.notifications.receivers import Notify, NotifyValue, check_notify, list_receivers
+from common.features.schedules.runs import TAG
+from common.features.stage5.jobs.job_run import Origin
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
+from common.features.stage5.teams.store import read_projects
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore

@@ -3,9 +3,9 @@
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 
-from common.domain.notify import Notify, secret_of
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.store.projects import Project, read_projects
+from common.features.notifications.receivers import Notify, secret_of
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.store import Project, read_projects
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.notifications.audience import parse_receivers

@@ -8,13 +8,13 @@ from functools import partial
 from itertools import pairwise
 
 from common.domain.errors import CorruptTask
-from common.domain.notify import Notify
 from common.domain.result import Reason
 from common.domain.status import Status
-from common.domain.workflows.steps import Entry, failure_path, label, steps_of
-from common.service.workflows import StoreWorkflows, task_documents
+from common.features.notifications.receivers import Notify
+from common.features.workflows.operations import StoreWorkflows, task_documents
+from common.features.workflows.steps import Entry, failure_path, label, steps_of
+from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.notifications.audience import parse_receivers
 from stage5_ops.automation.notifications.streaks import for_run
 from stage5_ops.base.runs import RunRef

@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 from common.domain.ids import IdGenerator
-from common.domain.notify import Notify
 from common.domain.status import Answer
 from common.domain.tracing import as_caller
+from common.features.notifications.receivers import Notify
 from common.process.service import Service
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.rules import NotificationRules, Plan

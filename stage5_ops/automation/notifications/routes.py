@@ -4,7 +4,7 @@ from typing import Annotated, Literal
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field
 
-from common.domain.notify import LONGEST, check_headers, check_url
+from common.features.notifications.receivers import LONGEST, check_headers, check_url
 from stage4_api.api.operation_routes import page_of, plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, NOT_FOUND
 from stage4_api.api.requests import IN_DIGITS, json_body

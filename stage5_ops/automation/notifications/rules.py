@@ -10,9 +10,10 @@ from hashlib import sha256
 from typing import Any
 
 from common.domain.errors import CorruptTask, InvalidSchedule
-from common.domain.notify import Notify, NotifyValue, secret_of
-from common.domain.stage5.projects import DEFAULT_PROJECT, OF_PROJECT, project_of_name
-from common.domain.stage5.run_warnings import (
+from common.domain.ids import name_of
+from common.domain.status import Status
+from common.features.notifications.receivers import Notify, NotifyValue, secret_of
+from common.features.stage5.run_warnings import (
     ALLOWED_FAILURE,
     GUEST,
     LEFT_OUT,
@@ -21,15 +22,14 @@ from common.domain.stage5.run_warnings import (
     task_warnings,
     without_advice,
 )
-from common.domain.status import Status
-from common.domain.timestamps import to_seconds
-from common.domain.workflows.dependencies import workflow_status
-from common.domain.workflows.expansion import name_of
-from common.domain.workflows.steps import failed_steps
-from common.service.workflows import task_documents
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, OF_PROJECT, project_of_name
+from common.features.workflows.dependencies import workflow_status
+from common.features.workflows.operations import task_documents
+from common.features.workflows.steps import failed_steps
+from common.features.workflows.store import StoredWorkflow
 from common.store.clock import SMALL_STEP
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.timestamps import to_seconds
 from dts_client.status import warning_documents
 from stage5_ops.automation.descendants.family_store import ancestors_of
 from stage5_ops.automation.jobs.errors import InvalidJob

@@ -7,18 +7,18 @@ from dataclasses import dataclass, field
 from heapq import merge
 from typing import Any, NamedTuple
 
-from common.domain.notify import SINCE_0_6, needs_0_3
-from common.domain.phrases import decode_phrases, encode_phrases, phrases_in, with_phrases
-from common.domain.stage5.job_run import Origin
-from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Answer
-from common.store.agents import scored_members
-from common.store.codec import StoredRun
-from common.store.fields import number_field, optional_field, required_field, text_field
+from common.features.notifications.receivers import SINCE_0_6, needs_0_3
+from common.features.queries.agents import scored_members
+from common.features.stage5.jobs.job_run import Origin
+from common.features.stage5.stored_run import StoredRun
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.store.base import milliseconds
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.store.writing import milliseconds
+from common.text.phrases import decode_phrases, encode_phrases, phrases_in, with_phrases
 from common.transports.redis.client import redis_errors
+from common.transports.redis.fields import number_field, optional_field, required_field, text_field
 from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.notifications.keys import NotificationKeys
 

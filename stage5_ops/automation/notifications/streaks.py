@@ -5,9 +5,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Self
 
-from common.domain.notify import Notify
-from common.domain.schedules.runs import MANUAL
 from common.domain.status import Status
+from common.features.notifications.receivers import Notify
+from common.features.schedules.runs import MANUAL
 
 RUN = re.compile(r"(.+)\.(\d{8}T\d{6}Z)(?:\.run)?(\..+)?")
 """The id of a schedule's run, or of a task of such a workflow."""

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from common.domain.errors import InvalidProject
 from common.domain.status import Answer
-from common.domain.versions import PROJECTS
-from common.store.features import only_checking
+from common.features.upgrades.store import only_checking
+from common.features.upgrades.versions import PROJECTS
 from common.store.tasks import TaskStore
 from stage5_ops.agents.ownership.store import Machines
 from stage5_ops.automation.projects.adoption import Adoption, AdoptionReport

@@ -12,20 +12,19 @@ from typing_extensions import TypedDict
 
 from common.contracts import Candidate
 from common.domain.errors import Rejected
-from common.domain.notify_options import detect_format
-from common.domain.notify_urls import receiver_urls
-from common.domain.schedules.schedule import Schedule
-from common.domain.stage5.job_patterns import matches
-from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, project_of_name, resembles_project
-from common.domain.stage5.trust import Trust, kinds_refused
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
-from common.domain.versions import takes_guests
-from common.domain.workflows.expansion import AGENT_LABEL
-from common.store.left_out import joined_agents
-from common.store.loans import own_machines
+from common.features.notifications.options import detect_format
+from common.features.notifications.urls import receiver_urls
+from common.features.schedules.schedule import Schedule
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, Ownership, project_of_name, resembles_project
+from common.features.stage5.trust import Trust, kinds_refused
+from common.features.upgrades.versions import takes_guests
+from common.features.workflows.expansion import AGENT_LABEL
+from common.features.workflows.left_out import joined_agents
 from common.store.tasks import TaskStore
 from common.strategies.pool import fits, requirements_of
+from common.text.name_patterns import matches
 from stage5_ops.access.secrets.placement import SecretLabels
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.agents.ownership.store import Machines, no_guests, unknown_machine
@@ -37,6 +36,7 @@ from stage5_ops.automation.jobs.values import agent_labels
 from stage5_ops.automation.projects.contents import names_with_prefix, some_of
 from stage5_ops.automation.projects.run_store import MOST_CHECKED, runs_using
 from stage5_ops.automation.projects.store import ProjectStore
+from stage5_ops.base.store.loans import own_machines
 
 _OWN = " of its own, which `user`, `submits` and `onEach` need"
 _REMEDIES = {

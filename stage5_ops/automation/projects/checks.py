@@ -1,12 +1,12 @@
 """Who may change which setting of a project, and to what. Internal."""
 
 from common.domain.errors import InvalidProject, NeedsAdmin
-from common.domain.notify import secrets_of_receivers
-from common.domain.phrases import phrase
 from common.domain.rights import EVERYWHERE, Role
-from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
-from common.domain.stage5.scope import is_admin_of
+from common.features.notifications.receivers import secrets_of_receivers
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
+from common.features.stage5.teams.scope import is_admin_of
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.projects.model import ProjectSettings
 from stage5_ops.automation.projects.store import ProjectStore, StoredProject

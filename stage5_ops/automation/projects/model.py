@@ -6,10 +6,10 @@ from typing import Any, Self
 from pydantic import BaseModel, Field
 from pydantic.alias_generators import to_snake
 
-from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
 from common.domain.errors import InvalidProject
-from common.domain.notify import NotifyField
-from common.domain.stage5.projects import PROJECT_ID
+from common.domain.parsing.documents import DOCUMENT_CONFIG, DocumentReader
+from common.features.notifications.receivers import NotifyField
+from common.features.stage5.teams.projects import PROJECT_ID
 
 LARGEST = 100_000
 LARGEST_QUOTA = 1_000_000_000

@@ -4,11 +4,11 @@ import re
 from collections.abc import Iterable
 
 from common.domain.status import Status
-from common.store.field_reads import read_fields
-from common.store.fields import text_field
+from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
 from common.transports.redis.client import redis_errors
+from common.transports.redis.fields import text_field
+from stage5_ops.base.store.field_reads import read_fields
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask
 

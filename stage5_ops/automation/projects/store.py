@@ -1,14 +1,14 @@
-"""ProjectStore: writes the projects that common.store.projects reads. Internal."""
+"""ProjectStore: writes the projects that common.features.stage5.teams.store reads. Internal."""
 
 import hashlib
 import json
 from dataclasses import dataclass
 
-from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Answer
-from common.domain.timestamps import from_seconds
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
+from common.text.timestamps import from_seconds
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.projects.model import ProjectSettings
 

@@ -5,8 +5,8 @@ from typing import Annotated, Literal, NotRequired, final
 from pydantic import Field
 from typing_extensions import TypedDict
 
-from common.domain.names import TaskId
-from common.domain.workflows.workflow import WorkflowId
+from common.domain.parsing.names import TaskId
+from common.features.workflows.workflow import WorkflowId
 
 INVALID_PARAMS = "INVALID_PARAMS"
 

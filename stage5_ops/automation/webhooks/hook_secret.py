@@ -2,9 +2,9 @@
 
 from typing import cast
 
-from common.domain.phrases import phrase
-from common.store.names import Names
+from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.access.secrets.checks import why_refused
 from stage5_ops.access.secrets.store import SecretError, SecretStore
 from stage5_ops.access.secrets.vault import Vault

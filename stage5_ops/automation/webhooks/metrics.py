@@ -5,7 +5,7 @@ from typing import Any
 
 from prometheus_client import CollectorRegistry, Counter
 
-from common.store.writing import ScriptObserver
+from common.store.base import ScriptObserver
 from stage5_ops.automation.webhooks.store import DELIVERIES, Outcome
 
 

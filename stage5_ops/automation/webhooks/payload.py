@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from fnmatch import fnmatchcase
 from typing import Any
 
-from common.domain.phrases import phrase
-from common.domain.stage5.references import children_at
+from common.features.stage5.flows.references import children_at
+from common.text.phrases import phrase
 from dts_client.webhooks import GITEE, GITHUB
 from stage5_ops.automation.jobs.hook import Hook
 from stage5_ops.automation.jobs.parameters import Parameter, shown

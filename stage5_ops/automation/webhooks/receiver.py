@@ -10,15 +10,15 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import cast
 
-from common.domain.audit import REFUSED
 from common.domain.errors import InvalidJob, Rejected, Unavailable
-from common.domain.phrases import id_of, in_sequence, phrase
 from common.domain.status import Answer
 from common.domain.tracing import caller
+from common.features.audit.entry import REFUSED
+from common.features.audit.recording import AuditRecorder, audit_entry
 from common.process.failpoints import failpoint
-from common.service.audit import AuditRecorder, audit_entry
 from common.service.operations import Document
 from common.store.tasks import TaskStore
+from common.text.phrases import id_of, in_sequence, phrase
 from dts_client.webhooks import GITEE
 from stage5_ops.access.secrets.store import SecretError, SecretStore
 from stage5_ops.automation.jobs.hook import Hook

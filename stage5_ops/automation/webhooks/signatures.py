@@ -7,7 +7,7 @@ from dataclasses import replace
 from urllib.parse import quote_plus
 
 from common.domain.errors import Rejected
-from common.domain.phrases import phrase
+from common.text.phrases import phrase
 from dts_client.webhooks import BITBUCKET, GITEE, GITHUB, GITLAB, STANDARD, TOKEN, github_signature, standard_signature
 from stage5_ops.automation.webhooks.delivery import HMAC, NO_TLS, Delivery, token_proof
 

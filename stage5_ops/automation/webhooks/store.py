@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import NamedTuple
 
-from common.domain.phrases import decode_phrases, encode_phrases, with_phrases
 from common.domain.status import Answer
 from common.service.operations import Document
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
+from common.text.phrases import decode_phrases, encode_phrases, with_phrases
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.webhooks.documents import HookDelivery
 from stage5_ops.automation.webhooks.keys import HookKeys

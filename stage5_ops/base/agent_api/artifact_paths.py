@@ -4,7 +4,7 @@ import os
 import re
 from collections.abc import Iterable
 
-from common.domain.text import UNSAFE
+from common.text.decoding import UNSAFE
 
 LONGEST_PATH, LONGEST_NAME = 1024, 255
 """In bytes of UTF-8."""

@@ -9,8 +9,8 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, Field, StringConstraints, model_validator
 
-from common.domain.names import TaskId
-from common.domain.text import UNSAFE
+from common.domain.parsing.names import TaskId
+from common.text.decoding import UNSAFE
 from stage5_ops.base.agent_api.artifact_paths import LONGEST_PATH, fit_together, is_path
 from stage5_ops.base.agent_api.protocol import AttemptId, Boot, Call, Count, Model
 

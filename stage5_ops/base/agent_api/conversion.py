@@ -15,13 +15,13 @@ from common.domain.attempt import Attempt, FinishedAttempt, LogChunk, encode_log
 from common.domain.messages import Heartbeat
 from common.domain.output import as_text
 from common.domain.result import Reason, Result, TerminationProof
-from common.domain.stage5.job_run import GRANTED_VARIABLES
-from common.domain.stage5.run_warnings import LONGEST
-from common.domain.stage5.trust import TRUSTED, UNTRUSTED, Trust
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
-from common.domain.text import UNSAFE
+from common.domain.task_limits import LONGEST_WARNING
 from common.domain.tracing import remember_trace, trace_id_of
+from common.features.stage5.jobs.job_run import GRANTED_VARIABLES
+from common.features.stage5.trust import TRUSTED, UNTRUSTED, Trust
+from common.text.decoding import UNSAFE
 from dts_client.status import Raised, RunWarning
 from stage5_ops.base.agent_api.protocol import (
     MAX_DISK,
@@ -163,7 +163,7 @@ def end_to_wire(end: FinishedAttempt) -> End:
         exception=EndException(**raised) if raised else None,
         retryable=result.retryable,
         has_artifacts=result.has_artifacts,
-        warnings=[EndWarning(kind=one.kind, message=one.message[:LONGEST]) for one in result.warnings],
+        warnings=[EndWarning(kind=one.kind, message=one.message[:LONGEST_WARNING]) for one in result.warnings],
         background_ended=result.background_ended,
         proof=proof_to_wire(result.proof) if result.proof else None,
         seconds=round(max(0.0, end.seconds), 3),

@@ -4,10 +4,10 @@ import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from common.domain.stage5.trust import gives
 from common.domain.status import Status
-from common.store.fields import Field
+from common.features.stage5.trust import gives
 from common.store.tasks import TaskStore
+from common.transports.redis.fields import Field
 from stage5_ops.base.agent_api.protocol import AttemptId, Refused
 from stage5_ops.base.store.tasks import StoredTask, read_task, read_tasks
 
@@ -16,7 +16,7 @@ _OF_ATTEMPT = (StoredTask.status, StoredTask.attempt, StoredTask.agent, StoredTa
 
 @dataclass(frozen=True, slots=True)
 class Needs:
-    """The ids that a task needs, its workflow, and its `input` (common.domain.stage5.trust)."""
+    """The ids that a task needs, its workflow, and its `input` (common.features.stage5.trust)."""
 
     task_ids: Sequence[str]
     workflow: str

@@ -4,7 +4,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from common.domain.names import error_message
+from common.domain.parsing.names import error_message
 from stage5_ops.base.agent_api.protocol import Call, Q, Refused
 
 

@@ -12,14 +12,14 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, StringConstra
 from pydantic.alias_generators import to_camel
 
 from common.domain.errors import Rejected, Unavailable
-from common.domain.names import TaskId, TypeName
+from common.domain.parsing.names import TaskId, TypeName
 from common.domain.result import LARGEST_VALUE, Reason
-from common.domain.stage5.gaps import LONGEST_REPORT
-from common.domain.stage5.run_warnings import LONGEST, MOST
-from common.domain.stage5.trust import RUN
 from common.domain.status import Status
 from common.domain.task import LARGEST_OUTPUT
-from common.domain.text import UNSAFE
+from common.domain.task_limits import LONGEST_WARNING, MOST_WARNINGS
+from common.features.stage5.flows.gaps import LONGEST_REPORT
+from common.features.stage5.trust import RUN
+from common.text.decoding import UNSAFE
 from stage5_ops.base.failing_services import FailingService
 
 PREFIX = "/agent/v1/"
@@ -303,7 +303,7 @@ class EndWarning(Model):
     """Something that an attempt has lost."""
 
     kind: Word
-    message: Annotated[str, *_line(LONGEST)]
+    message: Annotated[str, *_line(LONGEST_WARNING)]
 
 
 class EndException(Model):
@@ -328,7 +328,7 @@ class End(Chunk):
     exception: EndException | None = None
     retryable: bool = True
     has_artifacts: bool = False
-    warnings: list[EndWarning] = Field(default_factory=list, max_length=MOST)
+    warnings: list[EndWarning] = Field(default_factory=list, max_length=MOST_WARNINGS)
     background_ended: Count = 0
     proof: Proof | None = None
     seconds: Seconds = 0.0

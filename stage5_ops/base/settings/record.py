@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
 from typing import Any, NamedTuple, Self
 
-from common.domain.notify import Notify
+from common.features.notifications.receivers import Notify
 from common.process.settings import Settings
 
 IN_STORE = ("retention", "audit_retention", "audit_entries")

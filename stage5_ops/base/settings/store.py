@@ -7,10 +7,10 @@ from functools import partial
 from typing import Any
 
 from common.domain.errors import Unavailable
-from common.domain.formatting import json_object
-from common.domain.notify import Notify
 from common.domain.status import Status
+from common.features.notifications.receivers import Notify
 from common.store.tasks import TaskStore
+from common.text.formatting import json_object
 from common.transports.redis.client import redis_errors
 from stage5_ops.base.settings.record import SettingsRecord
 from stage5_ops.base.store.when_full import write_when_full

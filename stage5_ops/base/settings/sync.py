@@ -1,7 +1,7 @@
 """SettingsSync: publishes the settings of a process, and gives its store the limits that count. Internal."""
 
 from common.process.service import Service
-from common.store.limits import MIN_RETENTION
+from common.startup.limits import MIN_RETENTION
 from common.store.tasks import TaskStore
 from stage5_ops.base.settings.record import IN_STORE, SettingsRecord
 from stage5_ops.base.settings.store import UNKNOWN, SharedSettings

@@ -3,11 +3,11 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from common.store.field_reads import read_fields, read_row
-from common.store.fields import Field, flag_field, number_field, optional_field, text_field
-from common.store.names import Names
+from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
+from common.transports.redis.fields import Field, flag_field, number_field, optional_field, text_field
 from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.base.store.field_reads import read_fields, read_row
 
 
 @dataclass(frozen=True, slots=True)

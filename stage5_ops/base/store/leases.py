@@ -4,10 +4,10 @@ import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from common.store.field_reads import read_row
-from common.store.fields import Field, mark_field, number_field, text_field
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
+from common.transports.redis.fields import Field, mark_field, number_field, text_field
+from stage5_ops.base.store.field_reads import read_row
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,7 @@ class StoredLease:
 
 
 ABILITIES = ("labels", "types", "users", "fields", "version", "untrusted")
-"""The fields that say which tasks an agent can run. common.domain.versions interprets some of them."""
+"""The fields that say which tasks an agent can run. common.features.upgrades.versions interprets some of them."""
 
 
 def read_lease(store: TaskStore, agent: str, *fields: Field[object]) -> StoredLease:

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable, Sequence
 
-from common.store.field_reads import read_fields
-from common.store.fields import Field
+from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.transports.redis.fields import Field
 from stage5_ops.base.runs import RunRef
+from stage5_ops.base.store.field_reads import read_fields
 from stage5_ops.base.store.tasks import StoredTask
 
 

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable
 
-from common.store.field_reads import read_fields
-from common.store.fields import Field
-from common.store.scheduling import StoredSchedule
+from common.features.schedules.store import StoredSchedule
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
+from common.transports.redis.fields import Field
+from stage5_ops.base.store.field_reads import read_fields
 
 
 def schedule_ids(store: TaskStore) -> list[str]:

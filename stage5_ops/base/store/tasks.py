@@ -10,13 +10,21 @@ from typing import Any
 
 from redis import ResponseError
 
-from common.domain.stage5.steps import UNRESOLVED
-from common.store.codec import StoredRun
-from common.store.field_reads import read_fields, read_row
-from common.store.fields import Field, flag_field, mark_field, names_of, number_field, optional_field, text_field
-from common.store.reading import Progress, decode_progress
+from common.features.queries.reader import Progress, decode_progress
+from common.features.stage5.flows.phases import UNRESOLVED
+from common.features.stage5.stored_run import StoredRun
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
+from common.transports.redis.fields import (
+    Field,
+    flag_field,
+    mark_field,
+    names_of,
+    number_field,
+    optional_field,
+    text_field,
+)
+from stage5_ops.base.store.field_reads import read_fields, read_row
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +93,7 @@ class StoredTask(StoredRun):
     # Only in steps that a task-manager resolves (common/store/scripts/stage5/steps.lua).
     plan_json = text_field("step")
     phase = text_field(UNRESOLVED)
-    """VALUES, READY or OPEN of common.domain.stage5.steps; '' once the step is resolved."""
+    """VALUES, READY or OPEN of common.features.stage5.flows.steps; '' once the step is resolved."""
     round = number_field("stepRound")
     """How often the step was retried."""
     wakes = text_field("stepWakes")
@@ -94,7 +102,7 @@ class StoredTask(StoredRun):
     run_warning = text_field("runWarning")
     """The line that its skip has added to the warnings of its workflow."""
     input = optional_field("input")
-    """Whose values the step may get; see `gives` in common.domain.stage5.trust."""
+    """Whose values the step may get; see `gives` in common.features.stage5.trust."""
 
     # Only in steps that start a child run.
     child_id = text_field("child")

@@ -6,7 +6,7 @@ from contextlib import closing, contextmanager, suppress
 from common.domain.errors import BadSetting
 from common.domain.status import Answer
 from common.process.settings import Settings
-from common.store.limits import limits_of
+from common.startup.limits import limits_of
 from common.store.tasks import TaskStore
 from stage5_ops.history.archive.opening import open_archive
 from stage5_ops.history.archive.reading.source import NO_SETTINGS, ArchiveUnavailable

@@ -11,12 +11,12 @@ from contextlib import closing, contextmanager, suppress
 
 from redis import Redis
 
-from common.domain.audit import AuditQuery
 from common.domain.errors import CorruptTask
 from common.domain.query import Query
-from common.domain.timestamps import to_ms, to_seconds
+from common.features.audit.entry import AuditQuery
 from common.process.settings import Settings
 from common.store.keys import Keys
+from common.text.timestamps import to_ms, to_seconds
 from dts_tools.doctor.history.archived import ArchivedTask
 from stage5_ops.history.archive.objects import DamagedObject, MissingObject, StoredOutput, read_output, task_prefix
 from stage5_ops.history.archive.opening import Archive, open_archive

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from common.domain.errors import Unavailable
-from common.domain.versions import ARCHIVE, STAGE_5_FEATURES
+from common.features.upgrades.versions import ARCHIVE, STAGE_5_FEATURES
 from common.process.service import Service
 from common.startup.member import RegisteredProcess
 from common.startup.resources import Resources

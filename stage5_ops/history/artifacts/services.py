@@ -6,8 +6,8 @@ from common.clock import Clock
 from common.domain.errors import DtsError
 from common.process.service import Service
 from common.startup.resources import Resources
+from common.store import BATCH
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.artifacts.manager.upload_store import UploadStore
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from common.domain.formatting import format_size
+from common.text.formatting import format_size
 from dts_client import http
 from dts_client.artifacts import ArtifactApi, ArtifactSource, save_lists
 from dts_client.http import Document

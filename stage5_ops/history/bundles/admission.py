@@ -1,11 +1,11 @@
 """Internal. The check of `files` in the one admission."""
 
-from common.domain.phrases import phrase
 from common.domain.rights import Role
 from common.domain.tracing import caller
-from common.domain.work import Way, Work
-from common.store.features import is_only_checking
+from common.features.admission.work import Way, Work
+from common.features.upgrades.store import is_only_checking
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.store.binding import bound_id
 from stage5_ops.history.bundles.ownership import owner_for

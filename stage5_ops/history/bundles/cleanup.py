@@ -9,8 +9,8 @@ A bundle goes in two steps, each after GRACE:
 
 from collections.abc import Iterator
 
+from common.features.queries.hold import read_hold
 from common.process.service import Service
-from common.store.hold import read_hold
 from common.store.tasks import TaskStore
 from stage5_ops.history.archive.objects import MissingObject
 from stage5_ops.history.archive.objects.names import BUNDLES, UPLOADS

@@ -7,9 +7,9 @@ from functools import cached_property
 from typing import Any
 
 from common.domain.errors import BadSetting
-from common.domain.stage5.scope import scope
+from common.features.audit.recording import Audited
+from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
-from common.service.audit import Audited
 from common.service.codecs import BYTES
 from common.service.operations import From, Operations, changes, reads
 from dts_client.bundle_format import Entry, InvalidBundle, Reader

@@ -5,8 +5,8 @@ A bundle is stored once, and has a list of owners. An upload adds the projects o
 names it in a definition or task, the project of that work becomes an owner too.
 """
 
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.store.projects import read_projects
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.store import read_projects
 from common.store.tasks import TaskStore
 from stage5_ops.history.bundles.reference_store import named_with_prefix
 from stage5_ops.history.bundles.store import BundleIndex

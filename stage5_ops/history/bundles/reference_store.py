@@ -7,12 +7,12 @@ import re
 from collections.abc import Callable, Iterator
 from itertools import islice
 
-from common.store.fields import Field
-from common.store.scheduling import StoredSchedule
+from common.features.schedules.store import StoredSchedule
+from common.store import BATCH
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
 from common.transports.redis.client import redis_errors
+from common.transports.redis.fields import Field
 from dts_client.bundle_format import ID
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.store.jobs import JobHash, field_of_jobs

@@ -2,14 +2,14 @@
 
 from common.domain.batches import batches
 from common.domain.errors import InvalidTask, NeedsAdmin
+from common.domain.ids import name_of
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.domain.tracing import caller
-from common.domain.workflows.expansion import name_of
-from common.domain.workflows.steps import step_name
-from common.service.admission import admit, admit_retry
+from common.features.admission.admit import admit, admit_retry
+from common.features.workflows.steps import step_name
+from common.store import BATCH
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 from stage5_ops.history.bundles.documents import ReplacedFiles
 from stage5_ops.history.bundles.store import BundleIndex

@@ -5,8 +5,8 @@ import secrets
 from collections.abc import Collection, Sequence
 from typing import NamedTuple, Self
 
-from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Answer
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors

@@ -7,12 +7,12 @@ from common.domain.batches import batches
 from common.domain.errors import Unready
 from common.domain.query import Query
 from common.domain.responses import Page
-from common.domain.stage5.job_patterns import matches
 from common.domain.task import Task
-from common.domain.timestamps import to_ms_or_zero
-from common.store.project_indexes import scope_of
-from common.store.search import entry_of, matches_query
+from common.features.queries.search import entry_of, matches_query
+from common.features.stage5.teams.indexes import scope_of
 from common.store.tasks import TaskStore
+from common.text.name_patterns import matches
+from common.text.timestamps import to_ms_or_zero
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 from stage5_ops.history.archive.sql.search.search_text import MatchingLine, SearchRequest
 from stage5_ops.history.archive.sql.search.whole_logs import search_log

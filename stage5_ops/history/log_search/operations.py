@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from common.clock import SystemClock
 from common.domain.query import Query
-from common.domain.stage5.scope import scope
+from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
 from common.service import codecs
 from common.service.operations import From, Operations, reads

@@ -5,10 +5,10 @@ from dataclasses import asdict, dataclass
 from typing import Self
 
 from common.domain.errors import InvalidTask
-from common.domain.phrases import phrase
 from common.domain.task import Task
 from common.service.documents import task_document, task_from_document
 from common.service.operations import Document
+from common.text.phrases import phrase
 from stage5_ops.history.archive.sql.search.search_text import MatchingLine
 
 LONGEST_TEXT = 200

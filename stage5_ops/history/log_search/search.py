@@ -6,12 +6,12 @@ from functools import partial
 
 from common.clock import Clock
 from common.domain.errors import InvalidTask
-from common.domain.phrases import phrase
 from common.domain.status import Status
 from common.domain.task import Task
-from common.domain.timestamps import to_ms_or_zero
-from common.store.search import matches_query
+from common.features.queries.search import matches_query
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
+from common.text.timestamps import to_ms_or_zero
 from stage5_ops.history.archive.handle import source_of
 from stage5_ops.history.archive.reading.source import ArchiveSource
 from stage5_ops.history.archive.sql.search.search_text import SearchRequest

@@ -4,13 +4,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from common.domain.ids import name_of
 from common.domain.status import Status
-from common.domain.timestamps import from_ms
-from common.domain.workflows.expansion import name_of
-from common.store.project_indexes import RunScope
-from common.store.search import IndexEntry, entry_of
+from common.features.queries.search import IndexEntry, entry_of
+from common.features.stage5.teams.indexes import RunScope
+from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.timestamps import from_ms
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.history.archive.reading.source import ArchiveSource, key_of

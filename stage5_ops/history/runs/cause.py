@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from common.domain.status import Status
 from common.domain.task import Task
-from common.domain.workflows.steps import Entry, failure_path, label
+from common.features.workflows.steps import Entry, failure_path, label
 from stage5_ops.console.task_summary import last_line
 
 LONGEST_LINE = 200

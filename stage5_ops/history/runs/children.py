@@ -3,14 +3,14 @@
 from collections.abc import Sequence
 from typing import TypedDict
 
-from common.domain.formatting import json_object
-from common.domain.stage5.run_warnings import LEFT_OUT
 from common.domain.status import Status
-from common.domain.workflows.steps import first_failure, steps_of
+from common.features.stage5.run_warnings import LEFT_OUT
+from common.features.workflows.operations import task_documents
+from common.features.workflows.steps import first_failure, steps_of
+from common.features.workflows.store import StoredWorkflow
 from common.service.operations import Document
-from common.service.workflows import task_documents
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.formatting import json_object
 
 MOST_TASKS = 40
 """A child run with more tasks is not read. Its items don't count."""

@@ -7,14 +7,14 @@ from itertools import islice
 from typing import TypedDict
 
 from common.domain.errors import InvalidSchedule
-from common.domain.schedules.timing import parse_time
-from common.domain.stage5.job_patterns import matches
 from common.domain.status import Status
-from common.domain.timestamps import to_ms_or_zero
+from common.features.schedules.store import StoredSchedule
+from common.features.schedules.timing import parse_time
+from common.features.stage5.teams.names import Names
 from common.service import stage5
-from common.store.names import Names
-from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
+from common.text.name_patterns import matches
+from common.text.timestamps import to_ms_or_zero
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.machines import machines_of
 from stage5_ops.base.runs import shown_state

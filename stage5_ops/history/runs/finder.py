@@ -7,16 +7,16 @@ them, and a runner with few runs would wait for all of them to be read.
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from common.domain.ids import task_id_of
 from common.domain.query import Query
 from common.domain.responses import Page
-from common.domain.stage5.job_patterns import matches
-from common.domain.workflows.expansion import task_id_of
-from common.store.codec import StoredRun
-from common.store.names import Names
-from common.store.project_indexes import RunScope, scope_of, with_scope
-from common.store.search import IndexEntry, TaskFinder
+from common.features.queries.search import IndexEntry, TaskFinder
+from common.features.stage5.stored_run import StoredRun
+from common.features.stage5.teams.indexes import RunScope, scope_of, with_scope
+from common.features.stage5.teams.names import Names
+from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.name_patterns import matches
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.runs import read_runs, read_workflows

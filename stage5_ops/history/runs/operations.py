@@ -3,19 +3,19 @@
 from collections.abc import Sequence
 from functools import cached_property
 
+from common.domain.ids import task_id_of
 from common.domain.query import Query
 from common.domain.responses import Page
-from common.domain.stage5.scope import scope
 from common.domain.status import Status
-from common.domain.workflows.dependencies import WorkflowTaskState
-from common.domain.workflows.expansion import task_id_of
-from common.domain.workflows.steps import step_name
+from common.features.stage5.teams.scope import scope
+from common.features.workflows.dependencies import WorkflowTaskState
+from common.features.workflows.operations import workflow_document
+from common.features.workflows.samples import Sampler, many_items
+from common.features.workflows.steps import step_name
+from common.features.workflows.store import StoredWorkflow
 from common.process.tokens import Role
 from common.service import codecs
 from common.service.operations import Document, From, Operations, reads
-from common.service.workflow_samples import Sampler, many_items
-from common.service.workflows import workflow_document
-from common.store.workflows import StoredWorkflow
 from stage5_ops.base.runs import Kind, RunRef
 from stage5_ops.history.runs.children import ChildSteps, read_child_steps
 from stage5_ops.history.runs.day import Day, DayReader

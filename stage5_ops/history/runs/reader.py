@@ -8,14 +8,14 @@ from typing import Any
 
 from common.domain.batches import batches
 from common.domain.errors import InvalidTask
-from common.domain.phrases import phrase
-from common.domain.stage5.approval import WAITING, has_open_request
+from common.domain.ids import task_id_of
 from common.domain.status import Status
-from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
-from common.domain.workflows.expansion import task_id_of
-from common.store.codec import StoredRun
-from common.store.project_indexes import Projects
+from common.features.stage5.jobs.approval import WAITING, has_open_request
+from common.features.stage5.stored_run import StoredRun
+from common.features.stage5.teams.indexes import Projects
+from common.features.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.base.runs import Kind, Run, RunRef
 from stage5_ops.base.store.runs import read_runs
 from stage5_ops.base.store.tasks import StoredTask

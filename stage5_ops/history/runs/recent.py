@@ -6,19 +6,19 @@ from itertools import chain
 from typing import NamedTuple, TypedDict
 
 from common.domain.errors import CorruptTask
+from common.domain.ids import name_of, task_id_of
 from common.domain.query import Query
-from common.domain.schedules.runs import TAG
-from common.domain.stage5.job_patterns import matches
 from common.domain.status import Status
 from common.domain.task import Task
-from common.domain.timestamps import to_ms_or_zero
-from common.domain.workflows.expansion import name_of, task_id_of
-from common.domain.workflows.steps import step_name
-from common.store.names import Names
-from common.store.project_indexes import Projects, with_scope
-from common.store.results import FAILURES, RunState
+from common.features.schedules.results import FAILURES, RunState
+from common.features.schedules.runs import TAG
+from common.features.stage5.teams.indexes import Projects, with_scope
+from common.features.stage5.teams.names import Names
+from common.features.workflows.steps import step_name
+from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.name_patterns import matches
+from common.text.timestamps import to_ms_or_zero
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.base.store.runs import read_runs
 from stage5_ops.base.store.tasks import StoredTask

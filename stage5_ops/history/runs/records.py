@@ -5,10 +5,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-from common.domain.stage5.run_warnings import decode_warnings, workflow_warnings
 from common.domain.status import Status
-from common.domain.timestamps import to_ms_or_zero
-from common.store.search import IndexEntry
+from common.features.queries.search import IndexEntry
+from common.features.stage5.run_warnings import decode_warnings, workflow_warnings
+from common.text.timestamps import to_ms_or_zero
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.base.store.tasks import StoredTask
 

@@ -3,7 +3,7 @@
 import json
 from typing import Any
 
-from common.store.project_indexes import RunScope
+from common.features.stage5.teams.indexes import RunScope
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from common.domain.formatting import plural
 from common.domain.status import IN_PROGRESS, Status
 from common.domain.task import Task
 from common.store.tasks import TaskStore
+from common.text.formatting import plural
 from stage5_ops.base.data_directory import SECRET_KEYS
 from stage5_ops.base.target import Target
 from stage5_ops.hosting.backup.file import KEYS, ArchiveContents, Manifest

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 
 from redis import Redis
 
-from common.domain.stage5.projects import Ownership
 from common.domain.status import IN_PROGRESS, Answer, Status
 from common.domain.task import Task
+from common.features.stage5.teams.projects import Ownership
 from common.store.tasks import TaskStore
 from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.hosting.backup.bus import store_waiting_updates

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING
 from redis import exceptions
 from redis.connection import AbstractConnection
 
-from common.domain.timestamps import from_seconds
-from common.domain.versions import PROJECTS
+from common.features.upgrades.versions import PROJECTS
 from common.process.release import release
 from common.store.tasks import TaskStore
+from common.text.timestamps import from_seconds
 from stage5_ops.base.kept_untrusted import Untrusted
 from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.hosting.backup.errors import BackupError

@@ -13,8 +13,8 @@ from typing import Any
 
 from common.domain.errors import BadSetting, DtsError, Unavailable
 from common.process.settings import Settings
+from common.startup.limits import check_retention
 from common.store.keys import Keys
-from common.store.limits import check_retention
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from stage5_ops.base.children import supervise_fork

@@ -5,9 +5,9 @@ These calls were most of the RPC calls of a run. All changes of tasks, secrets a
 
 from collections.abc import Sequence
 
+from common.features.queries.reader import Progress
 from common.rpc.client import RpcClient
 from common.startup.resources import Resources
-from common.store.reading import Progress
 from stage4_api.manager.service import RemoteService
 from stage5_ops.agents.gateway.operations import Gateway
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups

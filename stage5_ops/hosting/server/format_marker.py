@@ -2,7 +2,7 @@
 
 import threading
 
-from common.domain.versions import PROJECTS
+from common.features.upgrades.versions import PROJECTS
 from common.process.service import UNTIL_WOKEN, Service
 from common.startup.resources import Resources
 from stage5_ops.base.data_directory import PROJECTS_FORMAT, DataDirectory

@@ -14,12 +14,12 @@ from pathlib import Path
 from typing import Any
 
 from common.domain.errors import BadSetting, Unavailable
-from common.domain.stage5.trust import RUN
+from common.features.stage5.trust import RUN
 from common.process import logs, memory, running
 from common.process.release import release
 from common.process.settings import Settings
+from common.startup.limits import limits_of
 from common.store.keys import Keys
-from common.store.limits import limits_of
 from common.store.tasks import TaskStore
 from common.transports.redis.client import check_server_safety, connect
 from stage1_mvp.agent.safety.fence import make_undumpable, set_process_name

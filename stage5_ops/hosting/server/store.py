@@ -6,8 +6,8 @@ from itertools import chain
 
 from redis import Redis
 
-from common.domain.timestamps import from_ms
 from common.store.keys import Keys
+from common.text.timestamps import from_ms
 from common.transports.redis.client import redis_errors
 from common.transports.redis.safety import risks
 from stage5_ops.base.store.when_full import ALLOW_WHEN_FULL, write_when_full

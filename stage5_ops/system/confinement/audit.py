@@ -6,12 +6,12 @@ from functools import cached_property
 
 from redis import Redis
 
-from common.domain.audit import REFUSED, AuditEntry, AuditQuery
-from common.domain.stage5.projects import DEFAULT_PROJECT, project_of_name
+from common.features.audit.entry import REFUSED, AuditEntry, AuditQuery
+from common.features.audit.store import bound_ms
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
+from common.features.stage5.teams.store import read_projects
 from common.service.operations import Document, From
-from common.store.audit import bound_ms
 from common.store.keys import Keys
-from common.store.projects import read_projects
 from common.store.tasks import TaskStore
 from stage5_ops.access.login.identity import person_id
 from stage5_ops.access.login.roles import grants_of

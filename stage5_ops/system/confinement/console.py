@@ -4,7 +4,7 @@ from contextlib import suppress
 
 from common.domain.errors import DtsError
 from common.domain.rights import Role
-from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.service.operations import From
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest

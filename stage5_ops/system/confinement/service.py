@@ -9,12 +9,12 @@ from functools import cache, cached_property, partial
 from typing import Any
 
 from common.domain.rights import EVERYWHERE, Rights, Role
-from common.domain.stage5.job_patterns import matches
-from common.domain.stage5.projects import project_of_name
-from common.domain.stage5.scope import callers_project
 from common.domain.tracing import called_by, caller
+from common.features.stage5.teams.projects import project_of_name
+from common.features.stage5.teams.scope import callers_project
 from common.service.operations import From, Operation
 from common.service.tasks import ServiceProxy, TaskService
+from common.text.name_patterns import matches
 from stage5_ops.base import project_refusals as refusals
 from stage5_ops.history.runs.operations import StoreRuns
 from stage5_ops.system.confinement.operations import Owner, StoreOwners

@@ -7,8 +7,8 @@ from functools import partial
 from prometheus_client import CollectorRegistry, Gauge
 
 from common.clock import Clock
-from common.domain.overview import Health
 from common.domain.tracing import as_server
+from common.features.queries.overview import Health
 from common.store.tasks import TaskStore
 from stage5_ops.base.failing_services import describe
 from stage5_ops.base.overview import ArchiveState, FullCluster

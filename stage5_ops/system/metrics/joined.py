@@ -9,7 +9,7 @@ from typing import Any
 from prometheus_client import CollectorRegistry, Gauge
 
 from common.domain.messages import Heartbeat
-from common.store.writing import ScriptObserver
+from common.store.base import ScriptObserver
 from stage5_ops.agents.gateway.manager.attempts import ENDS
 from stage5_ops.system.metrics.agent import GAUGES, EndMetrics
 

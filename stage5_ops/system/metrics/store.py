@@ -9,8 +9,8 @@ from typing import Any
 from prometheus_client import CollectorRegistry, Counter, Histogram
 
 from common.domain.status import FINAL, Answer
-from common.domain.timestamps import to_seconds
-from common.store.writing import ScriptObserver
+from common.store.base import ScriptObserver
+from common.text.timestamps import to_seconds
 from stage5_ops.system.metrics.base import SECONDS
 
 _TASK_VERBS = ("submit", "fire", "cancel", "retry", "abandon")

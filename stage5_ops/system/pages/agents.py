@@ -6,14 +6,14 @@ from contextlib import suppress
 from flask import Response, request
 
 from common.domain.errors import DtsError, Unavailable
-from common.domain.overview import Agent
-from common.domain.phrases import phrase
 from common.domain.query import Query
-from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import IN_PROGRESS, Answer, Status
+from common.features.queries.overview import Agent
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.service.documents import is_long_ago, task_document
 from common.service.operations import role_of
 from common.service.store_service import StoreService
+from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once

@@ -5,8 +5,8 @@ from urllib.parse import urlencode
 
 from flask import Response, request
 
-from common.domain.audit import REFUSED, AuditQuery
 from common.domain.errors import InvalidTask
+from common.features.audit.entry import REFUSED, AuditQuery
 from common.service.operations import role_of
 from common.service.store_service import StoreService, all_operations
 from stage4_api.api.problems import BAD_QUERY, Problem

@@ -14,13 +14,13 @@ from jinja2 import ChainableUndefined, ChoiceLoader, Environment, FileSystemLoad
 from werkzeug.exceptions import HTTPException
 
 from common.domain.errors import DtsError
-from common.domain.formatting import shorten_value
-from common.domain.phrases import phrase
-from common.domain.timestamps import seconds_between
+from common.features.schedules.documents import command_of
 from common.process.plugins import plugin_modules
 from common.process.settings import Settings
-from common.service.schedule_documents import command_of
 from common.service.tasks import TaskService
+from common.text.formatting import shorten_value
+from common.text.phrases import phrase
+from common.text.timestamps import seconds_between
 from dts_client.encoding import readable
 from stage4_api.api.app import Api
 from stage4_api.api.problems import (

@@ -4,9 +4,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from common.domain.overview import Minute
 from common.domain.status import Status
-from common.domain.timestamps import to_seconds_or_none
+from common.features.queries.overview import Minute
+from common.text.timestamps import to_seconds_or_none
 
 WIDTH, HEIGHT = 600.0, 120.0
 POINTS = 96

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 
 from flask import Response, request
 
-from common.domain.overview import HandledLetters
+from common.features.queries.overview import HandledLetters
 from common.service.operations import role_of
 from common.service.store_service import StoreService
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute

@@ -9,15 +9,15 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
-from common.domain.durations import EXAMPLES, parse_duration
 from common.domain.errors import InvalidTask
-from common.domain.formatting import shorten_value
-from common.domain.notify_urls import hide_urls
-from common.domain.phrases import Phrase, id_of, phrase, values_of
-from common.domain.syntax.json_reader import load_json
-from common.domain.syntax.values import BadSyntax, DuplicateKey
 from common.domain.task import CALL, Submission, TaskSpec
-from common.domain.text import trimmed, with_unix_lines
+from common.features.notifications.urls import hide_urls
+from common.text.decoding import trimmed, with_unix_lines
+from common.text.durations import EXAMPLES, parse_duration
+from common.text.formatting import shorten_value
+from common.text.phrases import Phrase, id_of, phrase, values_of
+from common.text.syntax.json_reader import load_json
+from common.text.syntax.values import BadSyntax, DuplicateKey
 from dts_client.encoding import readable
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.setting_rows import setting_row

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from common.domain.errors import CorruptTask, Unavailable, UnknownMethod
-from common.domain.workflows.steps import Entry, state_of
+from common.features.workflows.steps import Entry, state_of
 from common.service.tasks import TaskService
 from stage5_ops.history.runs.operations import StoreRuns
 

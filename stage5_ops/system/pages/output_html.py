@@ -6,7 +6,7 @@ from typing import Any
 from markupsafe import Markup
 
 from common.domain.responses import LogPage
-from common.domain.terminal import PLAIN, LineRenderer, Style, StyledText
+from common.text.terminal import PLAIN, LineRenderer, Style, StyledText
 from stage4_api.api.output import Position
 from stage5_ops.console.formats import escape_character, show_invisible
 

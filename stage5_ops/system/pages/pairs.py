@@ -2,7 +2,7 @@
 
 import re
 
-from common.domain.text import trimmed
+from common.text.decoding import trimmed
 
 NEXT = re.compile(r"\s*[\r\n]+\s*|[\s,;]+(?=[^\s:=,;]+[:=](?!//))")
 """The separator of two pairs: a line end, or spaces and commas before the next name."""

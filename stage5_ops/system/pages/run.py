@@ -9,10 +9,10 @@ from flask import Response, request
 from werkzeug.datastructures import MultiDict
 
 from common.domain.errors import CorruptTask, Unavailable, UnknownMethod
-from common.domain.stage5.approval import decisions_in
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.workflows.expansion import name_of
-from common.domain.workflows.steps import (
+from common.domain.ids import name_of
+from common.features.stage5.jobs.approval import decisions_in
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.workflows.steps import (
     PREVIEW,
     Entry,
     first_failure,

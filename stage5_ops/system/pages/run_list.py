@@ -11,16 +11,16 @@ from dataclasses import dataclass, replace
 from typing import Self
 
 from common.domain.errors import Unavailable, UnknownMethod
+from common.domain.ids import name_of
 from common.domain.query import Query
-from common.domain.stage5.run_warnings import ALLOWED_FAILURE
 from common.domain.status import Status
 from common.domain.task import Task
-from common.domain.timestamps import to_seconds
-from common.domain.workflows.expansion import name_of
+from common.features.queries.search import entry_of
+from common.features.stage5.run_warnings import ALLOWED_FAILURE
 from common.service.documents import task_document
 from common.service.operations import Document
 from common.service.tasks import TaskService
-from common.store.search import entry_of
+from common.text.timestamps import to_seconds
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.history.runs.operations import StoreRuns
 

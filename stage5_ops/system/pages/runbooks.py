@@ -4,8 +4,8 @@ import re
 
 from flask import Response
 
-from common.domain.phrases import phrase
 from common.process.tokens import Role
+from common.text.phrases import phrase
 from dts_tools.manual import sections, text_of
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.console.manual import manual_html

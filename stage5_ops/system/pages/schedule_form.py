@@ -8,16 +8,16 @@ from zoneinfo import available_timezones
 from flask import Response, request
 
 from common.domain.errors import DtsError, InvalidSchedule, NeedsAdmin, Rejected
-from common.domain.mistakes.checks import warnings_about
-from common.domain.phrases import phrase
-from common.domain.schedules.files import schedule_from_document
-from common.domain.schedules.schedule import Schedule, Timetable, check_id
-from common.domain.text import trimmed, with_unix_lines
+from common.features.admission.checks import warnings_about
+from common.features.schedules.documents import preview_of
+from common.features.schedules.files import schedule_from_document
+from common.features.schedules.schedule import Schedule, Timetable, check_id
 from common.process.tokens import Role
 from common.service.documents import with_warnings
 from common.service.operations import role_of
-from common.service.schedule_documents import preview_of
 from common.service.store_service import StoreService
+from common.text.decoding import trimmed, with_unix_lines
+from common.text.phrases import phrase
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.calendars.operations import StoreCalendars
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute

@@ -5,9 +5,9 @@ from collections.abc import Mapping
 from flask import Response, request
 
 from common.domain.errors import DtsError, InvalidTask, Unavailable
-from common.domain.mistakes.checks import warnings_about
-from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.domain.status import Answer
+from common.features.admission.checks import warnings_about
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.service.documents import task_document
 from common.service.operations import role_of
 from common.service.store_service import StoreService

@@ -6,8 +6,8 @@ from contextlib import suppress
 from flask import Response, request
 
 from common.domain.errors import DtsError
-from common.domain.overview import Agent, Destination, Minute
 from common.domain.status import Status
+from common.features.queries.overview import Agent, Destination, Minute
 from common.service.operations import role_of
 from common.service.store_service import StoreService
 from stage5_ops.console.caching_service import stale

@@ -6,7 +6,7 @@ from typing import Any
 from flask import request
 from werkzeug.datastructures import MultiDict
 
-from common.domain.phrases import phrase
+from common.text.phrases import phrase
 from stage4_api.api import requests
 from stage4_api.api.history import attempts_of
 from stage4_api.api.problems import NOT_FOUND, Problem

@@ -12,10 +12,10 @@ from werkzeug.datastructures import MultiDict
 from common.domain.errors import InvalidTask, Unavailable
 from common.domain.query import Query
 from common.domain.status import Answer, Status
-from common.domain.text import trimmed
 from common.domain.tracing import acting_as
 from common.service.operations import role_of
 from common.service.store_service import StoreService
+from common.text.decoding import trimmed
 from dts_client.run_names import RunName
 from stage4_api.api import requests
 from stage4_api.api.problems import Problem

@@ -3,11 +3,11 @@
 from flask import Response, request
 
 from common.domain.errors import InvalidWorkflow
-from common.domain.phrases import phrase
-from common.domain.stage5.approval import why_retry_waits
 from common.domain.status import Answer
+from common.features.stage5.jobs.approval import why_retry_waits
 from common.service.operations import role_of
 from common.service.store_service import StoreService
+from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once

@@ -7,10 +7,9 @@ from collections.abc import Iterator
 from functools import cache
 
 from common.domain.batches import batches
-from common.domain.stage5.projects import stored_key
 from common.domain.status import Status
+from common.features.stage5.teams.projects import stored_key
 from common.service.operations import Operations, changes
-from common.store.loans import ownerships_for_placement
 from common.store.tasks import TaskStore
 from common.strategies.pool import Requirements, fits, requirements_of
 from stage5_ops.access.secrets.placement import SecretLabels
@@ -22,6 +21,7 @@ from stage5_ops.automation.descendants.wait_store import (
     read_wait,
     write_wait,
 )
+from stage5_ops.base.store.loans import ownerships_for_placement
 from stage5_ops.base.store.tasks import StoredTask, read_task, read_tasks
 from stage5_ops.system.problems.finding.fleet import FleetReader, State
 from stage5_ops.system.problems.finding.holders import held_tasks

@@ -6,12 +6,12 @@ from collections.abc import Iterator, Sequence
 from common.clock import SystemClock
 from common.domain.errors import Unavailable
 from common.domain.ids import IdGenerator
-from common.domain.phrases import find_phrase
 from common.process.release import release
 from common.process.settings import Settings
 from common.registries.factory import create_registry
 from common.service.store_service import StoreService
 from common.store.tasks import TaskStore
+from common.text.phrases import find_phrase
 from dts_tools.doctor.roles import MANAGERS
 from dts_tools.doctor.rules import UNPLACED
 from dts_tools.doctor.verdicts import CheckResult, bad, ok, warn

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from common.domain.phrases import phrase
+from common.text.phrases import phrase
 from stage5_ops.base.problems import Problem
 from stage5_ops.system.problems.finding.waiting import MOST_RUNS
 from stage5_ops.system.problems.store import Scan

@@ -6,11 +6,11 @@ from dataclasses import replace
 from typing import Any
 
 from common.domain.errors import CorruptTask, InvalidSchedule
-from common.domain.notify import Notify, secret_of
-from common.domain.phrases import phrase
-from common.domain.stage5.projects import DEFAULT_PROJECT, OF_PROJECT
-from common.domain.timestamps import from_seconds, to_seconds_or_zero
+from common.features.notifications.receivers import Notify, secret_of
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, OF_PROJECT
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
+from common.text.timestamps import from_seconds, to_seconds_or_zero
 from stage5_ops.automation.notifications.audience import Subject, find_subject, nearest_receivers
 from stage5_ops.automation.notifications.defaults import DefaultReceivers
 from stage5_ops.automation.notifications.store import NotificationStore, notification

@@ -2,10 +2,10 @@
 
 from flask import Response, request
 
-from common.domain.phrases import phrase
 from common.domain.status import Answer
 from common.process.tokens import Role
 from common.service.operations import retry_once, role_of
+from common.text.phrases import phrase
 from dts_tools.manual import sections, text_of
 from stage4_api.api.problems import BAD_REQUEST, NOT_FOUND, Problem
 from stage5_ops.console.manual import manual_html

@@ -3,14 +3,14 @@
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
-from common.domain.overview import Cluster, Overview
-from common.domain.phrases import phrase
 from common.domain.query import Query
-from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, project_of_name
 from common.domain.status import Status
+from common.features.queries.overview import Cluster, Overview
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, Ownership, project_of_name
+from common.features.stage5.teams.store import read_ownerships, read_projects
 from common.service.store_service import StoreService
-from common.store.projects import read_ownerships, read_projects
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.base.overview import FullOverview, full_cluster
 from stage5_ops.base.problems import Problem, ProblemList, split_id
 from stage5_ops.base.problems import ProblemKind as Kind

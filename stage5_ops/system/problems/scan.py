@@ -14,14 +14,14 @@ from time import thread_time
 from common.clock import Clock
 from common.domain.errors import DtsError
 from common.domain.ids import IdGenerator
-from common.domain.phrases import phrase
 from common.domain.status import Answer
-from common.domain.timestamps import from_seconds
+from common.features.stage5.teams.store import read_projects
 from common.process.failpoints import failpoint
 from common.process.service import Service
 from common.process.settings import Settings
-from common.store.projects import read_projects
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
+from common.text.timestamps import from_seconds
 from stage5_ops.automation.notifications.delivery.sender import default_receivers
 from stage5_ops.base.failing_services import describe
 from stage5_ops.base.overview import FullCluster

@@ -3,8 +3,8 @@
 import json
 from typing import NamedTuple
 
-from common.domain.formatting import json_object
 from common.store.tasks import TaskStore
+from common.text.formatting import json_object
 from common.transports.redis.client import redis_errors
 from stage5_ops.base.store.when_full import write_when_full
 from stage5_ops.system.problems.keys import ProblemKeys

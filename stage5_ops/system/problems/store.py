@@ -8,12 +8,12 @@ from functools import lru_cache
 from itertools import chain
 from typing import Any, Literal, Self
 
-from common.domain.phrases import decode_phrases, encode_phrases, phrases_in, with_phrases
 from common.domain.status import Answer
-from common.domain.timestamps import from_seconds
+from common.store.base import milliseconds
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.store.writing import milliseconds
+from common.text.phrases import decode_phrases, encode_phrases, phrases_in, with_phrases
+from common.text.timestamps import from_seconds
 from common.transports.redis.client import redis_errors
 from dts_client.problems import why_stuck
 from stage5_ops.automation.notifications.keys import NotificationKeys

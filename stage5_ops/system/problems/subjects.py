@@ -1,8 +1,8 @@
 """Which problem a silence names, and whether it can be silenced before it begins. Internal."""
 
-from common.domain.stage5.projects import Ownership, project_of_name
-from common.domain.stage5.scope import callers_project, scope
-from common.store.projects import read_ownerships, read_projects
+from common.features.stage5.teams.projects import Ownership, project_of_name
+from common.features.stage5.teams.scope import callers_project, scope
+from common.features.stage5.teams.store import read_ownerships, read_projects
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.jobs.store import JobStore

@@ -6,18 +6,18 @@ from typing import Any
 from typing_extensions import TypedDict
 
 from common.domain.errors import InvalidProject, Rejected
-from common.domain.notify_headers import hide_headers, restore_headers
-from common.domain.notify_urls import hide_urls
-from common.domain.phrases import phrase
 from common.domain.responses import ChangeResult
 from common.domain.rights import Role
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.stage5.scope import in_scope
 from common.domain.status import Answer, Status
 from common.domain.tracing import caller
-from common.service.audit import audit_entry
+from common.features.audit.recording import audit_entry
+from common.features.notifications.headers import hide_headers, restore_headers
+from common.features.notifications.urls import hide_urls
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.scope import in_scope
 from common.service.codecs import CHANGED
 from common.service.operations import From, Operations, changes, reads
+from common.text.phrases import phrase
 from stage5_ops.access.members import forget_project
 from stage5_ops.agents.ownership.operations import MACHINE_CHANGED, Changed, audited_change, change_ownership
 from stage5_ops.agents.ownership.store import Machines

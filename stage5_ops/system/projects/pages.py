@@ -5,12 +5,12 @@ import re
 from flask import Response, request
 
 from common.domain.errors import InvalidProject
-from common.domain.notify import list_receivers
-from common.domain.notify_urls import hide_url
-from common.domain.phrases import phrase
 from common.domain.rights import Role
+from common.features.notifications.receivers import list_receivers
+from common.features.notifications.urls import hide_url
 from common.service.operations import role_of
 from common.service.tasks import TaskService
+from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.access.members import members
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute, redirect_to

@@ -12,16 +12,16 @@ from functools import cache
 from typing import Any
 
 from common.domain.errors import InvalidJob, InvalidTask, InvalidWorkflow, UnknownMethod
+from common.domain.ids import name_of
 from common.domain.query import Query
 from common.domain.responses import Page
-from common.domain.stage5.budget import is_about_budget
-from common.domain.stage5.job_run import JobRun
 from common.domain.task import Task
-from common.domain.workflows.expansion import name_of
+from common.features.queries.search import matches_query
+from common.features.stage5.flows.budget import is_about_budget
+from common.features.stage5.jobs.job_run import JobRun
 from common.service.documents import task_document
 from common.service.operations import Document, From, Operation
 from common.service.tasks import ServiceProxy, TaskService
-from common.store.search import matches_query
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.jobs.console.operations import JobYear, LastSuccess, StoreJobYear
 from stage5_ops.automation.jobs.documents import JobDocument, JobList, RunList, Started

@@ -7,10 +7,11 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import fields, replace
 from typing import Any, TypeVar, cast
 
-from common.domain.phrases import Phrase, id_of, phrase
 from common.domain.result import Reason, Result, exit_result, stopped_result
-from common.domain.stage5.budget import is_about_budget
-from common.domain.stage5.run_warnings import (
+from common.domain.status import Status
+from common.domain.task import UNPLACEABLE, Task, TaskSpec
+from common.features.stage5.flows.budget import is_about_budget
+from common.features.stage5.run_warnings import (
     ALLOWED_FAILURE,
     ARTIFACT_DROPPED,
     CLEAN_UP_SKIPPED,
@@ -25,9 +26,8 @@ from common.domain.stage5.run_warnings import (
     Warnings,
     restored,
 )
-from common.domain.status import Status
-from common.domain.task import UNPLACEABLE, Task, TaskSpec
 from common.service.operations import Document
+from common.text.phrases import Phrase, id_of, phrase
 from dts_client.status import RunWarning, warning_documents, warnings_of
 from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Started, started_document
 from stage5_ops.base.runs import RunRef

@@ -5,7 +5,7 @@ from contextlib import suppress
 from typing import Any
 
 from common.domain.status import Status
-from common.domain.workflows.dependencies import WorkflowTaskState
+from common.features.workflows.dependencies import WorkflowTaskState
 from common.store.tasks import TaskStore
 from dts_client import Client
 from dts_tools.lab.until import WaitTimeout, until

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from common.domain.status import Status
-from common.domain.workflows.expansion import SHARD
+from common.features.workflows.expansion import SHARD
 from common.store.tasks import TaskStore
 from dts_client import Client
 from dts_client.http import Refused

@@ -8,8 +8,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from common.domain.timestamps import to_seconds_or_zero
 from common.store.tasks import TaskStore
+from common.text.timestamps import to_seconds_or_zero
 from dts_client import Client
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.lab.until import WaitTimeout, until

@@ -9,12 +9,12 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from common.domain.result import CHARGED, Reason
-from common.domain.schedules.runs import TAG
-from common.domain.stage5.run_warnings import GUEST, SUBTASK_FAILED
 from common.domain.status import Status
 from common.domain.task import Task
-from common.domain.timestamps import to_seconds_or_zero
+from common.features.schedules.runs import TAG
+from common.features.stage5.run_warnings import GUEST, SUBTASK_FAILED
 from common.store.tasks import TaskStore
+from common.text.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.schedule_times import read_schedules
 from tests.chaos.messages.rule import CLEAN, FAILED, MISSED, WARNING, Outcome
 from tests.support.journal import Journal

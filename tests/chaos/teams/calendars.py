@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
-from common.domain.timestamps import to_seconds_or_zero
+from common.text.timestamps import to_seconds_or_zero
 from dts_client import Client, Query
 from dts_tools.lab.until import WaitTimeout, until
 from tests.chaos.background import BackgroundLoad

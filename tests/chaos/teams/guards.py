@@ -20,7 +20,12 @@ GUARDS = (
         "stage5/access/trust/test_holes_of_0_5.py",
         ("trust: a copy runs today's job", f"{JOBS}/resolver.py", "if run is None or revision is None:", "if True:"),
         ("trust: a named job is protected", f"{JOBS}/protection.py", "and self._is_own(user, outer)", "and False"),
-        ("trust: results are withheld", "common/store/needed.py", 'if not gives(wanted, trusted == "1"):', "if False:"),
+        (
+            "trust: results are withheld",
+            "common/features/workflows/needed.py",
+            'if not gives(wanted, trusted == "1"):',
+            "if False:",
+        ),
         ("trust: no approval by an author", DECIDE, "has_caller(rule.writtenBy or {})", "false"),
     ),
     *tested_by(
@@ -40,7 +45,12 @@ GUARDS = (
     *tested_by(
         "stage5/access/trust/test_approvers.py",
         ("trust: a run records its schedulers", f"{STAGE_5}/runs.lua", "new.fired_for ~= nil", "false"),
-        ("trust: a cancel ends an unapproved run", "common/store/workflows.py", "task.approval == WAITING", "False"),
+        (
+            "trust: a cancel ends an unapproved run",
+            "common/features/workflows/store.py",
+            "task.approval == WAITING",
+            "False",
+        ),
     ),
     *tested_by(
         "stage5/access/trust/test_receivers.py",
@@ -48,7 +58,12 @@ GUARDS = (
     ),
     *tested_by(
         "stage5/access/trust/test_trusted_tasks.py",
-        ("trust: not by a pause", "common/service/schedules.py", "acting_as(admin=False)", "acting_as(admin=True)"),
+        (
+            "trust: not by a pause",
+            "common/features/schedules/operations.py",
+            "acting_as(admin=False)",
+            "acting_as(admin=True)",
+        ),
         ("trust: not with untrusted results", f"{JOBS}/inputs.py", " or (own.input and untrusted)", ""),
     ),
     *tested_by(

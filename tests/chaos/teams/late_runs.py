@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 
-from common.domain.timestamps import to_seconds_or_zero
 from common.store.tasks import TaskStore
+from common.text.timestamps import to_seconds_or_zero
 from dts_client import Client, Query
 from dts_tools.lab.until import WaitTimeout, until
 from tests.chaos.background import BackgroundLoad

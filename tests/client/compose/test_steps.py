@@ -9,7 +9,7 @@ import pytest
 
 from common.domain.task import Submission
 from common.domain.task_limits import MAX_CONTENT
-from common.domain.workflows.step_spec import MAX_ITEMS
+from common.features.workflows.step_spec import MAX_ITEMS
 from dts_client import Options, arguments, param, submittable
 from dts_client.errors import InvalidTask
 from dts_client.fields import job_document, schedule_document, task_document, workflow_document

@@ -14,7 +14,7 @@ import pytest
 
 from common.domain.result import success
 from common.domain.task import TaskSpec
-from common.domain.versions import FIELDS, features_used, fields_lacking, fields_used
+from common.features.upgrades.versions import FIELDS, features_used, fields_lacking, fields_used
 from dts_client import Client, TaskFailed, param, submittable
 from dts_client.encoding import decode, encode
 from dts_client.fields import task_document

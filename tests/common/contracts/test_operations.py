@@ -10,10 +10,10 @@ import pytest
 from redis import Redis
 
 from common.clock import SystemClock
-from common.domain.audit import AuditQuery
 from common.domain.errors import Unanswered
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
+from common.features.audit.entry import AuditQuery
 from common.process.plugins import installed_entry_points, plugin_module, plugin_packages
 from common.process.service import ServiceHost
 from common.process.settings import Settings

@@ -11,15 +11,15 @@ from redis import Redis
 from common.clock import SystemClock
 from common.contracts import Bus
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
-from common.domain.audit import AuditQuery
 from common.domain.errors import CorruptTask, InvalidSchedule, InvalidTask
 from common.domain.ids import IdGenerator
 from common.domain.messages import Heartbeat
 from common.domain.query import Query
 from common.domain.result import success
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, TaskSpec
+from common.features.audit.entry import AuditQuery
+from common.features.schedules.schedule import Schedule
 from common.messaging.dead_letters import RedisDeadLetters
 from common.messaging.redis.bus import RedisBus
 from common.process.service import ServiceHost
@@ -31,11 +31,11 @@ from common.rpc.providers import register_provider
 from common.rpc.server import RpcServer
 from common.service.store_service import StoreService
 from common.service.tasks import TaskService
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
+from common.store.base import Limits
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
 from dts_tools.lab.until import until
 from stage4_api.manager.cluster_state import ClusterState, Sources
 from stage4_api.manager.service import RemoteService, methods

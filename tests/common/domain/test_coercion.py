@@ -8,9 +8,9 @@ import pytest
 from jsonschema_rs import is_valid
 
 from common.domain.errors import InvalidSchedule, InvalidTask, InvalidWorkflow
-from common.domain.schedules.schedule import Schedule
 from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.workflow import Workflow
 from stage4_api.api.app import ROUTES
 from stage4_api.api.openapi import openapi
 

@@ -5,14 +5,15 @@ from typing import Any
 import pytest
 
 from common.domain.errors import Rejected
-from common.domain.schedules import runs as schedules
-from common.domain.schedules.schedule import Schedule
-from common.domain.syntax.values import BadSyntax
-from common.domain.syntax.yaml_reader import parse_yaml
 from common.domain.task import Submission
-from common.domain.versions import FIELDS, FILES, PROJECT, features_used, fields_lacking, fields_used, lacks_only_uv
-from common.domain.workflows.expansion import expand_tasks
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules import runs as schedules
+from common.features.schedules.schedule import Schedule
+from common.features.stage5.fields import PROJECT
+from common.features.upgrades.versions import FIELDS, FILES, features_used, fields_lacking, fields_used, lacks_only_uv
+from common.features.workflows.expansion import expand_tasks
+from common.features.workflows.workflow import Workflow
+from common.text.syntax.values import BadSyntax
+from common.text.syntax.yaml_reader import parse_yaml
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run

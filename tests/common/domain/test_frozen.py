@@ -5,9 +5,9 @@ from dataclasses import FrozenInstanceError, dataclass, replace
 
 import pytest
 
-from common.domain.frozen import quickly_made
 from common.domain.result import Result
 from common.domain.status import Status
+from common.moved.frozen import quickly_made
 
 
 def test_a_result_has_its_defaults_is_frozen_and_can_be_copied() -> None:

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from common.domain.mistakes.shell import shell_mistakes
 from common.domain.task import Submission
+from common.features.admission.shell_mistakes import shell_mistakes
 
 
 def found(content: Any = "true", **fields: Any) -> list[tuple[str, bool]]:

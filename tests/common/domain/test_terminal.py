@@ -2,7 +2,7 @@
 
 import pytest
 
-from common.domain.terminal import PLAIN, LineRenderer, Style, StyledText, TerminalFilter, render_plain
+from common.text.terminal import PLAIN, LineRenderer, Style, StyledText, TerminalFilter, render_plain
 
 
 @pytest.mark.parametrize(

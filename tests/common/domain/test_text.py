@@ -3,7 +3,7 @@
 import pytest
 
 from common.domain.errors import BadText
-from common.domain.text import decode_text, trimmed, with_unix_lines
+from common.text.decoding import decode_text, trimmed, with_unix_lines
 
 TEXT = "naïve: 日本 🚀\nsecond line\n"
 

@@ -9,9 +9,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from common.domain.errors import BadText, InvalidSchedule, InvalidWorkflow
-from common.domain.schedules.files import parse_schedules
-from common.domain.workflows.files import parse_workflow
-from common.domain.yaml_files import MAX_FILE, parse_documents, read_file, yaml_text
+from common.features.schedules.files import parse_schedules
+from common.features.workflows.files import parse_workflow
+from common.text.yaml_files import MAX_FILE, parse_documents, read_file, yaml_text
 
 HOURLY = "every: 1h\ntask: {content: x}\n"
 BOMB = "x-0: &a0 [x, x]\n" + "".join(f"x-{n}: &a{n} [{f'*a{n - 1}, ' * 9}]\n" for n in range(1, 10))

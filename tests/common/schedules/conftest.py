@@ -12,12 +12,12 @@ from common.clock import SystemClock
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.ids import IdGenerator
 from common.domain.result import success
-from common.domain.schedules.schedule import Schedule
-from common.domain.schedules.timing import parse_time
 from common.domain.status import Answer
 from common.domain.term import Term
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.timing import parse_time
 from common.service.store_service import StoreService
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore

@@ -5,10 +5,10 @@ from itertools import groupby, islice
 
 import pytest
 
-from common.domain.schedules.cron import Cron, Zone
-from common.domain.schedules.cron_syntax import dialect_warning
-from common.domain.schedules.schedule import Timetable
-from common.domain.schedules.timing import format_time, parse_time, upcoming
+from common.features.schedules.cron import Cron, Zone
+from common.features.schedules.cron_syntax import dialect_warning
+from common.features.schedules.schedule import Timetable
+from common.features.schedules.timing import format_time, parse_time, upcoming
 
 # Expression, time zone, start, and the next times (only a date for midnight), all in UTC.
 CASES = """

@@ -6,7 +6,7 @@ from pathlib import Path, PurePath
 import pytest
 
 from common.domain.errors import InvalidSchedule
-from common.domain.schedules.summary import command_of
+from common.features.schedules.summary import command_of
 from dts_tools.crontab.parsing import CrontabEntry, parse_crontab
 from dts_tools.crontab.users import system_by_place
 

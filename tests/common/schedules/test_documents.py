@@ -2,8 +2,8 @@
 
 import json
 
-from common.service.schedule_documents import schedule_document
-from common.store.scheduling import StoredSchedule
+from common.features.schedules.documents import schedule_document
+from common.features.schedules.store import StoredSchedule
 
 SPEC = json.dumps({"cron": "0 * * * *", "task": {"content": "true"}})
 HOURLY = StoredSchedule({"scheduleId": "s", "spec": SPEC, "next": "1970-01-01T01:00:00Z"})

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
+from common.features.schedules.schedule import Schedule
 from tests.common.schedules.conftest import HOURLY, ScheduleHarness
 
 

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from common.domain.errors import InvalidSchedule
-from common.domain.schedules.files import parse_schedules, schedules_to_yaml
+from common.features.schedules.files import parse_schedules, schedules_to_yaml
 
 ONE = """
 scheduleId: nightly

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from common.domain.schedules.files import parse_schedules
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
+from common.features.schedules.files import parse_schedules
+from common.features.schedules.schedule import Schedule
 from common.store.wakeup import WakeupSignal
 from tests.common.schedules.conftest import HOURLY, ScheduleHarness
 

@@ -6,8 +6,8 @@ import random
 import pytest
 
 from common.domain.errors import Unanswered
-from common.domain.schedules.schedule import Schedule
-from common.store.scheduling import ScheduleChange, ScheduleChangeResult
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.store import ScheduleChange, ScheduleChangeResult
 from tests.common.schedules.conftest import ScheduleHarness
 
 ROUNDS = int(os.environ.get("SCHEDULE_ROUNDS", "5"))

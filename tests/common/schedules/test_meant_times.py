@@ -6,9 +6,9 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from common.domain.mistakes.schedules import schedule_mistakes
-from common.domain.schedules.schedule import Timetable
-from common.domain.schedules.timing import parse_time, upcoming
+from common.features.schedules.mistakes import schedule_mistakes
+from common.features.schedules.schedule import Timetable
+from common.features.schedules.timing import parse_time, upcoming
 
 LA, NY, MONDAY = "America/Los_Angeles", "America/New_York", "2027-01-04T09:00Z"
 

@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from common.domain.schedules.cron import Cron, Zone
+from common.features.schedules.cron import Cron, Zone
 
 ROUNDS = int(os.environ.get("MODEL_ROUNDS", "6"))
 CHANGES = {

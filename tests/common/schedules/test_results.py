@@ -7,9 +7,9 @@ from redis.client import Pipeline
 
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.result import Reason, Result, failure, success
-from common.domain.schedules.schedule import Schedule
 from common.domain.task import Submission
-from common.store.attempts import Assignment
+from common.features.schedules.schedule import Schedule
+from common.store.assign import Assignment
 from common.store.leases import Leases
 from tests.common.schedules.conftest import ScheduleHarness
 

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidSchedule
-from common.domain.schedules.schedule import Schedule
-from common.domain.schedules.timing import format_time, parse_time, upcoming
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.timing import format_time, parse_time, upcoming
 
 TASK = {"content": "true"}
 REFUSED: list[tuple[dict[str, Any], str]] = [

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from common.domain.errors import InvalidSchedule
-from common.domain.schedules.runs import MANUAL, PendingRun, build_submission
-from common.domain.schedules.schedule import Schedule
-from common.domain.versions import STAGE_5_FEATURES
+from common.features.schedules.runs import MANUAL, PendingRun, build_submission
+from common.features.schedules.schedule import Schedule
+from common.features.upgrades.versions import STAGE_5_FEATURES
 from dts_tools.cli.commands.schedule_storing import Report, all_schedules
 from dts_tools.cli.commands.schedule_users import put_lines
 from dts_tools.crontab.parsing import parse_crontab

@@ -2,8 +2,8 @@
 
 from common.domain.attempt import Attempt
 from common.domain.result import Reason
-from common.domain.versions import STAGE_5_FIELDS
-from common.store.attempts import Assignment
+from common.features.task_hooks import STAGE_5_FIELDS
+from common.store.assign import Assignment
 from common.store.leases import Leases
 from tests.common.schedules.conftest import ScheduleHarness
 

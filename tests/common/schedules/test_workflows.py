@@ -3,8 +3,8 @@
 import pytest
 
 from common.domain.errors import InvalidSchedule
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
+from common.features.schedules.schedule import Schedule
 from tests.common.schedules.conftest import ScheduleHarness
 
 TASKS = {"extract": {"content": "x"}, "load": {"content": "x", "needs": ["extract"]}}

@@ -9,7 +9,7 @@ from typing import Any
 from common.domain.result import Result
 from common.domain.status import FINAL, IN_PROGRESS, Answer, Status
 from common.domain.task import Submission
-from common.store.writing import Limits
+from common.store.base import Limits
 
 FAR = 2**52
 """The due time of tasks that are not due yet."""

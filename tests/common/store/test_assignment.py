@@ -5,7 +5,7 @@ import json
 from redis import Redis
 
 from common.domain.status import Answer, Status
-from common.store.attempts import Assignment, Deferral
+from common.store.assign import Assignment, Deferral
 from common.store.tasks import TaskStore
 from tests.support.store_invariants import assert_consistent
 from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver

@@ -9,11 +9,11 @@ from redis import Redis
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.result import Reason, Result, failure, success
 from common.domain.status import Answer, Status
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
+from common.store.base import Limits
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
 from dts_tools.lab.until import until
 from tests.conftest import OwnRedis
 from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver, millis

@@ -11,7 +11,7 @@ from common.domain.errors import CorruptTask
 from common.domain.result import Reason, success
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver

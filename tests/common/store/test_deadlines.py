@@ -6,7 +6,7 @@ from redis import Redis
 from common.domain.attempt import Attempt
 from common.domain.result import Reason, Result, failure
 from common.domain.status import Answer, Status
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.tasks import TaskStore
 from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver, millis
 

@@ -10,11 +10,11 @@ from redis import Redis
 from common.clock import SystemClock
 from common.domain.errors import Outdated, Rejected
 from common.domain.ids import IdGenerator
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.domain.versions import FEATURES, NOTIFY_0_3
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.upgrades.versions import FEATURES, NOTIFY_0_3
+from common.features.workflows.workflow import Workflow
 from common.messaging.redis.list import RedisListQueue
 from common.registries.memory import MemoryBroker, MemoryRegistry
 from common.service.store_service import StoreService

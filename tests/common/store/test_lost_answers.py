@@ -11,7 +11,7 @@ from common.domain.errors import Unanswered
 from common.domain.result import Reason, failure
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.leases import Leases
 from common.store.scripts import source
 from common.store.tasks import TaskStore

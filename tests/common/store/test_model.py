@@ -22,12 +22,12 @@ from common.domain.ids import IdGenerator
 from common.domain.result import Reason, Result, failure, success
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task, TaskSpec
-from common.store.attempts import Assignment, Deferral
+from common.store.assign import Assignment, Deferral
+from common.store.base import Limits
 from common.store.codec import decode_task
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
 from tests.common.store.comparison import is_set, model_task, rest, rest_of, tasks_of
 from tests.common.store.model import FAR, Model
 from tests.support.store_invariants import Snapshot, contradictions_in, members_in, snapshot, tasks_in

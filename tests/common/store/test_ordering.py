@@ -3,11 +3,11 @@
 import pytest
 from redis import Redis
 
-from common.domain.fields import STEP, USUAL
+from common.domain.parsing.field_types import STEP, USUAL
 from common.domain.result import Reason, failure
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.tasks import TaskStore
 from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver, millis
 

@@ -4,9 +4,9 @@ from redis import Redis
 
 from common.domain.result import Reason, failure
 from common.domain.status import Answer, Status
-from common.store.attempts import Assignment
+from common.store import BATCH
+from common.store.assign import Assignment
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
 from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver
 
 

@@ -4,11 +4,11 @@ import pytest
 from redis import Redis
 
 from common.domain.attempt import LogChunk
-from common.domain.audit import AuditEntry, AuditQuery
 from common.domain.status import FINAL, Status
 from common.domain.task import Submission
+from common.features.audit.entry import AuditEntry, AuditQuery
+from common.store.base import Limits
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
 from tests.support.task_driver import AGENT, TaskDriver
 
 RETENTION = 86_400.0

@@ -11,7 +11,7 @@ from redis import Redis
 from common.domain.query import Query
 from common.domain.status import IN_PROGRESS, Status
 from common.domain.task import Submission, Task
-from common.store import search
+from common.features.queries import search
 from common.store.tasks import TaskStore
 from tests.support.task_driver import AGENT, TaskDriver
 

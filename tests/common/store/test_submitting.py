@@ -10,9 +10,10 @@ from redis import Redis
 from common.domain.errors import Unanswered
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
+from common.store import BATCH
+from common.store.base import Limits
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH, Limits
 from dts_client.status import Submitted
 from tests.support.store_invariants import assert_consistent
 from tests.support.task_driver import TaskDriver

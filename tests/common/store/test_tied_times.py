@@ -6,8 +6,8 @@ import pytest
 from redis import Redis
 
 from common.domain.query import Query
+from common.features.queries.search import TaskFinder
 from common.store.keys import Keys
-from common.store.search import TaskFinder
 
 
 @pytest.mark.parametrize("oldest_first", [True, False])

@@ -36,7 +36,7 @@ from common.domain.ids import IdGenerator
 from common.domain.result import success
 from common.domain.status import Answer, Status, Verb, is_legal_transition
 from common.domain.task import Submission, Task, TaskSpec
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore

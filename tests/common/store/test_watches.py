@@ -12,9 +12,9 @@ from common.domain.ids import IdGenerator
 from common.domain.result import Reason, failure
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
-from common.service.hints import HintListener
-from common.store.attempts import Assignment
-from common.store.watches import CHANGE, END
+from common.features.queries.hints import HintListener
+from common.features.queries.watches import CHANGE, END
+from common.store.assign import Assignment
 from dts_tools.lab.until import until
 from tests.stage4.api.conftest import BOOT, ApiBackend
 

@@ -11,7 +11,7 @@ from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.result import Reason, failure, success
 from common.domain.status import Answer
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
 from common.service.store_service import StoreService
 from common.store.keys import Keys
 from common.store.leases import Leases

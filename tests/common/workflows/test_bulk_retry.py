@@ -7,9 +7,9 @@ from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
+from common.store.base import Limits
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
 
 OK, FULL = Answer.OK, Answer.FULL
 IDS = IdGenerator(SystemClock())

@@ -8,7 +8,7 @@ import pytest
 from common.domain.result import Reason, Result, success
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
-from common.domain.workflows.dependencies import WorkflowTaskState, should_run, skip_reason
+from common.features.workflows.dependencies import WorkflowTaskState, should_run, skip_reason
 from tests.common.workflows.conftest import NIGHTLY, WorkflowHarness
 from tests.support.task_driver import EPOCH
 

@@ -3,8 +3,8 @@
 import pytest
 
 from common.domain.errors import InvalidWorkflow
-from common.domain.workflows.expansion import AGENT_LABEL
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.expansion import AGENT_LABEL
+from common.features.workflows.workflow import Workflow
 from common.service.documents import placement_warning
 from tests.common.workflows.conftest import WorkflowHarness
 from tests.support.task_driver import AGENT, EPOCH

@@ -5,10 +5,10 @@ from typing import Any
 
 from common.domain.result import success
 from common.domain.status import Status
-from common.domain.workflows.dependencies import WorkflowTaskState as State
-from common.domain.workflows.steps import counts_text, failed_steps, label, steps_of, with_steps
-from common.service.workflows import task_documents
-from common.store.workflows import StoredWorkflow
+from common.features.workflows.dependencies import WorkflowTaskState as State
+from common.features.workflows.operations import task_documents
+from common.features.workflows.steps import counts_text, failed_steps, label, steps_of, with_steps
+from common.features.workflows.store import StoredWorkflow
 from stage5_ops.system.runners.views import workflow_view
 from tests.common.workflows.conftest import WorkflowHarness
 

@@ -6,8 +6,8 @@ import pytest
 
 from common.domain.errors import InvalidTask, InvalidWorkflow
 from common.domain.task import Submission
-from common.domain.workflows.expansion import expand_tasks
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.expansion import expand_tasks
+from common.features.workflows.workflow import Workflow
 
 A, B = {"content": "a"}, {"content": "b", "needs": ["a"]}
 

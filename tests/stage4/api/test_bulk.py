@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from common.domain.result import Reason, failure
+from common.store.base import Limits
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
 from tests.stage4.api.conftest import ApiBackend, ApiClient, MakeApi
 
 API = "/api/v1"

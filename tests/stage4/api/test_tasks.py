@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from common.domain.result import Reason, failure
+from common.store.base import Limits
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
 from tests.stage4.api.conftest import ApiBackend, ApiClient, MakeApi
 
 ULID = r"^[0-9A-HJKMNP-TV-Z]{26}$"

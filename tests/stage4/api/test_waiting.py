@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from common.features.queries.reader import Progress
 from common.service.store_service import StoreService
-from common.store.reading import Progress
 from dts_tools.lab.until import until
 from stage4_api.api import task_watcher
 from stage4_api.api.app import STREAMS_FOR_THREAD

@@ -3,11 +3,11 @@
 from dataclasses import replace
 from typing import Any
 
-from common.domain.audit import AuditEntry, AuditQuery
-from common.domain.timestamps import from_seconds
-from common.domain.versions import STAGE_5_FEATURES
+from common.features.audit.entry import AuditEntry, AuditQuery
+from common.features.upgrades.versions import STAGE_5_FEATURES
 from common.service.codecs import AUDIT_ENTRY
 from common.store.tasks import TaskStore
+from common.text.timestamps import from_seconds
 from stage5_ops.system.confinement.audit import page_of_projects
 from tests.stage5.access.tokens.conftest import PATH, admin, api, ask, backend, make_api, managers
 from tests.stage5.access.tokens.test_api import create

@@ -24,7 +24,7 @@ from common.process.settings import Settings
 from common.process.tokens import Role, append_token, new_token
 from common.service.store_service import StoreService
 from common.service.tasks import TaskService
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore

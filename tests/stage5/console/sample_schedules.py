@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 from common.domain.result import Reason, Result, failure
-from common.domain.schedules.schedule import Schedule
+from common.features.schedules.schedule import Schedule
 from tests.stage5.console.conftest import ConsoleBackend
 
 STEPS = {

@@ -11,9 +11,9 @@ from typing import Any
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.result import success
-from common.domain.schedules.schedule import Schedule
-from common.domain.timestamps import from_ms
+from common.features.schedules.schedule import Schedule
 from common.process.settings import Settings
+from common.text.timestamps import from_ms
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.redis import redis_binary
 from stage5_ops.base.job_keys import JobKeys

@@ -7,8 +7,8 @@ from selenium.webdriver import Chrome
 from selenium.webdriver.common.keys import Keys
 
 from common.domain.result import Reason, failure
-from common.domain.schedules.schedule import Schedule
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.workflow import Workflow
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.store import CalendarStore
 from tests.stage5.automation.jobs.console.sample_jobs import add_sample_jobs

@@ -8,7 +8,7 @@ from selenium.webdriver import Chrome
 from selenium.webdriver.common.keys import Keys
 
 from common.domain.result import Reason, failure
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
 from dts_tools.lab.until import until
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi, Tokens
 from tests.stage5.console.page import EVERY, PATIENCE, Page

@@ -11,12 +11,12 @@ from redis import Redis
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
 from common.process.service import ServiceHost
 from common.process.settings import Settings
 from common.service.client import Client
+from common.store.base import Limits
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
 from dts_tools.cli.connection import Backend, Connection
 from dts_tools.cli.root import root
 from stage4_api.api.app import create_app

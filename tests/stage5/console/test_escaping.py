@@ -6,7 +6,7 @@ from html.parser import HTMLParser
 import pytest
 
 from common.domain.result import Reason, failure
-from common.domain.schedules.schedule import Schedule
+from common.features.schedules.schedule import Schedule
 from stage5_ops.console.formats import show_invisible
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from common.domain.schedules.schedule import Schedule
-from common.domain.versions import STAGE_5_FEATURES
+from common.features.schedules.schedule import Schedule
+from common.features.upgrades.versions import STAGE_5_FEATURES
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.store import JobStore, Writer

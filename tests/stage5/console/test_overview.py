@@ -7,8 +7,8 @@ from selenium.webdriver import Chrome, Keys
 
 from common.domain.errors import UnknownMethod
 from common.domain.status import Status
-from common.domain.timestamps import from_ms
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
+from common.text.timestamps import from_ms
 from stage5_ops.console.catalogue import load_catalogue
 from stage5_ops.console.formats import format_relative_time
 from stage5_ops.history.runs import day

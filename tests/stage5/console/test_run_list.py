@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from common.domain.result import Reason, failure
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
 from tests.stage5.automation.jobs.flows import nesting
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 from tests.stage5.console.test_tasks import listed

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from common.domain.schedules.schedule import Schedule
+from common.features.schedules.schedule import Schedule
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 from tests.stage5.console.sample_schedules import add_sample_schedules
 

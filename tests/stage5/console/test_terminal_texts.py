@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.phrases import phrase
+from common.text.phrases import phrase
 from stage5_ops.base.machines import placements_of
 from stage5_ops.console.catalogue import LANGUAGES, load_catalogue
 from stage5_ops.console.formats import format_output, quote_code

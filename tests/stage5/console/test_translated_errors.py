@@ -6,9 +6,9 @@ import re
 import pytest
 
 from common.clock import SystemClock
-from common.domain.schedules.schedule import Schedule
 from common.domain.term import Term
-from common.domain.versions import STAGE_5_FEATURES
+from common.features.schedules.schedule import Schedule
+from common.features.upgrades.versions import STAGE_5_FEATURES
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs

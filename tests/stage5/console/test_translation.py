@@ -11,18 +11,18 @@ import pytest
 
 from common.contracts import Candidate
 from common.domain.errors import Unavailable
-from common.domain.phrases import Phrase, phrase, values_of
 from common.domain.query import Query
 from common.domain.result import Reason, failure
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Status
 from common.domain.task import Submission, Task
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.workflow import Workflow
 from common.process.catalogue import LANGUAGES
 from common.rpc.protocol import decode_response, encode_error, encode_response
 from common.service.documents import CLAIMED_BY_AGENT, NO_DECISION, placement_warning
-from common.store.attempts import Deferral
+from common.store.assign import Deferral
 from common.strategies.lookup import load_strategies
+from common.text.phrases import Phrase, phrase, values_of
 from common.transports.redis.errors import redis_errors
 from stage2_zk.scheduler.placement import explain_choice, explain_no_agent
 from stage5_ops.console.alarms import outage
@@ -80,7 +80,7 @@ def _ids_in_the_code() -> Iterator[tuple[str, int]]:
     """Yield each id with the number of its values."""
     for source in (*ROOT.glob("common/**/*.py"), *ROOT.glob("stage*/**/*.py")):
         text = source.read_text()
-        for call in ast.walk(ast.parse(text)) if "common.domain.phrases" in text else ():
+        for call in ast.walk(ast.parse(text)) if "common.text.phrases" in text else ():
             if isinstance(call, ast.Call) and (name := ast.unparse(call.func)) in ("phrase", "Phrase"):
                 given = call.args[0 if name == "phrase" else 1]
                 if isinstance(given, ast.Constant) and given.value not in ("", "list"):

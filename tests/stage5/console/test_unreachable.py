@@ -3,7 +3,7 @@
 import pytest
 
 from common.domain.result import Reason
-from common.domain.versions import STAGE_5_FIELDS
+from common.features.task_hooks import STAGE_5_FIELDS
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
 

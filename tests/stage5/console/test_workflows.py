@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from common.domain.result import exit_result
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
 from dts_client.outcomes import raised
 from dts_client.status import Raised
 from stage5_ops.system.pages.graph import HEIGHT, MOST, ROW, layout_graph

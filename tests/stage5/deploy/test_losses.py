@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.timestamps import to_seconds
+from common.text.timestamps import to_seconds
 from dts_tools.lab.until import until
 from tests.conftest import OwnServers
 from tests.stage5.deploy.ladder import ADDRESSES, AGENTS, NOTIFY, SERVERS, Site, commands_of, site

@@ -10,11 +10,11 @@ from redis import exceptions
 from common.clock import SystemClock
 from common.domain.errors import UnsafeServer
 from common.domain.ids import IdGenerator
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.service.schedules import StoreSchedules
-from common.store.attempts import Assignment
+from common.features.schedules.operations import StoreSchedules
+from common.features.schedules.schedule import Schedule
+from common.store.assign import Assignment
 from common.store.tasks import TaskStore
 from common.transports.redis.client import check_server_safety
 from tests.conftest import BinaryOf

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from common.domain.status import Answer
-from common.store.attempts import Assignment, Deferral
+from common.store.assign import Assignment, Deferral
 from common.store.leases import Leases
 from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.conftest import Dts

@@ -14,8 +14,8 @@ from common.domain.errors import Unanswered, Unavailable
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
 from common.domain.task import Submission, Task
+from common.store.base import Limits
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
 from dts_client.status import Submitted
 from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.conftest import Dts

@@ -169,7 +169,7 @@ def test_list_filters_tasks(dts: Dts, agent: FakeAgent) -> None:
 
 
 def test_list_fills_its_page_even_if_matches_are_rare(dts: Dts, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("common.store.search.MAX_SCANNED", 2)
+    monkeypatch.setattr("common.features.queries.search.MAX_SCANNED", 2)
     for number in range(9):
         dts("submit", "x", "--task-id", f"t{number}", "--tag", f"odd={number % 2}")
     page = json.loads(dts("list", "--tag", "odd=1", "--limit", "3", "--oldest-first", "--json").stdout)

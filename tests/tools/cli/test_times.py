@@ -2,7 +2,7 @@
 
 import pytest
 
-from common.domain.timestamps import seconds_between
+from common.text.timestamps import seconds_between
 from dts_tools.cli.views.times import ago, format_duration
 
 

@@ -8,9 +8,9 @@ import pytest
 from click.testing import CliRunner, Result
 
 from common.clock import SystemClock
+from common.features.queries.watches import CHANGE, END
 from common.process.settings import Settings
 from common.service.client import Client
-from common.store.watches import CHANGE, END
 from dts_tools.cli import wakeups, watcher
 from dts_tools.cli.connection import Connection
 from dts_tools.cli.root import root

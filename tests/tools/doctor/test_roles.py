@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from common.clock import SystemClock
-from common.domain.versions import JOINED_AGENTS
+from common.features.upgrades.versions import JOINED_AGENTS
 from common.registries.memory import MemoryBroker, MemoryRegistry
 from common.store.keys import Keys
 from common.store.tasks import TaskStore

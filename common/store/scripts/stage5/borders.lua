@@ -77,7 +77,7 @@ local function is_left_behind(task)
   return project == '-' or job and project_by_prefix(job) ~= project
 end
 
--- Returns the stored key of a limit in a schedule's task; see `stored_key` in common/domain/stage5/projects.py.
+-- Returns the stored key of a limit in a schedule's task; see `stored_key` in common/features/stage5/teams/projects.py.
 local function limit_of_schedule(id, key)
   local project = project_by_prefix(id)
   return project == 'default' and key or project .. '=' .. key

@@ -1,4 +1,4 @@
--- The owners and guests of machines (common/domain/stage5/projects.py). `stored` is an entry of agents:projects.
+-- The owners and guests of machines (common/features/stage5/teams/projects.py). `stored` is an entry of agents:projects.
 local Attempts = require 'lib.attempts'
 local Ending = require 'lib.ending'
 local History = require 'lib.history'

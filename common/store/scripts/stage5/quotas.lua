@@ -34,7 +34,7 @@ local function free_quota(id)
   end
 end
 
--- Returns why maxWaiting keeps `count` more tasks out, as a list of one phrase in JSON (common/domain/phrases.py).
+-- Returns why maxWaiting keeps `count` more tasks out, as a list of one phrase in JSON (common/text/phrases.py).
 local function quota_reason(project, count)
   local most = quota_of(project, 'maxWaiting')
   local reason = count > most and { '%d tasks never fit into the quota of the project %s (maxWaiting: %d). '

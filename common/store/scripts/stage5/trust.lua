@@ -1,4 +1,4 @@
--- Trusted tasks, and the results that they get (common/domain/stage5/trust.py).
+-- Trusted tasks, and the results that they get (common/features/stage5/trust.py).
 
 -- Returns whether one of the tasks in a field `needs` is not trusted. Shards have the same field, so it is checked once.
 local untrusted_needs = {}

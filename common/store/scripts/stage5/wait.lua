@@ -4,7 +4,7 @@ local Clock = require 'lib.clock'
 local Time = require 'lib.time'
 
 -- Returns the time (ms) at which no process is left of an attempt that is granted at `since` (ms). It is
--- common.domain.stage5.run_limit, 0.1 % for clocks that run at different speeds, and 15 s. `grace` is the agent's, or nil.
+-- common.features.stage5.run_limit, 0.1 % for clocks that run at different speeds, and 15 s. `grace` is the agent's, or nil.
 local function wait_bound(task, since, grace)
   local timeout, needs = hmget(task, 'timeout', 'needs')
   local LONGEST_GRACE, LONGEST_TIMEOUT = 300, 30 * 86400

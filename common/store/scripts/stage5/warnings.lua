@@ -1,4 +1,4 @@
--- The warnings of runs (common/domain/stage5/run_warnings.py).
+-- The warnings of runs (common/features/stage5/run_warnings.py).
 local Archive = require 'stage5.archive'
 
 -- Marks the job of a task or workflow. From then on, its successes leave notes, which end a row of warnings.

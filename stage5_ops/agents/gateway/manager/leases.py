@@ -6,9 +6,9 @@ from contextlib import suppress
 from hashlib import blake2b
 
 from common.domain.errors import Rejected, Unavailable
-from common.domain.stage5.trust import REFUSE, RUN, SANDBOX
 from common.domain.status import Answer
-from common.domain.versions import JOINED_AGENTS
+from common.features.stage5.trust import REFUSE, RUN, SANDBOX
+from common.features.upgrades.versions import JOINED_AGENTS
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from stage5_ops.agents.enrollment.identity_store import Identity

@@ -4,16 +4,16 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from common.domain.attempt import Attempt
-from common.domain.formatting import json_object
 from common.domain.output import MARK_WITHIN
 from common.domain.status import Answer
 from common.domain.task import Task
-from common.domain.timestamps import to_ms_or_zero
-from common.store.fields import decode_row, names_of
+from common.store.base import milliseconds
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.store.writing import milliseconds
+from common.text.formatting import json_object
+from common.text.timestamps import to_ms_or_zero
 from common.transports.redis.client import redis_errors
+from common.transports.redis.fields import decode_row, names_of
 from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.base.store.leases import StoredLease
 from stage5_ops.base.store.tasks import StoredTask

@@ -8,8 +8,8 @@ from common.domain.status import Answer, Status
 from common.domain.term import Term
 from common.process.logs import task_fields
 from common.process.service import Service
+from common.store import BATCH
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
 from stage5_ops.agents.gateway.scheduling.registry import RegistryWithJoined
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster, RosterView
 from stage5_ops.agents.presence.store import Presence

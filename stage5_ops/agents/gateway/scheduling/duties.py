@@ -4,10 +4,9 @@ from functools import partial
 
 from common.domain.messages import Heartbeat
 from common.domain.term import Term
-from common.domain.versions import STORED_BY_AGENT
+from common.features.upgrades.versions import STORED_BY_AGENT
 from common.process.service import Service
 from common.startup.resources import Resources
-from common.store.loans import ownerships_for_placement
 from common.store.tasks import TaskStore
 from stage2_zk.scheduler.live_agents import LiveAgents
 from stage5_ops.agents.gateway.scheduling.absence import AbsenceScan
@@ -19,6 +18,7 @@ from stage5_ops.agents.gateway.scheduling.roster_store import Roster
 from stage5_ops.agents.gateway.scheduling.unstarted import UnstartedScan
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.presence.store import Presence
+from stage5_ops.base.store.loans import ownerships_for_placement
 
 
 class JoinedScheduling:

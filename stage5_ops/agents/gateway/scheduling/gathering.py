@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 from common.clock import Clock
 from common.domain.task import Task
-from common.domain.timestamps import to_seconds_or_zero
 from common.store.tasks import TaskStore
+from common.text.timestamps import to_seconds_or_zero
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
 PAUSE = 0.05

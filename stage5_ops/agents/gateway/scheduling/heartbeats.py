@@ -4,7 +4,7 @@ from common.clock import Clock
 from common.contracts import Bus, Candidate
 from common.domain.messages import agent_loads
 from common.domain.task import Task
-from common.store.reading import TaskReader
+from common.features.queries.reader import TaskReader
 from stage3_kafka.scheduler.heartbeats import HeartbeatReader
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster, RosterView
 

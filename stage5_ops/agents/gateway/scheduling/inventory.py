@@ -10,8 +10,8 @@ from common.domain.task import Task
 from common.domain.term import Term
 from common.process.logs import task_fields
 from common.process.service import Service
+from common.store import BATCH
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
 from stage3_kafka.scheduler.scans.reconciliation import SETTLE, Attempt
 from stage5_ops.agents.gateway.scheduling.roster_store import JoinedBoot, Roster
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups

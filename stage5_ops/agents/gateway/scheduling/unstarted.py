@@ -5,11 +5,11 @@ import logging
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.domain.term import Term
-from common.domain.timestamps import to_ms_or_zero
 from common.process.logs import task_fields
 from common.process.service import Service
+from common.store import BATCH
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
+from common.text.timestamps import to_ms_or_zero
 from stage2_zk.scheduler.scans.stuck import RESEND_AFTER, TAKE_BACK
 from stage5_ops.agents.gateway.scheduling.roster_store import JoinedBoot, Roster, RosterView
 from stage5_ops.agents.presence.store import STALLS_WITHIN, Presence

@@ -4,7 +4,7 @@
     outage ── the lease is taken again, and the store has said which attempts still count ──► connected
 
 The guard also decides the deadline of the fence: the lease's while other attempts run, otherwise the earliest time by
-which a `wait` attempt must be dead (common.domain.stage5.run_limit).
+which a `wait` attempt must be dead (common.features.stage5.run_limit).
 """
 
 import logging
@@ -18,10 +18,10 @@ from typing import Any
 from common.domain.attempt import Attempt
 from common.domain.errors import Unavailable
 from common.domain.result import Reason, Result
-from common.domain.stage5.run_limit import TO_FILL_NEEDS, TO_START
 from common.domain.status import Answer
 from common.domain.task import TaskSpec
 from common.executors.containment.orphans import kill_marked
+from common.features.stage5.run_limit import TO_FILL_NEEDS, TO_START
 from common.process.service import Service
 from stage1_mvp.agent.process import AgentProcess
 from stage1_mvp.agent.running_tasks import RunningTask

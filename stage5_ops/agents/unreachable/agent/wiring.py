@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from common.contracts import Report
-from common.domain.versions import WAIT
+from common.features.stage5.fields import WAIT
 from common.process.service import Service
 from stage1_mvp.agent.process import AgentProcess
 from stage2_zk.agent.inbox import AssignedAttempts, Start

@@ -8,8 +8,8 @@ from datetime import date, datetime, time, timedelta, tzinfo
 from typing import IO, Any
 
 from common.domain.errors import InvalidCalendar
-from common.domain.schedules.timetable import load_zone
-from common.domain.text import decode_text
+from common.features.schedules.timetable import load_zone
+from common.text.decoding import decode_text
 
 DAY, MIDNIGHT = timedelta(days=1), time()
 LARGEST = 10_000_000

@@ -9,7 +9,7 @@ from typing import cast
 
 import click
 
-from common.domain.stage5.job_patterns import PATTERN
+from common.text.name_patterns import PATTERN
 from dts_client import errors, http
 from dts_client.http import Document, Http
 from dts_client.jobs import PAGE, PATH, Jobs

@@ -104,7 +104,7 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
     \b
     Exit codes: 0 shown · 3 there is no such job or revision · 4 not allowed · 5 no server
     """
-    from common.domain.yaml_files import yaml_text
+    from common.text.yaml_files import yaml_text
     from dts_tools.cli.problem_notes import with_stuck
     from stage5_ops.automation.jobs.cli.connection import open_jobs
 
@@ -274,7 +274,7 @@ def _definition(found: "JobDocument") -> dict[str, object]:
 
 
 def _print_job(found: "JobDocument", now: float, commit: str) -> None:
-    from common.domain.yaml_files import yaml_text
+    from common.text.yaml_files import yaml_text
     from stage5_ops.automation.jobs.cli.values import parameters_of
     from stage5_ops.automation.jobs.cli.views import job_details, parameter_row, parameter_text
 

@@ -11,7 +11,14 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from common.domain.errors import DtsError
-from common.domain.stage5.parameter_values import RELATIVE_DAYS, TYPES, Value, list_warnings, texts_by_name, typed_value
+from common.features.stage5.jobs.parameter_values import (
+    RELATIVE_DAYS,
+    TYPES,
+    Value,
+    list_warnings,
+    texts_by_name,
+    typed_value,
+)
 from dts_tools.cli.groups import command_meant
 from dts_tools.cli.options import api_option, json_option, only_once, wait_option
 from dts_tools.output.console import print_json, print_line, print_note

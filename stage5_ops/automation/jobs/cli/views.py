@@ -5,8 +5,8 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from common.domain.stage5.parameter_values import as_text
-from common.domain.stage5.revisions import commit_text
+from common.features.stage5.jobs.parameter_values import as_text
+from common.features.stage5.jobs.revisions import commit_text
 from dts_tools.cli.views.task import state_cell
 from dts_tools.cli.views.times import ago, format_duration
 from dts_tools.output.console import Cell, print_table

@@ -5,9 +5,9 @@ from typing import Any
 
 from flask import Response, request
 
-from common.domain.notify_urls import hide_urls
-from common.domain.phrases import phrase
-from common.domain.yaml_files import yaml_text
+from common.features.notifications.urls import hide_urls
+from common.text.phrases import phrase
+from common.text.yaml_files import yaml_text
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.automation.jobs.console.lookup import find_job, is_editable, jobs_of
 from stage5_ops.automation.jobs.documents import JobDocument, is_written

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from common.domain.phrases import find_phrase, id_of, phrase, values_of
-from common.domain.syntax.values import line_of
-from common.domain.yaml_files import parse_typed_documents
+from common.text.phrases import find_phrase, id_of, phrase, values_of
+from common.text.syntax.values import line_of
+from common.text.yaml_files import parse_typed_documents
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job

@@ -7,9 +7,9 @@ from typing import Any
 from flask import Response, request
 
 from common.domain.errors import DtsError, Rejected, Unavailable
-from common.domain.stage5.parameter_values import RELATIVE_DAYS
 from common.domain.status import Answer
-from common.domain.text import with_unix_lines
+from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
+from common.text.decoding import with_unix_lines
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.jobs.console.definition import as_yaml
 from stage5_ops.automation.jobs.console.draft import NEW, Draft, Finding, about_id

@@ -6,8 +6,8 @@ from datetime import date, timedelta
 
 from werkzeug.datastructures import MultiDict
 
-from common.domain.stage5.parameter_values import RELATIVE_DAYS, Value, as_text, lines_of, list_warning
-from common.domain.text import with_unix_lines
+from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS, Value, as_text, lines_of, list_warning
+from common.text.decoding import with_unix_lines
 from stage5_ops.automation.jobs.documents import AllowedAgent, JobParameters
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.base.runs import RunRef

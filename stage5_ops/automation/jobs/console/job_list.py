@@ -6,7 +6,7 @@ from urllib.parse import urlencode
 from flask import Response, request
 
 from common.domain.errors import Rejected
-from common.domain.text import trimmed
+from common.text.decoding import trimmed
 from stage5_ops.automation.jobs.console.editor import EXAMPLE
 from stage5_ops.automation.jobs.console.job import MARKS, show_job
 from stage5_ops.automation.jobs.console.listing import Listing, StoreJobListing

@@ -5,15 +5,15 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Literal, TypedDict
 
-from common.domain.stage5.projects import InProject
-from common.domain.stage5.scope import scope
+from common.features.schedules.documents import command_of, run_document
+from common.features.schedules.operations import listed_schedules, matching_schedules, visible_schedules
+from common.features.schedules.results import last_known_state, run_id_of
+from common.features.schedules.store import StoredSchedule
+from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.projects import InProject
+from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
 from common.service.operations import Document, From, Operations, reads
-from common.service.schedule_documents import command_of, run_document
-from common.service.schedules import listed_schedules, matching_schedules, visible_schedules
-from common.store.names import Names
-from common.store.results import last_known_state, run_id_of
-from common.store.scheduling import StoredSchedule
 from stage5_ops.automation.jobs.documents import BriefJobDocument
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.store import JobStore, StoredJob

@@ -5,8 +5,8 @@ from contextlib import suppress
 
 from flask import Response
 
-from common.domain.phrases import phrase
-from common.domain.schedules.schedule import ID
+from common.features.schedules.schedule import ID
+from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.errors import InvalidJob

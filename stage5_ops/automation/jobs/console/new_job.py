@@ -8,13 +8,13 @@ from typing import Any, get_args
 from zoneinfo import available_timezones
 
 from common.domain.errors import DtsError
-from common.domain.notify import Event
-from common.domain.overview import Agent
-from common.domain.phrases import id_of, values_of
-from common.domain.stage5.parameter_values import typed_value
-from common.domain.text import with_unix_lines
-from common.domain.workflows.expansion import AGENT_LABEL
-from common.domain.yaml_files import yaml_text
+from common.features.notifications.receivers import Event
+from common.features.queries.overview import Agent
+from common.features.stage5.jobs.parameter_values import typed_value
+from common.features.workflows.expansion import AGENT_LABEL
+from common.text.decoding import with_unix_lines
+from common.text.phrases import id_of, values_of
+from common.text.yaml_files import yaml_text
 from stage5_ops.agents.enrollment.documents import EnrolledAgent
 from stage5_ops.agents.enrollment.operations import Enrollment
 from stage5_ops.automation.jobs.console.draft import NEW, Draft, Finding

@@ -1,6 +1,6 @@
 """The addresses of the pages of jobs. Internal."""
 
-from common.domain.stage5.revisions import commit_text
+from common.features.stage5.jobs.revisions import commit_text
 from common.service.operations import role_of
 from stage5_ops.automation.jobs.console import editor
 from stage5_ops.automation.jobs.console.definition import show_definition

@@ -4,8 +4,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from common.domain.errors import InvalidSchedule
-from common.domain.phrases import phrase
-from common.service.schedule_documents import preview_of
+from common.features.schedules.documents import preview_of
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.console.draft import Draft, Finding, about_id
 from stage5_ops.automation.jobs.console.form import RunForm, filled_fields
 from stage5_ops.automation.jobs.console.lookup import jobs_of

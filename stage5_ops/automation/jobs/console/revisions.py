@@ -4,10 +4,10 @@ from contextlib import suppress
 from itertools import takewhile
 
 from common.domain.errors import DtsError
-from common.domain.phrases import phrase
-from common.domain.stage5.revisions import Document, older_revision_notes, retried_runs
-from common.domain.stage5.run_warnings import newer_run
 from common.domain.status import Status
+from common.features.stage5.jobs.revisions import Document, older_revision_notes, retried_runs
+from common.features.stage5.run_warnings import newer_run
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.console.lookup import jobs_of
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from statistics import median
 
 from common.domain.status import Status
-from common.domain.timestamps import to_seconds
+from common.text.timestamps import to_seconds
 from stage5_ops.base.runs import Run
 
 COMPARED, FEWEST = 30, 5

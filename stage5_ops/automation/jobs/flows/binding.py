@@ -6,17 +6,17 @@ from dataclasses import replace
 from typing import Any
 
 from common.domain.errors import InvalidWorkflow
-from common.domain.phrases import phrase
-from common.domain.stage5.job_run import JobRun
-from common.domain.stage5.references import BadValue
-from common.domain.stage5.trust import SHARED
 from common.domain.task import Submission
-from common.domain.timestamps import to_seconds
-from common.domain.versions import ENCODED
-from common.domain.work import Way
-from common.service.admission import admit
+from common.features.admission.admit import admit
+from common.features.admission.work import Way
+from common.features.stage5.flows.references import BadValue
+from common.features.stage5.jobs.job_run import JobRun
+from common.features.stage5.trust import SHARED
+from common.features.upgrades.versions import ENCODED
 from common.store.codec import encode_submission
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
+from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.flows.delivery import delivery_fields
 from stage5_ops.automation.jobs.flows.steps import Step

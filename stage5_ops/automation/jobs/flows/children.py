@@ -9,20 +9,20 @@ import json
 from dataclasses import replace
 
 from common.domain.errors import InvalidWorkflow, NeedsAdmin, QueueFull
-from common.domain.formatting import compact_json
-from common.domain.phrases import phrase
-from common.domain.schedules.runs import PendingRun
-from common.domain.stage5.references import Reference, reference_in
-from common.domain.stage5.steps import StepPlan
 from common.domain.status import Answer, Status
-from common.domain.timestamps import to_seconds
 from common.domain.tracing import acting_as
-from common.domain.workflows.dependencies import workflow_status
+from common.features.schedules.runs import PendingRun
+from common.features.stage5.flows.references import Reference, reference_in
+from common.features.stage5.flows.steps import StepPlan
+from common.features.workflows.dependencies import workflow_status
+from common.features.workflows.operations import retry_failed
+from common.features.workflows.store import StoredWorkflow
 from common.process.failpoints import failpoint
-from common.service.workflows import retry_failed
-from common.store.fields import Field
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.formatting import compact_json
+from common.text.phrases import phrase
+from common.text.timestamps import to_seconds
+from common.transports.redis.fields import Field
 from stage5_ops.automation.jobs.child_retry import is_undone
 from stage5_ops.automation.jobs.flows.run_values import RunValues, TooLarge, read_run_values, sources_of
 from stage5_ops.automation.jobs.flows.steps import End, Step, Wait

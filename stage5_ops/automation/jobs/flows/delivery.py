@@ -4,14 +4,15 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from common.domain.formatting import compact_json
-from common.domain.phrases import phrase
 from common.domain.result import LARGEST_RETURN
-from common.domain.stage5.parameter_values import as_text
-from common.domain.stage5.references import BadValue
 from common.domain.task_limits import CALL
-from common.domain.versions import ENCODED, PARAM_FILES
+from common.features.stage5.fields import PARAM_FILES
+from common.features.stage5.flows.references import BadValue
+from common.features.stage5.jobs.parameter_values import as_text
+from common.features.upgrades.versions import ENCODED
 from common.store.tasks import TaskStore
+from common.text.formatting import compact_json
+from common.text.phrases import phrase
 from dts_client.step_marks import encoded_with
 from stage5_ops.automation.jobs.flows.store import returned_size, returned_texts
 

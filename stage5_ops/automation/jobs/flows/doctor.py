@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from common.domain.schedules.schedule import Schedule
-from common.domain.stage5.references import Reference
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.stage5.flows.references import Reference
+from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.checks import stored_jobs

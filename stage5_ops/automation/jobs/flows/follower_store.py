@@ -2,9 +2,9 @@
 
 import json
 
-from common.domain.phrases import encode_phrases
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
+from common.text.phrases import encode_phrases
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.documents import SkippedStart
 from stage5_ops.base.job_keys import JobKeys

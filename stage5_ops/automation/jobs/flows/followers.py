@@ -13,14 +13,14 @@ from functools import partial
 from typing import Any, Self
 
 from common.domain.errors import DtsError, InvalidJob
-from common.domain.phrases import find_phrase, phrase
-from common.domain.stage5.references import BadValue, Reference
 from common.domain.status import Answer
-from common.domain.timestamps import from_seconds, to_seconds
-from common.domain.versions import AFTER
+from common.features.stage5.flows.references import BadValue, Reference
+from common.features.upgrades.versions import AFTER
 from common.process.failpoints import failpoint
 from common.process.service import UNTIL_WOKEN, Service
 from common.store.tasks import TaskStore
+from common.text.phrases import find_phrase, phrase
+from common.text.timestamps import from_seconds, to_seconds
 from stage5_ops.automation.jobs.after import After
 from stage5_ops.automation.jobs.documents import SkippedStart
 from stage5_ops.automation.jobs.flows.follower_store import FollowerStore

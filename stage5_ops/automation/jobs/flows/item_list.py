@@ -7,19 +7,19 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from common.domain.errors import InvalidWorkflow, Rejected
-from common.domain.formatting import compact_json
-from common.domain.phrases import phrase
-from common.domain.stage5.budget import check_budget, with_reserve
-from common.domain.stage5.parameter_values import as_text
-from common.domain.stage5.references import ITEM, BadValue, Reference, reference_in
-from common.domain.stage5.steps import JOB, StepPlan
 from common.domain.task import Submission
-from common.domain.workflows.rollouts import turn_fields
-from common.domain.workflows.step_spec import MAX_ITEMS
+from common.features.stage5.flows.budget import check_budget, with_reserve
+from common.features.stage5.flows.references import ITEM, BadValue, Reference, reference_in
+from common.features.stage5.flows.steps import JOB, StepPlan
+from common.features.stage5.jobs.parameter_values import as_text
+from common.features.workflows.rollouts import turn_fields
+from common.features.workflows.step_spec import MAX_ITEMS
+from common.features.workflows.store import StoredWorkflow
 from common.store.codec import encode_submission
-from common.store.fields import names_of
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.formatting import compact_json
+from common.text.phrases import phrase
+from common.transports.redis.fields import names_of
 from stage5_ops.automation.jobs.flows.binding import Binder, admit_bound
 from stage5_ops.automation.jobs.flows.sources import Source, value_for, with_advice
 from stage5_ops.automation.jobs.flows.steps import Step, Wait

@@ -6,13 +6,13 @@ Cancel and retry reach the items in their own scripts: see common/store/scripts/
 from collections.abc import Sequence
 
 from common.domain.errors import InvalidWorkflow, Rejected
-from common.domain.formatting import compact_json
-from common.domain.phrases import phrase
-from common.domain.stage5.gaps import decode_gaps, gaps_of_parts
-from common.domain.stage5.references import BadValue
 from common.domain.status import Answer, Status
+from common.features.stage5.flows.gaps import decode_gaps, gaps_of_parts
+from common.features.stage5.flows.references import BadValue
 from common.process.failpoints import failpoint
 from common.store.tasks import TaskStore
+from common.text.formatting import compact_json
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.flows.delivery import read_values
 from stage5_ops.automation.jobs.flows.item_list import ItemList
 from stage5_ops.automation.jobs.flows.sharing import Sharing

@@ -5,17 +5,18 @@ from collections.abc import Sequence
 from dataclasses import replace
 from itertools import chain
 
-from common.domain.stage5.steps import StepPlan
-from common.domain.stage5.trust import FROM_TRUSTED
+from common.domain.ids import task_id_of
 from common.domain.status import Answer
 from common.domain.task import Submission, Task
 from common.domain.tracing import caller
-from common.domain.workflows.expansion import AGENT_LABEL, MACHINE, Agent, task_id_of
+from common.features.stage5.flows.steps import StepPlan
+from common.features.stage5.trust import FROM_TRUSTED
+from common.features.workflows.expansion import AGENT_LABEL, MACHINE, Agent
+from common.features.workflows.store import StoredWorkflow
 from common.store.codec import encode_submission
 from common.store.reasons import within_quota
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
 from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.jobs.machines import Pins
 from stage5_ops.automation.jobs.references.runs import find

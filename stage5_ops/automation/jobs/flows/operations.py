@@ -3,20 +3,21 @@
 from dataclasses import replace
 
 from common.domain.errors import InvalidWorkflow, NeedsAdmin, Unavailable
-from common.domain.phrases import phrase
+from common.domain.ids import task_id_of
 from common.domain.status import Answer, Status
 from common.domain.task import Task
-from common.domain.versions import RELEASES
-from common.domain.work import Way
-from common.domain.workflows.dependencies import workflow_status
-from common.domain.workflows.expansion import Agent, task_id_of
+from common.features.admission.admit import admit
+from common.features.admission.work import Way
+from common.features.audit.recording import Audited
+from common.features.upgrades.versions import RELEASES
+from common.features.workflows.dependencies import workflow_status
+from common.features.workflows.expansion import Agent
+from common.features.workflows.left_out import agent_of
+from common.features.workflows.operations import PATH
+from common.features.workflows.store import StoredWorkflow
 from common.process.tokens import Role
-from common.service.admission import admit
-from common.service.audit import Audited
 from common.service.operations import Document, From, Operations, changes
-from common.service.workflows import PATH
-from common.store.left_out import agent_of
-from common.store.workflows import StoredWorkflow
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.flows.machine_store import MachineTasks
 from stage5_ops.automation.jobs.newer_runs import newer_runs
 

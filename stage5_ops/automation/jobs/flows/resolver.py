@@ -7,17 +7,18 @@ from functools import cache
 
 from common.clock import Clock, SystemClock
 from common.domain.errors import Rejected, Unavailable
-from common.domain.formatting import compact_json
-from common.domain.phrases import phrase
 from common.domain.result import Reason
-from common.domain.stage5.references import BadValue, Reference, reference_in
-from common.domain.stage5.steps import FOR_EACH, OPEN
 from common.domain.status import Status
-from common.domain.versions import STEPS
+from common.features.stage5.flows.phases import OPEN
+from common.features.stage5.flows.references import BadValue, Reference, reference_in
+from common.features.stage5.flows.steps import FOR_EACH
+from common.features.upgrades.versions import STEPS
 from common.process.failpoints import failpoint
 from common.process.service import LONG_WAIT, UNTIL_WOKEN, Service, interrupt_of
 from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal
+from common.text.formatting import compact_json
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.flows.binding import Binder, admit_bound
 from stage5_ops.automation.jobs.flows.item_list import ItemList
 from stage5_ops.automation.jobs.flows.sharing import Sharing

@@ -4,11 +4,11 @@ from contextlib import suppress
 from itertools import accumulate
 
 from common.domain.errors import InvalidWorkflow
-from common.domain.formatting import compact_json
-from common.domain.stage5.approval import LONGEST, shortened
-from common.domain.stage5.references import BadValue, Reference, reference_in
-from common.domain.stage5.steps import VALUES
+from common.features.stage5.flows.phases import VALUES
+from common.features.stage5.flows.references import BadValue, Reference, reference_in
+from common.features.stage5.jobs.approval import LONGEST, shortened
 from common.store.tasks import TaskStore
+from common.text.formatting import compact_json
 from stage5_ops.automation.jobs.flows.store import StepStore
 from stage5_ops.automation.jobs.flows.values import Values
 

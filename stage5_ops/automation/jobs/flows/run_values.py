@@ -6,13 +6,13 @@ from typing import Any
 
 from common.domain.batches import batches
 from common.domain.errors import InvalidWorkflow, Unavailable
-from common.domain.phrases import phrase
+from common.domain.ids import task_id_of
 from common.domain.result import LARGEST_RETURN
-from common.domain.stage5.gaps import Gaps, gaps_of_parts
 from common.domain.task_limits import CALL
-from common.domain.workflows.expansion import task_id_of
+from common.features.stage5.flows.gaps import Gaps, gaps_of_parts
+from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.phrases import phrase
 from dts_client.encoding import has_marks
 from stage5_ops.automation.jobs.flows.sources import Source, gaps_of_task
 

@@ -5,11 +5,11 @@ They are not stored in `env`, so a copy of the task does not inherit them, and r
 
 from collections.abc import Sequence
 
-from common.domain.formatting import compact_json
-from common.domain.stage5.job_run import GRANTED_VARIABLES
-from common.store.codec import StoredRun
+from common.features.stage5.jobs.job_run import GRANTED_VARIABLES
+from common.features.stage5.stored_run import StoredRun
+from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.formatting import compact_json
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks

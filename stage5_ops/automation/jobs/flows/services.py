@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 
-from common.domain.stage5.steps import FOR_EACH, JOB
+from common.features.stage5.flows.steps import FOR_EACH, JOB
 from common.process.service import Service
 from common.startup.resources import Resources
 from common.store.tasks import TaskStore

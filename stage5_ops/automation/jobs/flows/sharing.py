@@ -11,13 +11,14 @@ from collections.abc import Callable, Collection, Hashable, Mapping
 from typing import Any, TypeVar
 
 from common.domain.errors import InvalidWorkflow
-from common.domain.formatting import compact_json
-from common.domain.stage5.trust import SHARED
+from common.domain.ids import name_of
 from common.domain.task_limits import CALL
-from common.domain.versions import ENCODED, PARAM_FILES
-from common.domain.workflows.expansion import name_of
-from common.store.shared_values import PARTS, PLACEHOLDER
+from common.features.stage5.fields import PARAM_FILES
+from common.features.stage5.flows.shared_values import PARTS, PLACEHOLDER
+from common.features.stage5.trust import SHARED
+from common.features.upgrades.versions import ENCODED
 from common.store.tasks import TaskStore
+from common.text.formatting import compact_json
 from dts_client.list_params import argument_of
 from stage5_ops.automation.jobs.flows.delivery import delivery_fields
 from stage5_ops.automation.jobs.flows.sharing_store import has_shared, put_shared

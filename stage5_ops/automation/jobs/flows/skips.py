@@ -6,13 +6,13 @@ from dataclasses import replace
 from functools import lru_cache
 
 from common.domain.errors import InvalidJob, InvalidWorkflow
-from common.domain.phrases import phrase
-from common.domain.stage5.references import BadValue, Condition, Reference, reference_in
-from common.domain.stage5.run_warnings import CLEAN_UP_SKIPPED, clean_up_skipped, encode_warnings
-from common.domain.stage5.steps import CONDITION_FAILED
-from common.domain.workflows.expansion import name_of
+from common.domain.ids import name_of
+from common.features.stage5.flows.references import BadValue, Condition, Reference, reference_in
+from common.features.stage5.flows.steps import CONDITION_FAILED
+from common.features.stage5.run_warnings import CLEAN_UP_SKIPPED, clean_up_skipped, encode_warnings
+from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.phrases import phrase
 from dts_client.conditions import quoted
 from stage5_ops.automation.jobs.flows.steps import End, Step
 from stage5_ops.automation.jobs.flows.values import Values

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any
 
-from common.domain.phrases import phrase
 from common.domain.result import Reason
-from common.domain.stage5.gaps import (
+from common.domain.status import Status
+from common.features.stage5.flows.gaps import (
     CANCELLED,
     FAILED,
     MASKED,
@@ -18,8 +18,8 @@ from common.domain.stage5.gaps import (
     gaps_of_parts,
     has_mask,
 )
-from common.domain.stage5.references import BadValue, Reference, children_at, unescaped
-from common.domain.status import Status
+from common.features.stage5.flows.references import BadValue, Reference, children_at, unescaped
+from common.text.phrases import phrase
 from dts_client.encoding import has_marks, kind_of, plain
 from dts_client.step_marks import escaped
 

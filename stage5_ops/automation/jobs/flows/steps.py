@@ -7,11 +7,11 @@ from functools import cached_property
 from typing import Any, Protocol
 
 from common.domain.result import Reason
-from common.domain.stage5.gaps import Gaps
-from common.domain.stage5.references import Reference
-from common.domain.stage5.steps import StepPlan
 from common.domain.status import Status
 from common.domain.task import CALL, Task
+from common.features.stage5.flows.gaps import Gaps
+from common.features.stage5.flows.references import Reference
+from common.features.stage5.flows.steps import StepPlan
 from common.store.codec import decode_task
 from dts_client.encoding import MARK
 from dts_client.step_marks import escaped_constants

@@ -5,16 +5,16 @@ from itertools import chain
 from typing import NamedTuple
 
 from common.domain.batches import batches
-from common.domain.formatting import compact_json
-from common.domain.phrases import encode_phrases
 from common.domain.result import Reason
-from common.domain.stage5.budget import within_budget
-from common.domain.stage5.gaps import encode_gaps
-from common.domain.stage5.steps import OPEN, VALUES
 from common.domain.status import Answer, Status
+from common.features.stage5.flows.budget import within_budget
+from common.features.stage5.flows.gaps import encode_gaps
+from common.features.stage5.flows.phases import OPEN, VALUES
 from common.store.reasons import quota_reason
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
+from common.text.formatting import compact_json
+from common.text.phrases import encode_phrases
 from common.transports.redis.client import redis_errors
 from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.jobs.flows.keys import DUE, TAKEN

@@ -3,12 +3,12 @@
 from contextlib import suppress
 
 from common.domain.errors import InvalidWorkflow
-from common.domain.phrases import phrase
-from common.domain.stage5.references import Reference, reference_in
-from common.domain.stage5.steps import StepPlan
-from common.domain.workflows.expansion import name_of, task_id_of
+from common.domain.ids import name_of, task_id_of
+from common.features.stage5.flows.references import Reference, reference_in
+from common.features.stage5.flows.steps import StepPlan
+from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.flows.steps import Step
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks

@@ -5,17 +5,17 @@ from functools import cache, partial
 from typing import Any
 
 from common.domain.errors import InvalidWorkflow, Unavailable
-from common.domain.phrases import phrase
+from common.domain.ids import name_of, task_id_of
 from common.domain.result import Reason
-from common.domain.stage5.gaps import SKIPPED
-from common.domain.stage5.references import BadValue, Condition, Reference, reference_in
-from common.domain.stage5.trust import FROM_TRUSTED, NOTHING, gives
 from common.domain.status import FINAL, Status
 from common.domain.task_limits import CALL
-from common.domain.workflows.expansion import name_of, task_id_of
+from common.features.stage5.flows.gaps import SKIPPED
+from common.features.stage5.flows.references import BadValue, Condition, Reference, reference_in
+from common.features.stage5.trust import FROM_TRUSTED, NOTHING, gives
+from common.features.workflows.store import StoredWorkflow
 from common.store.codec import decode_error
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.phrases import phrase
 from dts_client.encoding import has_marks
 from dts_client.list_params import is_element, joined
 from stage5_ops.automation.jobs.flows.delivery import check_size, read_values

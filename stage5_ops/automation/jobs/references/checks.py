@@ -9,12 +9,12 @@ from dataclasses import dataclass, replace
 from functools import cache, partial
 
 from common.domain.errors import InvalidSchedule, InvalidWorkflow, Rejected
-from common.domain.schedules.runs import PendingRun
-from common.domain.schedules.schedule import Schedule
-from common.domain.workflows.value_types import check_use, returned_type
-from common.domain.workflows.workflow import WorkflowTaskSpec
-from common.store.names import Names
-from common.store.scheduling import StoredSchedule
+from common.features.schedules.runs import PendingRun
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.store import StoredSchedule
+from common.features.stage5.teams.names import Names
+from common.features.workflows.value_types import check_use, returned_type
+from common.features.workflows.workflow import WorkflowTaskSpec
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.after import After
 from stage5_ops.automation.jobs.errors import InvalidJob

@@ -8,10 +8,10 @@ from contextlib import suppress
 from typing import Any
 
 from common.domain.errors import Rejected
-from common.domain.phrases import in_sequence, phrase
-from common.domain.schedules.schedule import Schedule
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
+from common.text.phrases import in_sequence, phrase
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.parameters import EMPTY
 from stage5_ops.automation.jobs.references.runs import Lookup, filled_in, find

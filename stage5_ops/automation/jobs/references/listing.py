@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Iterator
 from typing import Literal, NamedTuple
 
-from common.domain.notify import secrets_of_receivers
-from common.domain.schedules.schedule import Schedule, Timetable
 from common.domain.task import TaskSpec
+from common.features.notifications.receivers import secrets_of_receivers
+from common.features.schedules.schedule import Schedule, Timetable
 from stage5_ops.automation.jobs.model import Job
 
 

@@ -5,18 +5,18 @@ from dataclasses import replace
 from typing import Any, TypeVar
 
 from common.domain.errors import InvalidSchedule, InvalidWorkflow, Rejected
-from common.domain.formatting import compact_json
-from common.domain.phrases import phrase
-from common.domain.schedules import runs as schedules
-from common.domain.schedules.runs import PendingRun
-from common.domain.schedules.schedule import Schedule
-from common.domain.stage5.fields import shortest
-from common.domain.stage5.job_run import JobRun
-from common.domain.stage5.steps import JobOnEach, KeptRevision
-from common.domain.stage5.trust import UNTRUSTED, Trust, callers_trust
 from common.domain.task import Submission, TaskSpec
-from common.domain.timestamps import from_seconds
-from common.domain.workflows.workflow import BESIDE_JOB, Workflow, WorkflowTaskSpec
+from common.features.schedules import runs as schedules
+from common.features.schedules.runs import PendingRun
+from common.features.schedules.schedule import Schedule
+from common.features.stage5.fields import shortest
+from common.features.stage5.flows.steps import JobOnEach, KeptRevision
+from common.features.stage5.jobs.job_run import JobRun
+from common.features.stage5.trust import UNTRUSTED, Trust, callers_trust
+from common.features.workflows.workflow import BESIDE_JOB, Workflow, WorkflowTaskSpec
+from common.text.formatting import compact_json
+from common.text.phrases import phrase
+from common.text.timestamps import from_seconds
 from stage5_ops.automation.jobs.approval import combined
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.graph import paths_from

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import Any, NamedTuple
 
-from common.domain.text import UNSAFE
 from common.process.catalogue import read_catalogue
+from common.text.decoding import UNSAFE
 from dts_client.run_names import RunName
 from stage5_ops.base.runs import RunRef
 from stage5_ops.console.translation import in_language

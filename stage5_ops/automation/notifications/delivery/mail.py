@@ -14,7 +14,7 @@ from typing import Self
 from urllib.parse import unquote, urlsplit
 
 from common.domain.errors import BadSetting
-from common.domain.text import UNSAFE
+from common.text.decoding import UNSAFE
 from common.transports.tls import Tls
 from dts_client.proxy import ascii_host
 from stage5_ops.automation.notifications.delivery.addresses import is_loopback

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 from urllib.parse import quote, unquote, urlsplit
 
-from common.domain.notify import HIDDEN
-from common.domain.text import UNSAFE
+from common.features.notifications.receivers import HIDDEN
+from common.text.decoding import UNSAFE
 
 SHOWN = 300
 """How many characters of an answer are shown."""

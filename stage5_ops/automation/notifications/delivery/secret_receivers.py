@@ -6,7 +6,7 @@ The secret has the URL together with its headers and signing keys. So only admin
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from common.domain.notify import check_notify, list_receivers, secret_of
+from common.features.notifications.receivers import check_notify, list_receivers, secret_of
 from stage5_ops.automation.notifications.delivery.signing import PREFIX, parse_secrets
 
 Reveal = Callable[..., Mapping[str, str]]

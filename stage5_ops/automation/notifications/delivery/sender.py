@@ -10,10 +10,18 @@ from urllib.parse import parse_qsl, urlencode, urlsplit
 
 from common.clock import Clock
 from common.domain.errors import BadSetting, DtsError
-from common.domain.notify import HIDDEN, MAIL, NO_CHAT_ID, Notify, is_hidden, list_receivers, secret_of
-from common.domain.notify_headers import HIDDEN_URL
-from common.domain.notify_options import KNOWN, detect_format, notify_from_options
 from common.domain.tracing import as_caller
+from common.features.notifications.headers import HIDDEN_URL
+from common.features.notifications.options import KNOWN, detect_format, notify_from_options
+from common.features.notifications.receivers import (
+    HIDDEN,
+    MAIL,
+    NO_CHAT_ID,
+    Notify,
+    is_hidden,
+    list_receivers,
+    secret_of,
+)
 from common.process.settings import Settings
 from stage5_ops.automation.notifications.delivery.addresses import parse_networks
 from stage5_ops.automation.notifications.delivery.formats import chat_error, render_body, with_link

@@ -9,9 +9,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
-from common.domain.timestamps import to_ms_or_zero
-from common.store.project_indexes import REMOVED
-from common.store.projects import read_projects
+from common.features.stage5.teams.indexes import REMOVED
+from common.features.stage5.teams.store import read_projects
+from common.text.timestamps import to_ms_or_zero
 from stage5_ops.history.archive.moving.link import Link
 from stage5_ops.history.archive.sql import counts as sql_counts
 from stage5_ops.history.archive.sql import lookups

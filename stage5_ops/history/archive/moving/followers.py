@@ -6,8 +6,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from common.domain.status import Status
-from common.domain.timestamps import to_ms_or_zero
-from common.store.workflows import StoredWorkflow
+from common.features.workflows.store import StoredWorkflow
+from common.text.timestamps import to_ms_or_zero
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.history.archive.moving.link import Link
 from stage5_ops.history.archive.sql.records import TaskKey

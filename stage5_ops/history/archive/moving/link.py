@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from common.domain.timestamps import to_ms_or_zero
+from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
+from common.text.timestamps import to_ms_or_zero
 from stage5_ops.history.archive.sql.records import ArchivedWorkflow
 from stage5_ops.history.archive.store.progress import ProgressStore
 

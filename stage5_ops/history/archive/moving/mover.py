@@ -5,11 +5,11 @@ from dataclasses import dataclass, replace
 from typing import Any, NamedTuple, Self
 
 from common.domain.batches import batches
-from common.domain.timestamps import to_ms_or_zero
 from common.process.failpoints import failpoint
 from common.process.settings import Settings
+from common.store.base import milliseconds
 from common.store.tasks import TaskStore
-from common.store.writing import milliseconds
+from common.text.timestamps import to_ms_or_zero
 from stage5_ops.base.settings.record import IN_STORE
 from stage5_ops.base.settings.store import SharedSettings
 from stage5_ops.base.store.tasks import StoredTask, read_tasks

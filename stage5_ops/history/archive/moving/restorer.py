@@ -5,8 +5,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from common.domain.batches import batches
 from common.domain.errors import Unavailable
 from common.domain.status import Answer
-from common.domain.timestamps import to_ms_or_zero
 from common.process.failpoints import failpoint
+from common.text.timestamps import to_ms_or_zero
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 from stage5_ops.history.archive.keys import NEEDED_BY

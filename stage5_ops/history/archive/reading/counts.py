@@ -4,11 +4,11 @@ from contextlib import suppress
 from dataclasses import replace
 
 from common.domain.query import Query
-from common.domain.schedules.runs import TAG
 from common.domain.status import Status
-from common.store.project_indexes import Projects, scope_of, with_scope
-from common.store.results import FAILURES, FailureGroup
-from common.store.search import COUNTED
+from common.features.queries.search import COUNTED
+from common.features.schedules.results import FAILURES, FailureGroup
+from common.features.schedules.runs import TAG
+from common.features.stage5.teams.indexes import Projects, scope_of, with_scope
 from stage5_ops.history.archive.reading.lists import TaskLists, archived_part
 from stage5_ops.history.archive.reading.source import ArchiveSource, ArchiveUnavailable
 from stage5_ops.history.archive.store.live import LiveStore

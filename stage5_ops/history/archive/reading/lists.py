@@ -9,8 +9,8 @@ from common.domain.query import Query
 from common.domain.responses import Page
 from common.domain.status import Status
 from common.domain.task import Task
-from common.store.reading import Hash, decode_valid_tasks
-from common.store.search import IndexEntry, TaskFinder, entry_of, matches_query
+from common.features.queries.search import IndexEntry, TaskFinder, entry_of, matches_query
+from common.store.base import Hash, decode_valid_tasks
 from stage5_ops.history.archive.reading.source import ArchiveSource, ArchiveUnavailable, key_of
 from stage5_ops.history.archive.reading.tasks import TaskReads, shortened
 from stage5_ops.history.archive.sql.records import ListEntry, ListPage, TaskKey

@@ -13,28 +13,28 @@ from typing import Any
 
 from redis import Redis
 
-from common.domain.audit import AuditQuery
 from common.domain.errors import CorruptTask
 from common.domain.ids import IdGenerator
 from common.domain.query import Query
 from common.domain.responses import LogPage, Page
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
-from common.domain.timestamps import to_ms_or_zero
-from common.domain.workflows.dependencies import WorkflowTaskState
-from common.domain.workflows.workflow import Workflow
+from common.features.audit.entry import AuditQuery
+from common.features.audit.store import Document, entry_document
+from common.features.queries.reader import Progress
+from common.features.queries.search import TaskFinder
+from common.features.schedules.results import FailureGroup, RunState
+from common.features.stage5.teams.indexes import Projects, RunScope
+from common.features.workflows.dependencies import WorkflowTaskState
+from common.features.workflows.store import StoredWorkflow
+from common.features.workflows.workflow import Workflow
 from common.process.settings import Settings
+from common.startup.limits import limits_of
 from common.startup.resources import Resources
-from common.store.audit import Document, entry_document
+from common.store.base import Limits, ScriptObserver, decode_answers
 from common.store.keys import Keys
-from common.store.limits import limits_of
-from common.store.project_indexes import Projects, RunScope
-from common.store.reading import Progress
-from common.store.results import FailureGroup, RunState
-from common.store.search import TaskFinder
 from common.store.tasks import TaskStore
-from common.store.workflows import StoredWorkflow
-from common.store.writing import Limits, ScriptObserver, decode_answers
+from common.text.timestamps import to_ms_or_zero
 from dts_client.status import Submitted
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks

@@ -6,9 +6,9 @@ from contextlib import suppress
 
 from common.domain.errors import CorruptTask
 from common.domain.ids import first_id_at
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.versions import PROJECTS
-from common.store.codec import StoredRun
+from common.features.stage5.stored_run import StoredRun
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.upgrades.versions import PROJECTS
 from common.store.tasks import TaskStore
 from stage5_ops.history.archive.reading.source import ArchiveSource, ArchiveUnavailable
 

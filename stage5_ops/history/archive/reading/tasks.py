@@ -7,9 +7,10 @@ from typing import Any
 from common.domain.errors import CorruptTask
 from common.domain.output import as_bytes, as_text
 from common.domain.task import Task
-from common.store.fields import names_of
-from common.store.reading import LISTED, Hash, Progress, decode_hash, decode_progress
+from common.features.queries.reader import Progress, decode_progress
+from common.store.base import LISTED, Hash, decode_hash
 from common.store.reasons import decode_entry
+from common.transports.redis.fields import names_of
 from stage5_ops.history.archive.reading.source import ArchiveSource, ArchiveUnavailable, key_of, lost_row
 from stage5_ops.history.archive.sql.records import ArchivedTask
 from stage5_ops.history.archive.store.live import LiveStore

@@ -6,12 +6,12 @@ from itertools import chain
 from typing import TYPE_CHECKING
 
 from common.domain.batches import batches
-from common.domain.workflows.dependencies import WorkflowTaskState
-from common.store.fields import text_field
-from common.store.project_indexes import RunScope
-from common.store.results import RunState, decode_run_state, workflow_run_state
-from common.store.search import IndexEntry
-from common.store.workflows import MEMBER_FIELDS, StoredWorkflow, decode_members
+from common.features.queries.search import IndexEntry
+from common.features.schedules.results import RunState, decode_run_state, workflow_run_state
+from common.features.stage5.teams.indexes import RunScope
+from common.features.workflows.dependencies import WorkflowTaskState
+from common.features.workflows.store import MEMBER_FIELDS, StoredWorkflow, decode_members
+from common.transports.redis.fields import text_field
 from stage5_ops.history.archive.reading.source import ArchiveSource, ArchiveUnavailable, key_of
 from stage5_ops.history.archive.sql.records import TaskKey
 from stage5_ops.history.archive.store.live import LiveStore

@@ -1,12 +1,12 @@
-"""Internal. Stores and reads entries of the audit log, with the rules of common/store/audit.py."""
+"""Internal. Stores and reads entries of the audit log, with the rules of common/features/audit/store.py."""
 
 from collections.abc import Sequence
 from dataclasses import replace
 
 import sqlalchemy as sa
 
-from common.domain.audit import AuditQuery
-from common.store.audit import bound_ms, checked_cursor
+from common.features.audit.entry import AuditQuery
+from common.features.audit.store import bound_ms, checked_cursor
 from stage5_ops.history.archive.sql.lists.filters import MAX_MS, Condition, begins_with
 from stage5_ops.history.archive.sql.records import AuditRecord
 from stage5_ops.history.archive.sql.rows import MAX_INDEXED, pack, unpack

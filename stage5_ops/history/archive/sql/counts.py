@@ -7,7 +7,7 @@ from typing import Any
 import sqlalchemy as sa
 
 from common.domain.query import Query
-from common.store.project_indexes import REMOVED, scope_of
+from common.features.stage5.teams.indexes import REMOVED, scope_of
 from stage5_ops.history.archive.sql import projects
 from stage5_ops.history.archive.sql.lists.filters import MAX_MS, bounds, score
 from stage5_ops.history.archive.sql.rows import DAY_MS, MAX_INDEXED

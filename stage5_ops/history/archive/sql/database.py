@@ -6,10 +6,10 @@ from contextlib import contextmanager
 
 import sqlalchemy as sa
 
-from common.domain.audit import AuditQuery
 from common.domain.batches import batches
 from common.domain.query import Query, has_field_filters
-from common.store.project_indexes import RunScope
+from common.features.audit.entry import AuditQuery
+from common.features.stage5.teams.indexes import RunScope
 from stage5_ops.base.runs import RunRef
 from stage5_ops.history.archive.sql import (
     audit,
@@ -244,6 +244,6 @@ class ArchiveDatabase:
     def audit_page(
         self, query: AuditQuery, limit: int = 50, cursor: str = "", project: str = ""
     ) -> tuple[list[AuditRecord], str]:
-        """Like AuditLog.audit_page, but it returns the fields of the stream."""
+        """Like TaskStore.audit_page, but it returns the fields of the stream."""
         with self.reading() as connection:
             return audit.page(connection, query, limit, cursor, project)

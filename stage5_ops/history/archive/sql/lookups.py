@@ -8,7 +8,7 @@ from typing import Any
 import sqlalchemy as sa
 
 from common.domain.batches import batches
-from common.store.project_indexes import RunScope
+from common.features.stage5.teams.indexes import RunScope
 from stage5_ops.history.archive.sql import projects, schema
 from stage5_ops.history.archive.sql.columns import safe_text
 from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedRun, ArchivedTask, ArchivedWorkflow, TaskKey

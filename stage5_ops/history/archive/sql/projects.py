@@ -2,9 +2,9 @@
 
 import sqlalchemy as sa
 
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.timestamps import to_ms_or_zero
-from common.store.project_indexes import RunScope
+from common.features.stage5.teams.indexes import RunScope
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.text.timestamps import to_ms_or_zero
 from stage5_ops.history.archive.sql.schema import runs
 
 _NEWEST = sa.select(sa.func.max(runs.c.created_ms)).where(

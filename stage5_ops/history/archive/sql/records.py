@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from common.store.workflows import StoredWorkflow
+from common.features.workflows.store import StoredWorkflow
 from stage5_ops.base.store.tasks import StoredTask
 
 

@@ -10,8 +10,8 @@ from typing import Any
 from common.domain.errors import CorruptTask
 from common.domain.query import function_of
 from common.domain.status import Status
-from common.domain.timestamps import to_ms_or_zero
-from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
+from common.features.workflows.dependencies import WorkflowTaskState, workflow_status
+from common.text.timestamps import to_ms_or_zero
 from stage5_ops.base.runs import RunRef
 from stage5_ops.history.archive.objects.names import task_prefix
 from stage5_ops.history.archive.sql.records import ArchivedTask, ArchivedWorkflow

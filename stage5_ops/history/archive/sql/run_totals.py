@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import sqlalchemy as sa
 
-from common.store.project_indexes import RunScope
+from common.features.stage5.teams.indexes import RunScope
 from stage5_ops.history.archive.sql.database import ArchiveDatabase
 
 SLOT_MS = 900_000

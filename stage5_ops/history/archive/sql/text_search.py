@@ -13,7 +13,7 @@ import sqlalchemy as sa
 
 from common.domain.errors import CorruptTask
 from common.domain.query import Query
-from common.domain.stage5.job_patterns import matches
+from common.text.name_patterns import matches
 from stage5_ops.history.archive.sql import lookups
 from stage5_ops.history.archive.sql.database import ArchiveDatabase
 from stage5_ops.history.archive.sql.lists import finding

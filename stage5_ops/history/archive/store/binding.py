@@ -9,8 +9,8 @@ from redis import Redis
 
 from common.domain.errors import BadSetting, Unavailable, Unready
 from common.domain.status import Answer
-from common.domain.versions import ARCHIVE
-from common.store.features import UPGRADE
+from common.features.upgrades.store import UPGRADE
+from common.features.upgrades.versions import ARCHIVE
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.transports.redis.client import redis_errors

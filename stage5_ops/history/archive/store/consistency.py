@@ -5,10 +5,10 @@ from typing import Any
 
 from redis import Redis
 
-from common.store.field_reads import read_fields
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.scanning import scan_members
+from stage5_ops.base.store.field_reads import read_fields
 from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.store.progress import COUNTING
 from stage5_ops.history.archive.store.tasks import MarkedTask

@@ -7,10 +7,10 @@ from typing import Any
 
 from common.domain.query import Query
 from common.domain.status import Status
-from common.store.project_indexes import RunScope, with_scope
-from common.store.reading import Hash
+from common.features.queries.search import IndexEntry, TaskFinder, WorkflowFinder
+from common.features.stage5.teams.indexes import RunScope, with_scope
+from common.store.base import Hash
 from common.store.scripts import Scripts
-from common.store.search import IndexEntry, TaskFinder, WorkflowFinder
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.history.archive.keys import ArchiveKeys

@@ -3,11 +3,11 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from common.store.agents import scored_members
-from common.store.field_reads import read_fields
-from common.store.fields import Field, decode_row, mark_field, names_of, number_field
+from common.features.queries.agents import scored_members
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
+from common.transports.redis.fields import Field, decode_row, mark_field, names_of, number_field
+from stage5_ops.base.store.field_reads import read_fields
 from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.archive.keys import ARCHIVED, DELETED, NEEDED_BY, OUTPUT_LEFT, RESULT_LEFT, REVISION
 from stage5_ops.history.archive.sql.records import TaskKey

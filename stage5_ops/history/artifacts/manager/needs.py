@@ -2,8 +2,8 @@
 
 from base64 import b64encode
 
+from common.domain.ids import name_of
 from common.domain.result import Reason
-from common.domain.workflows.expansion import name_of
 from common.store.tasks import TaskStore
 from stage5_ops.base.agent_api import artifact_protocol as protocol
 from stage5_ops.base.agent_api.needs import needs_of

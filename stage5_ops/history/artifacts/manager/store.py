@@ -14,12 +14,12 @@ from functools import lru_cache
 
 from common.domain.batches import batches
 from common.domain.errors import CorruptTask
-from common.domain.stage5.run_warnings import ARTIFACT_DROPPED, encode_warnings
-from common.domain.timestamps import to_ms_or_zero
+from common.features.stage5.run_warnings import ARTIFACT_DROPPED, encode_warnings
 from common.process.settings import Settings
+from common.store import BATCH
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
+from common.text.timestamps import to_ms_or_zero
 from stage5_ops.base.agent_api.artifact_protocol import PIECE, FileList, Limits, State
 from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.archive.handle import archive_of, source_of

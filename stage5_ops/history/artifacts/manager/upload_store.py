@@ -1,10 +1,10 @@
 """UploadStore: the uploads that are under way in Redis, of files and of returned values. Internal."""
 
 from common.domain.output import as_bytes
-from common.domain.stage5.run_warnings import upload_lost
+from common.features.stage5.run_warnings import upload_lost
+from common.store.base import milliseconds
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.store.writing import milliseconds
 from common.transports.redis.client import redis_errors
 from stage5_ops.base.agent_api.artifact_protocol import ValuePieceRequest
 from stage5_ops.history.archive.keys import ArchiveKeys

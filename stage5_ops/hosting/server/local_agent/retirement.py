@@ -4,11 +4,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from common.domain.formatting import json_object
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.workflows.expansion import AGENT_LABEL
-from common.store.scheduling import StoredSchedule
+from common.features.schedules.store import StoredSchedule
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.workflows.expansion import AGENT_LABEL
 from common.store.tasks import TaskStore
+from common.text.formatting import json_object
 from stage5_ops.agents.enrollment.identity_store import Identities, Identity
 from stage5_ops.base.agent_api.protocol import credential_hash
 from stage5_ops.base.store.jobs import JobHash, field_of_jobs

@@ -5,10 +5,10 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache, partial
 
-from common.domain.phrases import phrase
-from common.domain.stage5.projects import Ownership, open_offer
-from common.domain.workflows.expansion import AGENT_LABEL
+from common.features.stage5.teams.projects import Ownership, open_offer
+from common.features.workflows.expansion import AGENT_LABEL
 from common.strategies.pool import Requirements, fits, fits_if_accepted
+from common.text.phrases import phrase
 from stage2_zk.scheduler.placement import rejection_reason
 from stage5_ops.agents.presence.store import STALLED
 from stage5_ops.base.problems import Problem

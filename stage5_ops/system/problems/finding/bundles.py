@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from common.domain.phrases import phrase
+from common.text.phrases import phrase
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.history.bundles.reference_store import definitions_with
 from stage5_ops.history.bundles.store import BundleIndex

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from common.domain.phrases import phrase
-from common.domain.schedules.runs import PendingRun
-from common.domain.timestamps import from_seconds
+from common.features.schedules.runs import PendingRun
+from common.features.schedules.store import StoredSchedule
 from common.store.clock import ClockJump
-from common.store.scheduling import StoredSchedule
+from common.text.phrases import phrase
+from common.text.timestamps import from_seconds
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.store.schedules import read_schedules
 from stage5_ops.system.problems.finding.survey import DAY, Survey, listed, minute, sentences

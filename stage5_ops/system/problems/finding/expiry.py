@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from datetime import date
 from functools import lru_cache, partial
 
-from common.domain.phrases import phrase
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.domain.timestamps import from_seconds, to_seconds_or_zero
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.process.tokens import Token, read_tokens
+from common.text.phrases import phrase
+from common.text.timestamps import from_seconds, to_seconds_or_zero
 from stage5_ops.access.tokens.documents import TokenRecord
 from stage5_ops.access.tokens.store import TokenStore, token_of
 from stage5_ops.automation.calendars.expiry import utc_day

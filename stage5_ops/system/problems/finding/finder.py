@@ -7,10 +7,10 @@ from typing import NamedTuple
 
 from common.contracts import Registry
 from common.domain.errors import Unavailable
-from common.domain.phrases import phrase
-from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.base.overview import FullCluster, ServerDisk
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind

@@ -6,14 +6,14 @@ from enum import Enum, auto
 from functools import cached_property
 
 from common.contracts import Candidate
-from common.domain.formatting import json_object
-from common.domain.phrases import decode_phrases, phrase, with_phrases
-from common.domain.stage5.projects import Ownership
-from common.domain.stage5.trust import kinds_refused
-from common.domain.versions import fields_lacking, takes_guests
-from common.domain.workflows.expansion import AGENT_LABEL
+from common.features.stage5.teams.projects import Ownership
+from common.features.stage5.trust import kinds_refused
+from common.features.upgrades.versions import fields_lacking, takes_guests
+from common.features.workflows.expansion import AGENT_LABEL
 from common.store.tasks import TaskStore
 from common.strategies.pool import Requirements, fits
+from common.text.formatting import json_object
+from common.text.phrases import decode_phrases, phrase, with_phrases
 from stage5_ops.agents.presence.store import STALLED, STALLS_WITHIN
 from stage5_ops.base.agent_api.protocol import STOPPING
 from stage5_ops.base.problems import ProblemKind

@@ -4,12 +4,12 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from common.domain.phrases import Phrase, in_sequence, phrase
-from common.domain.stage5.projects import written_limit
-from common.domain.timestamps import to_seconds_or_zero
-from common.store.loans import ownerships_for_placement
+from common.features.stage5.teams.projects import written_limit
 from common.store.tasks import TaskStore
+from common.text.phrases import Phrase, in_sequence, phrase
+from common.text.timestamps import to_seconds_or_zero
 from stage5_ops.access.secrets.placement import SecretLabels
+from stage5_ops.base.store.loans import ownerships_for_placement
 from stage5_ops.system.problems.finding.fleet import FleetReader
 from stage5_ops.system.problems.finding.store import AgentLoad, SurveyStore
 from stage5_ops.system.problems.finding.survey import NAMED

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from functools import partial
 
-from common.domain.phrases import phrase
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.webhooks.store import jobs_with_invalid_deliveries
 from stage5_ops.base.problems import Problem, ProblemKind

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from common.domain.phrases import phrase
+from common.text.phrases import phrase
 from stage5_ops.automation.late_runs.model import LateRun
 from stage5_ops.automation.late_runs.store import LateStore
 from stage5_ops.base.problems import Problem, ProblemKind

@@ -4,10 +4,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from common.domain.notify import secret_of
-from common.domain.phrases import phrase
-from common.domain.timestamps import to_seconds_or_zero
+from common.features.notifications.receivers import secret_of
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
+from common.text.timestamps import to_seconds_or_zero
 from stage5_ops.automation.notifications.delivery.sender import default_receivers
 from stage5_ops.automation.notifications.operations import redact_url
 from stage5_ops.automation.notifications.streaks import TEST

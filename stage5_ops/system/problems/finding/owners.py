@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
-from common.domain.phrases import phrase
-from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.text.phrases import phrase
 from stage5_ops.base.problems import AGENT_KINDS, Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.finding.survey import Survey, in_project

@@ -5,13 +5,13 @@ from dataclasses import replace
 from functools import cache
 
 from common.domain.errors import Rejected
-from common.domain.formatting import json_object
-from common.domain.phrases import decode_phrases, find_phrase, phrase, with_phrases
-from common.domain.timestamps import to_seconds_or_zero
-from common.domain.workflows.workflow import Workflow
-from common.service.admission import scheduled_run
-from common.store.scheduling import StoredSchedule
+from common.features.admission.admit import scheduled_run
+from common.features.schedules.store import StoredSchedule
+from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
+from common.text.formatting import json_object
+from common.text.phrases import decode_phrases, find_phrase, phrase, with_phrases
+from common.text.timestamps import to_seconds_or_zero
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.base.runs import RunRef

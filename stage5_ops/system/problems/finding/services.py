@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from common.contracts import Info, Registry
 from common.domain.errors import Unavailable
-from common.domain.formatting import json_object
-from common.domain.phrases import phrase
+from common.text.formatting import json_object
+from common.text.phrases import phrase
 from stage5_ops.base.failing_services import GROUP, FailingService
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
-from common.domain.phrases import phrase
+from common.text.phrases import phrase
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.settings.record import RETENTIONS
 from stage5_ops.base.settings.store import UNKNOWN, SharedSettings

@@ -7,11 +7,11 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
-from common.domain.formatting import format_size
-from common.domain.phrases import phrase
-from common.domain.stage5.projects import DEFAULT_PROJECT
 from common.executors.containment.cgroups import hierarchies
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.process.settings import Settings
+from common.text.formatting import format_size
+from common.text.phrases import phrase
 from stage5_ops.base.overview import ServerDisk
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.sqlite_urls import sqlite_file

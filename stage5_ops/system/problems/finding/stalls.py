@@ -4,9 +4,9 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from functools import cache
 
-from common.domain.phrases import find_phrase, phrase
-from common.domain.stage5.projects import stored_key
-from common.domain.timestamps import from_seconds
+from common.features.stage5.teams.projects import stored_key
+from common.text.phrases import find_phrase, phrase
+from common.text.timestamps import from_seconds
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.finding.agents import AgentCheck

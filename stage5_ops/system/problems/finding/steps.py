@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from common.domain.phrases import phrase
 from common.domain.status import Status
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.flows.store import StepStore
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.runs import RunRef

@@ -5,16 +5,16 @@ from typing import Any, NamedTuple
 
 from redis.exceptions import ResponseError
 
-from common.domain.formatting import json_object
-from common.domain.stage5.projects import DEFAULT_PROJECT, guest_limit
-from common.domain.timestamps import to_seconds_or_zero
-from common.store.agents import scored_members
-from common.store.fields import names_of
-from common.store.reading import SEEN_WITHIN
-from common.store.scheduling import StoredSchedule
+from common.features.queries.agents import scored_members
+from common.features.queries.reader import SEEN_WITHIN
+from common.features.schedules.store import StoredSchedule
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, guest_limit
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
+from common.text.formatting import json_object
+from common.text.timestamps import to_seconds_or_zero
 from common.transports.redis.client import redis_errors
+from common.transports.redis.fields import names_of
 from common.transports.redis.hashes import read_hashes
 from stage5_ops.access.secrets.keys import SecretKeys
 from stage5_ops.agents.presence.keys import GatewayKeys

@@ -5,16 +5,16 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, TypeVar, cast
 
-from common.domain.phrases import phrase
-from common.domain.stage5.projects import DEFAULT_PROJECT, Ownership, project_of_name
-from common.domain.timestamps import to_seconds_or_none
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, Ownership, project_of_name
+from common.features.stage5.teams.store import Project, read_projects
 from common.process.settings import Settings
-from common.store.loans import ownerships_for_placement
-from common.store.projects import Project, read_projects
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
+from common.text.timestamps import to_seconds_or_none
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.problems import Problem, ProblemKind
+from stage5_ops.base.store.loans import ownerships_for_placement
 
 T = TypeVar("T")
 DAY = 86_400.0

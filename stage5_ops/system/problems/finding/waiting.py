@@ -4,11 +4,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Self
 
-from common.domain.phrases import phrase
-from common.domain.schedules.runs import TAG
 from common.domain.task import Task
+from common.features.schedules.runs import TAG
 from common.store.tasks import TaskStore
 from common.strategies.pool import Requirements, requirements_of
+from common.text.phrases import phrase
 from stage5_ops.access.secrets.placement import SecretLabels
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.runs import RunRef

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from pydantic import TypeAdapter
 
-from common.domain.phrases import phrase
+from common.text.phrases import phrase
 from common.transports.redis.errors import is_disk_full
 from stage5_ops.base.problems import Problem, ProblemKind
 

@@ -1,7 +1,7 @@
 """Checks that the store accepts writes, and reads the schedule and the message that are due first. Internal."""
 
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.store.agents import scored_members
+from common.features.queries.agents import scored_members
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.notifications.keys import NotificationKeys

@@ -9,11 +9,11 @@ from pathlib import Path
 
 from common.clock import Clock
 from common.domain.errors import Unavailable
-from common.domain.notify import secret_of
-from common.domain.timestamps import from_seconds, to_seconds
+from common.features.notifications.receivers import secret_of
 from common.process.service import Service
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
+from common.text.timestamps import from_seconds, to_seconds
 from common.transports.redis.url import uses_sentinels
 from stage5_ops.automation.notifications.delivery.sender import NotificationSender, default_receivers
 from stage5_ops.automation.notifications.delivery.webhooks import NotSent

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from common.domain.schedules.runs import SCHEDULED_AT
 from common.domain.status import Status
-from common.domain.workflows.expansion import SHARD
+from common.features.schedules.runs import SCHEDULED_AT
+from common.features.workflows.expansion import SHARD
 from tests.common.executors.reuse.calls import PID, Caller, call_of
 
 SLOW_LISTENER = """

@@ -3,7 +3,7 @@
 from typing import Any
 
 from common.domain.attempt import Attempt
-from common.domain.stage5.secret_values import ATTEMPT_TOKEN
+from common.features.stage5.secret_values import ATTEMPT_TOKEN
 from tests.stage5.access.trust.conftest import hook, office
 from tests.stage5.access.trust.office import PLAIN, Office
 from tests.stage5.console.conftest import BOOT

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.audit import AuditQuery
+from common.features.audit.entry import AuditQuery
 from stage5_ops.access.login.identity import person_name
 from stage5_ops.access.tokens.store import create_admin_token
 from tests.stage5.access.login.provider import Provider, providing

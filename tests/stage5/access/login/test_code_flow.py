@@ -7,7 +7,7 @@ from urllib.parse import parse_qsl, quote, urlsplit
 
 import pytest
 
-from common.domain.audit import REFUSED
+from common.features.audit.entry import REFUSED
 from tests.stage5.access.login.provider import FLAWS
 from tests.stage5.access.login.team import Team, backend, make_api, team
 from tests.stage5.console.conftest import Browser, PageResponse

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.process.tokens import NAME
 from stage5_ops.access.login.errors import LoginRefused
 from stage5_ops.access.login.identity import caller_id, person_name

@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 
 from common.domain.errors import BadSetting
-from common.domain.timestamps import from_seconds
-from common.domain.versions import STAGE_5_FEATURES
+from common.features.upgrades.versions import STAGE_5_FEATURES
 from common.process.settings import Settings
 from common.process.tokens import Role, hash_secret
+from common.text.timestamps import from_seconds
 from dts_tools.cli.sso import roles_text
 from stage5_ops.access.login.config import read_config
 from stage5_ops.access.login.doctor import checks

@@ -11,9 +11,9 @@ from common.clock import SystemClock
 from common.domain.attempt import Attempt
 from common.domain.ids import IdGenerator
 from common.domain.task import Submission, Task
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.service.store_service import StoreService
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.leases import Leases
 from stage5_ops.access.secrets.key_file import add_keys, new_key
 from stage5_ops.access.secrets.keyring import Keyring

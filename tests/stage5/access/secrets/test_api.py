@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from common.clock import SystemClock
-from common.domain.audit import AuditQuery
+from common.features.audit.entry import AuditQuery
 from common.process.settings import Settings
 from common.process.tokens import Role, append_token, new_token
 from dts_client.errors import BadSetting

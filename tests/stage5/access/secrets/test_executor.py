@@ -15,8 +15,8 @@ import pytest
 
 from common.contracts import Cancellation, Executor, Output
 from common.domain.result import Reason, Result
-from common.domain.stage5.secret_values import SecretValues
 from common.domain.task import Task
+from common.features.stage5.secret_values import SecretValues
 from stage5_ops.agents.secrets import files
 from stage5_ops.agents.secrets.executor import SecretsExecutor
 from stage5_ops.agents.secrets.wiring import owner_of

@@ -8,12 +8,12 @@ import pytest
 
 from common.clock import SystemClock
 from common.contracts import Candidate
-from common.domain.audit import AuditQuery
 from common.domain.errors import InvalidTask
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import Caller, called_by
+from common.features.audit.entry import AuditQuery
 from common.store.leases import Leases
 from common.strategies.lookup import load_strategies
 from stage2_zk.scheduler.placement import Placement

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 import urllib3
 
-from common.domain.notify import check_notify
+from common.features.notifications.receivers import check_notify
 from dts_tools.lab.until import until
 from stage5_ops.automation.notifications.delivery.secret_receivers import parse_receiver
 from stage5_ops.automation.notifications.delivery.signing import parse_secrets, signature_headers

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from common.domain.audit import AuditQuery
 from common.domain.errors import Rejected
 from common.domain.status import Answer
+from common.features.audit.entry import AuditQuery
 from common.process.settings import Settings
 from common.process.tokens import Role, hash_secret
 from dts_tools.lab.until import until

@@ -10,9 +10,9 @@ import pytest
 from common.clock import SystemClock
 from common.domain.errors import NeedsAdmin, NeedsProject
 from common.domain.ids import IdGenerator
-from common.domain.timestamps import from_ms, to_ms
 from common.process.settings import Settings
 from common.process.tokens import Role
+from common.text.timestamps import from_ms, to_ms
 from stage4_api.api import app
 from stage4_api.api.routes import Reply, Route
 from stage5_ops.access.members import forget_project

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from common.domain.errors import UnknownMethod
-from common.domain.stage5.job_patterns import matches
 from common.process.tokens import Role, parse_token
+from common.text.name_patterns import matches
 from dts_client import Client
 from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.access.tokens.store import token_of

@@ -12,12 +12,12 @@ from common.clock import SystemClock
 from common.domain.attempt import Attempt
 from common.domain.ids import IdGenerator
 from common.domain.result import Reason, failure
-from common.domain.schedules.timing import format_time
 from common.domain.status import Answer
 from common.domain.term import Term
+from common.features.schedules.timing import format_time
+from common.features.workflows.needed import NeededResults
 from common.process.settings import Settings
 from common.startup.resources import Resources
-from common.store.needed import NeededResults
 from dts_tools.lab.until import until
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
 from stage5_ops.automation.notifications.services import manager_services

@@ -12,7 +12,7 @@ from tests.stage5.access.trust.office import Office
 PROCESS = """
 import logging, sys, types
 from concurrent.futures import ThreadPoolExecutor
-from common.domain.stage5.scope import is_admin_of
+from common.features.stage5.teams.scope import is_admin_of
 from common.domain.tracing import Caller, as_caller, as_server
 from common.process import running
 from common.process.settings import Settings

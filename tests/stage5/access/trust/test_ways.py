@@ -110,19 +110,19 @@ STARTS = re.compile(
 )
 """The methods of the store that make tasks pending, and the helpers around them that several ways could share."""
 CALLERS = {
-    "common/service/admission.py store_workflow": "workflow",
-    "common/service/schedules.py _request_runs": "schedule_run backfill",
-    "common/service/schedules.py backfill_schedule": "backfill",
-    "common/service/schedules.py run_schedule": "schedule_run",
+    "common/features/admission/admit.py store_workflow": "workflow",
+    "common/features/schedules/operations.py _request_runs": "schedule_run backfill",
+    "common/features/schedules/operations.py backfill_schedule": "backfill",
+    "common/features/schedules/operations.py run_schedule": "schedule_run",
     "common/service/store_service.py replay_letters": "replay",
     "common/service/task_operations.py retry": (
         "retry retry_ids retry_filter retry_archived retry_item retry_in_child retry_follower"
     ),
     "common/service/task_operations.py submit_all": "submit batch",
-    "common/service/workflows.py _put_copy": "copy_workflow copy_steps",
-    "common/service/workflows.py repeat_workflow": "copy_workflow copy_steps",
-    "common/service/workflows.py retry_failed": "retry_workflow retry_steps retry_child retry_nested",
-    "common/service/workflows.py submit_workflow": "workflow",
+    "common/features/workflows/operations.py _put_copy": "copy_workflow copy_steps",
+    "common/features/workflows/operations.py repeat_workflow": "copy_workflow copy_steps",
+    "common/features/workflows/operations.py retry_failed": "retry_workflow retry_steps retry_child retry_nested",
+    "common/features/workflows/operations.py submit_workflow": "workflow",
     "stage1_mvp/agent/intake.py _submit": "push replay",
     "stage2_zk/scheduler/scans/schedules.py _act": "schedule_time",
     "stage5_ops/automation/jobs/flows/children.py _start": "child grandchild item_child after_child",

@@ -6,8 +6,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from common.domain.result import success
-from common.domain.schedules.timing import format_time
-from common.domain.timestamps import to_seconds
+from common.features.schedules.timing import format_time
+from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
 from stage5_ops.automation.jobs.flows.services import create_kinds
 from stage5_ops.automation.jobs.flows.store import StepStore

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from common.domain.versions import FEATURES, LATE_AFTER, STAGE_5_FEATURES
+from common.features.upgrades.versions import FEATURES, LATE_AFTER, STAGE_5_FEATURES
 from tests.stage5.access.trust import ways
 from tests.stage5.access.trust.ways import Enter, Work
 from tests.stage5.access.trust.ways_site import ADMIN, OPERATOR, STRANGER, Refused, Site

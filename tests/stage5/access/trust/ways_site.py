@@ -12,7 +12,6 @@ from redis import Redis
 from common.clock import SystemClock
 from common.domain.attempt import Attempt
 from common.domain.ids import IdGenerator
-from common.domain.phrases import decode_phrases
 from common.domain.result import Reason, failure
 from common.domain.status import Answer, Status
 from common.domain.task import Task
@@ -21,6 +20,7 @@ from common.messaging.dead_letters import RedisDeadLetters
 from common.messaging.redis.list import RedisListQueue
 from common.process.settings import Settings
 from common.startup.resources import Resources
+from common.text.phrases import decode_phrases
 from dts_client.bundle_format import Entry, bundle_id, pack
 from dts_tools.lab.until import until
 from stage1_mvp.agent.intake import Intake, decode, encode

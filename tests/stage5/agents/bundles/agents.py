@@ -10,7 +10,7 @@ from typing import Any
 from common.clock import SystemClock
 from common.contracts import Executor
 from common.domain.errors import Unavailable
-from common.domain.stage5.attempt_paths import AttemptPaths
+from common.features.stage5.attempt_paths import AttemptPaths
 from dts_client.bundle_format import Entry, bundle_id, pack
 from stage5_ops.agents.bundles.cache import BundleCache
 from stage5_ops.agents.bundles.download import QUIET

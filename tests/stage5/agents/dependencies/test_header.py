@@ -3,8 +3,8 @@
 import pytest
 
 from common.domain.errors import InvalidTask
-from common.domain.script_header import ScriptHeader, read_header
 from common.domain.task import Submission
+from common.features.stage5.script_header import ScriptHeader, read_header
 from stage5_ops.system.pages.fields import form_values, submission_of
 from tests.stage5.agents.dependencies.wheels import script
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from common.domain.result import Reason, Result
-from common.domain.stage5.attempt_paths import AttemptPaths
+from common.features.stage5.attempt_paths import AttemptPaths
 from common.process.settings import Settings
 from dts_client.project import Project
 from stage5_ops.agents.dependencies.cleanup import sweep

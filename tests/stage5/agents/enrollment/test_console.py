@@ -6,8 +6,8 @@ import re
 import pytest
 from selenium.webdriver import Chrome, Keys
 
-from common.domain.timestamps import from_seconds
 from common.service.documents import agent_documents
+from common.text.timestamps import from_seconds
 from dts_tools.lab.until import until
 from stage5_ops.agents.enrollment.join_token_store import JoinTokens
 from tests.stage5.access.tokens.test_browser import log_in

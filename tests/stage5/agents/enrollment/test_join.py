@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 from redis import Redis
 
-from common.domain.audit import AuditQuery
 from common.domain.errors import BadSetting, DuplicateAgent, Rejected
+from common.features.audit.entry import AuditQuery
 from common.process.tokens import hash_secret
 from dts_client import Client
 from dts_tools.lab.until import until

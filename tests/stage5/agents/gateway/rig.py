@@ -10,9 +10,9 @@ from redis import Redis
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.task import Submission, Task
-from common.domain.versions import JOINED_AGENTS
+from common.features.upgrades.versions import JOINED_AGENTS
 from common.service.store_service import StoreService
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.tasks import TaskStore
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.agents.gateway.endpoints import Endpoints

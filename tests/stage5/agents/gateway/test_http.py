@@ -12,8 +12,8 @@ import pytest
 from werkzeug.test import Client
 
 from common.clock import SystemClock
-from common.domain.audit import AuditQuery
 from common.domain.errors import Unavailable
+from common.features.audit.entry import AuditQuery
 from common.process.service import ServiceHost
 from common.process.settings import Settings
 from dts_tools.lab.until import until

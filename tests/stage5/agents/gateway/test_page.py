@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.versions import GUESTS, STORED_BY_AGENT, fields_lacking
+from common.features.upgrades.versions import GUESTS, STORED_BY_AGENT, fields_lacking
 from stage5_ops.agents.gateway.api.limits import LANES
 from stage5_ops.base.agent_api.calls import CALLS
 from stage5_ops.base.agent_api.protocol import ERRORS, JOIN, Call

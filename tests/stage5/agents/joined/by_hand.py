@@ -5,7 +5,7 @@ from typing import Any
 
 import urllib3
 
-from common.domain.versions import FIELDS
+from common.features.upgrades.versions import FIELDS
 from dts_tools.lab.until import until
 from stage5_ops.base.agent_api.protocol import PREFIX, credential_hash
 from tests.stage5.roles import WITHIN, Roles

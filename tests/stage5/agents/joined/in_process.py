@@ -10,9 +10,9 @@ from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.ids import IdGenerator
 from common.domain.result import Result, success
 from common.domain.task import Submission, Task
-from common.domain.versions import JOINED_AGENTS
+from common.features.upgrades.versions import JOINED_AGENTS
 from common.service.store_service import StoreService
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.tasks import TaskStore
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
 from stage5_ops.agents.enrollment.identity_store import Identities

@@ -9,8 +9,7 @@ from common.clock import SystemClock
 from common.contracts import Candidate
 from common.domain.task import Submission
 from common.service.tasks import TaskService
-from common.store.attempts import Assignment
-from common.store.loans import ownerships_for_placement
+from common.store.assign import Assignment
 from stage2_zk.scheduler.live_agents import LiveAgents
 from stage2_zk.scheduler.placement import Placement
 from stage5_ops.agents.enrollment.models import NewJoinToken
@@ -20,6 +19,7 @@ from stage5_ops.agents.gateway.scheduling.registry import RegistryWithJoined
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
 from stage5_ops.agents.ownership.store import Machines
 from stage5_ops.base.agent_api.protocol import credential_hash
+from stage5_ops.base.store.loans import ownerships_for_placement
 from tests.stage5.agents.gateway.rig import Agent, Rig
 from tests.stage5.projects import add_projects, member
 from tests.support.fake_registry import FakeRegistry

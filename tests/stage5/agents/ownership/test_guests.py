@@ -6,7 +6,7 @@ import pytest
 
 from common.clock import SystemClock
 from common.domain.term import Term
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.store.scripts import Scripts
 from common.strategies.pool import fits, requirements_of
 from dts_tools.doctor.history.checker import CheckSettings

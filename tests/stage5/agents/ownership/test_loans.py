@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from common.domain.errors import NeedsAdmin, NeedsProject
-from common.domain.stage5.projects import Ownership
-from common.domain.versions import WAIT
+from common.features.stage5.fields import WAIT
+from common.features.stage5.teams.projects import Ownership
 from stage2_zk.scheduler.placement import PrefetchCredits
 from stage5_ops.access.secrets.keyring import Keyring
 from stage5_ops.agents.enrollment.operations import Enrollment

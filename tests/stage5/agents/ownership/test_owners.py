@@ -8,13 +8,13 @@ import pytest
 
 from common.clock import SystemClock
 from common.domain.errors import InvalidWorkflow, NeedsAdmin, NeedsProject, Rejected
-from common.domain.stage5.projects import Ownership
 from common.domain.task import TaskSpec
 from common.domain.term import Term
-from common.domain.versions import STAGE_5_FEATURES
-from common.domain.workflows.workflow import Workflow
+from common.features.stage5.teams.projects import Ownership
+from common.features.upgrades.versions import STAGE_5_FEATURES
+from common.features.workflows.workflow import Workflow
 from common.service.documents import PlacementCheck
-from common.store.attempts import Deferral
+from common.store.assign import Deferral
 from common.store.leases import Leases
 from stage2_zk.scheduler.scans.pinned import PinnedTaskScan
 from stage5_ops.agents.enrollment import join_token_store

@@ -7,9 +7,9 @@ from typing import Any, Self
 
 import pytest
 
-from common.domain.stage5.trust import SANDBOX, Trust
 from common.executors.containment.enclosure import Enclosures
 from common.executors.directory import remove_directory
+from common.features.stage5.trust import SANDBOX, Trust
 from common.process.settings import Settings
 from stage5_ops.agents.dependencies.executor import DependenciesExecutor
 from stage5_ops.agents.dependencies.wiring import FOLDER, find_uv

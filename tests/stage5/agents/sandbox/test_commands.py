@@ -9,12 +9,12 @@ import pytest
 from common.contracts import Cancellation, Output
 from common.domain.errors import BadSetting
 from common.domain.result import Reason, Result, success
-from common.domain.stage5.trust import REFUSE
 from common.domain.task import Task
 from common.executors.commands import CommandRunner
 from common.executors.containment.processes import all_pids, has_variables
 from common.executors.context import ExecutorContext
 from common.executors.shell import ShellExecutor
+from common.features.stage5.trust import REFUSE
 from common.process.settings import Settings
 from tests.common.executors.conftest import Attempt, alive, in_each_enclosure, task_of
 from tests.stage5.agents.sandbox.conftest import SandboxAgent

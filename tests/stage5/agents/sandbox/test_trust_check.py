@@ -4,7 +4,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from common.domain.result import Reason
-from common.domain.stage5.trust import REFUSE, Trust
+from common.features.stage5.trust import REFUSE, Trust
 from stage5_ops.agents.sandbox.wiring import TrustCheck
 from tests.common.executors.conftest import Attempt, task_of
 from tests.stage5.agents.users.agents import Agent

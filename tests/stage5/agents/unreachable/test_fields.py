@@ -8,11 +8,13 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidTask, Outdated, Rejected
-from common.domain.schedules.schedule import Schedule
 from common.domain.task import Submission
-from common.domain.versions import FEATURES, FIELDS, STAGE_5_FIELDS, WAIT
-from common.domain.workflows.expansion import AgentSelection, expand_tasks
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.stage5.fields import WAIT
+from common.features.task_hooks import STAGE_5_FIELDS
+from common.features.upgrades.versions import FEATURES, FIELDS
+from common.features.workflows.expansion import AgentSelection, expand_tasks
+from common.features.workflows.workflow import Workflow
 from common.messaging.redis.list import RedisListQueue
 from common.service.store_service import StoreService
 from common.startup.announcer import FeatureAnnouncer

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from common.domain.audit import AuditQuery
+from common.features.audit.entry import AuditQuery
 from common.service.store_service import StoreService
 from dts_client import Client
 from dts_client.errors import NotAllowed

@@ -4,8 +4,9 @@ import pytest
 
 from common.domain.result import Reason, failure, success
 from common.domain.task import Task
-from common.domain.versions import FIELDS, MAX_LOST, WAIT, fields_lacking
-from common.store.attempts import Assignment
+from common.features.stage5.fields import WAIT
+from common.features.upgrades.versions import FIELDS, MAX_LOST, fields_lacking
+from common.store.assign import Assignment
 from tests.stage2.conftest import EPOCH
 from tests.stage5.agents.unreachable.test_history import violated
 from tests.stage5.agents.unreachable.waiting import Outage

@@ -8,8 +8,8 @@ from common.domain.attempt import Attempt
 from common.domain.result import Reason, failure, success
 from common.domain.status import Answer
 from common.service.documents import latest_decision, task_document
-from common.store.attempts import Assignment
-from common.store.writing import BATCH
+from common.store import BATCH
+from common.store.assign import Assignment
 from dts_tools.doctor.task_data import TaskInspector
 from stage2_zk.scheduler.scans.overdue import OverdueTaskScan
 from stage5_ops.agents.unreachable.agent.outage import run_limit

@@ -8,7 +8,7 @@ from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.result import Result
 from common.domain.status import Answer
 from common.domain.task import Task
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.keys import Keys
 from stage2_zk.scheduler.scans.lost_agents import WAITING_EVERY, LostAgentScan
 from tests.stage2.conftest import EPOCH, LeaderHarness

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.versions import WAIT
+from common.features.stage5.fields import WAIT
 from dts_tools.cli.commands.schedule_users import for_agents, user_of
 from dts_tools.crontab.parsing import parse_crontab
 from dts_tools.crontab.plan import ImportOptions, ImportStep, plan_import

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from common.domain.passwords import is_password
+from common.text.passwords import is_password
 from dts_tools.cli.commands.schedule_import import import_crontab
 from dts_tools.crontab.parsing import parse_crontab
 from dts_tools.crontab.passwords import Passwords

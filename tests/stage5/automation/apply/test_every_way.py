@@ -16,13 +16,13 @@ from redis import Redis
 
 from common.clock import SystemClock
 from common.domain.errors import BadText, Rejected
-from common.domain.mistakes.checks import mistakes_of
 from common.domain.task import Submission
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
-from common.domain.workflows.workflow import Workflow
-from common.domain.yaml_files import parse_typed_documents
+from common.features.admission.checks import mistakes_of
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
+from common.features.workflows.workflow import Workflow
 from common.process.settings import Settings
 from common.service.client import Client as FullClient
+from common.text.yaml_files import parse_typed_documents
 from dts_client import Client, MistakeWarning
 from dts_tools.cli.connection import Backend, Connection
 from dts_tools.cli.root import root
@@ -131,7 +131,7 @@ class Ways:
 
 @contextmanager
 def older_version() -> Iterator[None]:
-    with patch("common.domain.mistakes.checks.shell_mistakes", return_value=()):
+    with patch("common.features.admission.checks.shell_mistakes", return_value=()):
         yield
 
 

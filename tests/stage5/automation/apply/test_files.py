@@ -9,7 +9,7 @@ import pytest
 import yaml
 from jsonschema_rs import Draft7Validator
 
-from common.domain.diff import changed_fields
+from common.service.diff import changed_fields
 from dts_client.apply_files import files_document
 from dts_client.errors import Rejected
 from stage5_ops.automation.apply.models import AppliedFile

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from common.domain.attempt import Attempt
-from common.domain.audit import AuditQuery
 from common.domain.errors import InvalidJob, InvalidTask, InvalidWorkflow
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
+from common.features.audit.entry import AuditQuery
+from common.features.workflows.workflow import Workflow
 from dts_tools.doctor.history.approvals import check_approvals
 from dts_tools.doctor.history.reader import TaskRecordsReader
 from dts_tools.doctor.task_data import TaskInspector

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.workflow import Workflow
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.notifications.audience import find_subject
 from tests.common.schedules.conftest import ScheduleHarness, harness

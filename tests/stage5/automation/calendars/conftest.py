@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from common.domain.schedules.schedule import Schedule
-from common.domain.schedules.timing import parse_time
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.timing import parse_time
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from stage5_ops.automation.calendars.operations import StoreCalendars
 from tests.common.schedules.conftest import ScheduleHarness, harness
 

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidCalendar, InvalidSchedule
-from common.domain.schedules.schedule import Timetable
-from common.domain.schedules.timing import parse_time
-from common.service.schedule_documents import preview_document
+from common.features.schedules.documents import preview_document
+from common.features.schedules.schedule import Timetable
+from common.features.schedules.timing import parse_time
 from stage5_ops.automation.calendars.editing import marked, parse_days
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.working_days import WorkingDays

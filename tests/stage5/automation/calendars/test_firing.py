@@ -5,11 +5,11 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidCalendar, InvalidJob, InvalidSchedule
-from common.domain.schedules.decision import initial_decision
-from common.domain.schedules.files import schedule_from_document
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
-from common.domain.versions import CALENDAR, FEATURES, STAGE_5_FEATURES
+from common.features.schedules.decision import initial_decision
+from common.features.schedules.files import schedule_from_document
+from common.features.schedules.schedule import Schedule
+from common.features.upgrades.versions import CALENDAR, FEATURES, STAGE_5_FEATURES
 from common.service.stage5 import with_calendar
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidSchedule
-from common.domain.schedules.schedule import Timetable
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.features.schedules.schedule import Timetable
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from stage5_ops.automation.calendars.model import WEEKDAYS, Calendar
 from stage5_ops.automation.calendars.working_days import WorkingDays
 from tests.stage5.automation.calendars.conftest import System

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from dts_tools.lab.until import until
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.operations import StoreCalendars

@@ -4,12 +4,12 @@ from typing import Any
 
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
-from common.domain.phrases import id_of
 from common.domain.result import Reason, failure, success
-from common.domain.stage5.trust import Submitter, Trust
 from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
-from common.service.admission import admit
+from common.features.admission.admit import admit
+from common.features.stage5.trust import Submitter, Trust
+from common.features.workflows.workflow import Workflow
+from common.text.phrases import id_of
 from tests.stage5.automation.jobs.flows.stepped import ANN, Flows, workflow
 
 IDS = IdGenerator(SystemClock())

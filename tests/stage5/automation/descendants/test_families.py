@@ -8,7 +8,7 @@ import pytest
 from redis import Redis
 
 from common.domain.status import Answer
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from dts_tools.lab.until import until
 from stage5_ops.automation.descendants.family_store import descends, pass_cancels_on
 from stage5_ops.automation.descendants.services import REST, DescendantCanceller

@@ -1,8 +1,8 @@
 """The fields of a job, and of its parameters, `approval`, `hook` and `after`."""
 
-from common.domain.mistakes.mistake import Mistake
 from common.domain.task import TaskSpec
-from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.admission.mistake import Mistake
+from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from stage5_ops.automation.jobs.after import After
 from stage5_ops.automation.jobs.approval import Approval
 from stage5_ops.automation.jobs.hook import Hook

@@ -5,7 +5,7 @@ import warnings
 from collections.abc import Callable
 from unittest.mock import patch
 
-from common.domain.mistakes.mistake import Mistake
+from common.features.admission.mistake import Mistake
 from dts_client import submittable
 from dts_client.fields import workflow_document
 from dts_client.options import Options, StepOptions

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable
 
-from common.domain.mistakes.checks import mistakes_of
-from common.domain.mistakes.mistake import Mistake
-from common.domain.schedules.schedule import Schedule
+from common.features.admission.checks import mistakes_of
+from common.features.admission.mistake import Mistake
+from common.features.schedules.schedule import Schedule
 from tests.stage5.automation.field_rows.table import Counts, Fields, Refused, Table, Warned, fields_of
 
 TIME = "2027-01-04T09:00:00Z"

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterable
 
-from common.domain.mistakes.checks import mistakes_of
-from common.domain.mistakes.mistake import Mistake
-from common.domain.stage5.references import Condition
 from common.domain.task import TaskSpec
-from common.domain.workflows.rollouts import Reached
-from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.admission.checks import mistakes_of
+from common.features.admission.mistake import Mistake
+from common.features.stage5.flows.references import Condition
+from common.features.workflows.rollouts import Reached
+from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from tests.stage5.automation.field_rows.table import Counts, Fields, Refused, Table, Warned, fields_of
 
 TRUE, EACH = {"content": "true"}, {"onEach": True}

@@ -6,7 +6,7 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from common.domain.mistakes.mistake import Mistake
+from common.features.admission.mistake import Mistake
 
 Fields = Mapping[str, Any]
 

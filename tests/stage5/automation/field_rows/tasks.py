@@ -2,10 +2,10 @@
 
 from collections.abc import Iterable
 
-from common.domain.mistakes.checks import task_mistakes
-from common.domain.mistakes.mistake import Mistake
-from common.domain.notify import Notify
 from common.domain.task import Submission
+from common.features.admission.checks import task_mistakes
+from common.features.admission.mistake import Mistake
+from common.features.notifications.receivers import Notify
 from tests.stage5.automation.field_rows.table import Counts, Fields, Refused, Table, Warned, fields_of
 
 CALL = {"type": "CALL", "content": "shop:charge"}

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from redis import Redis
 
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from tests.stage4.api.conftest import ApiBackend, ApiClient, api, make_api
 
 __all__ = ["api", "make_api"]

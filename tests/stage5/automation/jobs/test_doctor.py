@@ -3,8 +3,8 @@
 import pytest
 from redis import Redis
 
-from common.domain.schedules.schedule import Schedule
 from common.domain.tracing import acting_as
+from common.features.schedules.schedule import Schedule
 from common.process.settings import Settings
 from dts_tools.cli.views.doctor import show
 from dts_tools.doctor.report import Report

@@ -8,9 +8,9 @@ import jsonschema_rs
 import pytest
 
 from common.domain.errors import InvalidTask
-from common.domain.syntax.yaml_reader import parse_yaml
 from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
+from common.text.syntax.yaml_reader import parse_yaml
 from stage5_ops.automation.jobs.errors import InvalidJob, InvalidParams
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.parameters import Parameter

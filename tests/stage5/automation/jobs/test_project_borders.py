@@ -18,12 +18,12 @@ from common.domain.errors import (
     Rejected,
 )
 from common.domain.ids import IdGenerator
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.domain.timestamps import from_seconds
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.workflow import Workflow
 from common.messaging.redis.list import RedisListQueue
+from common.text.timestamps import from_seconds
 from dts_client.status import Submitted
 from stage1_mvp.agent.intake import Intake, decode, encode
 from stage5_ops.automation.jobs.flows.followers import Followers

@@ -6,10 +6,10 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidSchedule
-from common.domain.schedules.files import schedule_from_document
-from common.domain.schedules.schedule import Schedule
-from common.domain.timestamps import from_seconds
+from common.features.schedules.files import schedule_from_document
+from common.features.schedules.schedule import Schedule
 from common.service.tasks import TaskService
+from common.text.timestamps import from_seconds
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.operations import StoreCalendars, still_used
 from stage5_ops.automation.jobs.console.listing import StoreJobListing

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from common.clock import SystemClock
-from common.domain.audit import AuditQuery
 from common.domain.result import Reason, failure
-from common.domain.workflows.workflow import Workflow
+from common.features.audit.entry import AuditQuery
+from common.features.workflows.workflow import Workflow
+from common.store.base import Limits
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
 from dts_tools.lab.until import until
 from stage5_ops.automation.jobs import api_models, starting
 from stage5_ops.automation.jobs.model import Job

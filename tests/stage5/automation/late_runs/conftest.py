@@ -10,10 +10,10 @@ import pytest
 from common.clock import SystemClock
 from common.domain.attempt import Attempt
 from common.domain.result import Result, success
-from common.domain.schedules.schedule import Schedule
 from common.domain.term import Term
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
-from common.store.attempts import Assignment
+from common.features.schedules.schedule import Schedule
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
+from common.store.assign import Assignment
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs

@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 from common.domain.task import Submission
-from common.domain.timestamps import from_seconds
+from common.text.timestamps import from_seconds
 from stage5_ops.automation.late_runs.model import Check
 from stage5_ops.automation.late_runs.operations import StoreLateRuns
 from stage5_ops.automation.late_runs.store import Checked, LateStore

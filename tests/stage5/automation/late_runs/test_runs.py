@@ -9,7 +9,7 @@ from common.domain.errors import InvalidTask, InvalidWorkflow
 from common.domain.result import Reason, failure
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
 from common.process.settings import Settings
 from stage5_ops.automation.late_runs.services import LateScan
 from stage5_ops.automation.notifications.delivery.formats import FORMATS, message_lines, render_body

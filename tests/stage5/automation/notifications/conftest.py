@@ -14,9 +14,9 @@ from common.domain.result import Reason, failure, success
 from common.domain.status import Answer
 from common.process.settings import Settings
 from common.service.store_service import StoreService
+from common.startup.limits import limits_of
 from common.store.keys import Keys
 from common.store.leases import Leases
-from common.store.limits import limits_of
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.delivery.sender import NotificationSender, default_receivers
 from stage5_ops.automation.notifications.notifier import Notifier

@@ -7,7 +7,7 @@ import pytest
 
 from common.domain.errors import Unavailable
 from common.domain.result import Reason, failure, success
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
 from stage5_ops.automation.notifications import planner
 from stage5_ops.automation.notifications.store import FailureCounter, NotificationStore
 from tests.stage5.automation.notifications.conftest import NotificationHarness

@@ -8,7 +8,7 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from common.clock import SystemClock
-from common.domain.notify_options import detect_format
+from common.features.notifications.options import detect_format
 from common.process.settings import Settings
 from stage5_ops.automation.notifications.delivery.formats import (
     FORMATS,

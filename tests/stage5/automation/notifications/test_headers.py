@@ -6,10 +6,10 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidSchedule, InvalidTask
-from common.domain.notify_headers import hide_headers_in
-from common.domain.schedules.files import schedule_from_document
-from common.domain.schedules.schedule import Schedule
 from common.domain.task import Submission
+from common.features.notifications.headers import hide_headers_in
+from common.features.schedules.files import schedule_from_document
+from common.features.schedules.schedule import Schedule
 from common.process.settings import Settings
 from tests.stage5.automation.notifications.conftest import NotificationHarness
 from tests.stage5.automation.notifications.receiver import WebhookReceiver

@@ -6,10 +6,10 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidSchedule, InvalidTask, InvalidWorkflow
-from common.domain.notify_urls import hide_url, hide_urls, hide_urls_in
-from common.domain.schedules.schedule import Schedule
 from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
+from common.features.notifications.urls import hide_url, hide_urls, hide_urls_in
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.workflow import Workflow
 from tests.stage5.automation.notifications.conftest import NotificationHarness
 
 URL, HIDDEN = "https://chat.example.com/hooks/T0ken", "https://chat.example.com/***"

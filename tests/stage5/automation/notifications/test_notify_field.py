@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from common.domain.errors import BadSetting, InvalidTask, Rejected
-from common.domain.notify import Notify
 from common.domain.task import Submission
+from common.features.notifications.receivers import Notify
 from common.process.settings import Settings
 from stage5_ops.automation.notifications.delivery.sender import default_receiver
 from tests.stage5.automation.notifications.conftest import NotificationHarness

@@ -8,8 +8,8 @@ import pytest
 from common.domain.attempt import Attempt
 from common.domain.errors import Rejected
 from common.domain.result import Reason, failure, success
-from common.domain.workflows.workflow import Workflow
-from common.store.attempts import Assignment
+from common.features.workflows.workflow import Workflow
+from common.store.assign import Assignment
 from dts_tools.lab.until import until
 from stage5_ops.automation.notifications import planner
 from stage5_ops.automation.notifications.operations import StoreNotifications

@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 
 from common.domain.errors import BadSetting, InvalidTask
-from common.domain.notify import check_notify, needs_0_3
 from common.domain.result import success
 from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
+from common.features.notifications.receivers import check_notify, needs_0_3
+from common.features.workflows.workflow import Workflow
 from common.process.settings import Settings
 from stage5_ops.automation.notifications.delivery.sender import default_receivers
 from tests.stage5.automation.notifications.conftest import NotificationHarness

@@ -4,10 +4,10 @@ from typing import Any
 
 from common.clock import SystemClock
 from common.domain.result import Reason, failure, success
-from common.domain.schedules.schedule import Schedule
 from common.domain.term import Term
-from common.domain.versions import STAGE_5_FEATURES
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.upgrades.versions import STAGE_5_FEATURES
+from common.features.workflows.workflow import Workflow
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs

@@ -14,11 +14,11 @@ from common.clock import SystemClock
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk, decode_finished, encode_finished
 from common.domain.ids import IdGenerator
 from common.domain.result import Reason, Result, TerminationProof, failure, success
-from common.domain.stage5.run_warnings import ARTIFACT_DROPPED
-from common.service.schedules import StoreSchedules
-from common.service.workflows import StoreWorkflows
+from common.features.schedules.operations import StoreSchedules
+from common.features.stage5.run_warnings import ARTIFACT_DROPPED
+from common.features.workflows.operations import StoreWorkflows
+from common.store.base import Limits
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
 from dts_client.task import task_of
 from dts_tools.cli.views.schedule import result_of
 from stage5_ops.agents.secrets.results import ResultMasker

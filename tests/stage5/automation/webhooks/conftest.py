@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.audit import AuditQuery
+from common.features.audit.entry import AuditQuery
 from stage5_ops.automation.webhooks import routes
 from tests.stage4.api.conftest import ApiClient, ApiResponse, MakeApi, make_api
 from tests.stage5.access.secrets.conftest import Manager, backend

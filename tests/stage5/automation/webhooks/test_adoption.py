@@ -1,6 +1,6 @@
 """Deliveries outlive their job, so a later owner of its name must not see them."""
 
-from common.domain.timestamps import from_seconds
+from common.text.timestamps import from_seconds
 from dts_tools.doctor.history.checker import CheckSettings
 from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
 from stage5_ops.automation.webhooks.operations import StoreHooks

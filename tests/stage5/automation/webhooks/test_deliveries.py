@@ -15,9 +15,9 @@ from common.clock import SystemClock
 from common.domain.errors import Unanswered, Unavailable
 from common.domain.ids import IdGenerator
 from common.service.store_service import StoreService
+from common.store.base import Limits
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
 from dts_client.webhooks import standard_signature
 from stage5_ops.automation.webhooks import receiver
 from stage5_ops.automation.webhooks.metrics import HookMetrics

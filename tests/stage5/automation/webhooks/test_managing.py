@@ -10,7 +10,7 @@ from fakeredis import FakeServer
 
 from common.clock import SystemClock
 from common.domain.errors import InvalidJob, NeedsAdmin, Rejected
-from common.domain.versions import FEATURES, HOOK, STAGE_5_FEATURES
+from common.features.upgrades.versions import FEATURES, HOOK, STAGE_5_FEATURES
 from common.process.settings import Settings
 from common.service.client import Client
 from dts_client.errors import BadSetting

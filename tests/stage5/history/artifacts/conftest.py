@@ -16,8 +16,8 @@ from common.clock import SystemClock
 from common.contracts import Cancellation, Output
 from common.domain.errors import Unavailable
 from common.domain.result import Result, TerminationProof, success
-from common.domain.stage5.secret_values import SecretValues
 from common.domain.task import Submission, Task
+from common.features.stage5.secret_values import SecretValues
 from common.process.service import ServiceHost
 from common.process.settings import Settings
 from common.service.store_service import StoreService

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from click.testing import CliRunner, Result
 
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
 from dts_tools.cli.connection import Connection
 from stage5_ops.history.artifacts.commands import artifacts
 from tests.stage5.history.artifacts.conftest import CLOCK, System, files, tree

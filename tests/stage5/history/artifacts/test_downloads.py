@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import urllib3
 
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
 from dts_client import Rejected, Unavailable
 from dts_client.artifacts import save_files
 from dts_client.http import Document, Refused

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.versions import STAGE_5_FEATURES
+from common.features.upgrades.versions import STAGE_5_FEATURES
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.history.archive.opening import Archive

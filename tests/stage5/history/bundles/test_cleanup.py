@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from common.domain.errors import InvalidJob
-from common.domain.schedules.schedule import Schedule
 from common.domain.task import Submission
+from common.features.schedules.schedule import Schedule
 from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.base.agent_api.artifact_protocol import PIECE

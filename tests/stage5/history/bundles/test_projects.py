@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from common.domain.errors import Rejected
-from common.domain.schedules.schedule import Schedule
 from common.domain.task import Submission
+from common.features.schedules.schedule import Schedule
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.base.agent_api.artifact_protocol import PIECE

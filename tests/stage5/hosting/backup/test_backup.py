@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 from redis import Redis
 
-from common.domain.audit import AuditEntry
 from common.domain.result import success
 from common.domain.status import Status
+from common.features.audit.entry import AuditEntry
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect

@@ -7,12 +7,12 @@ from redis import Redis
 
 from common.clock import SystemClock
 from common.domain.attempt import Attempt
-from common.domain.audit import AuditQuery
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer, Status
+from common.features.audit.entry import AuditQuery
+from common.features.schedules.store import ScheduleChange
 from common.service.store_service import StoreService
-from common.store.attempts import Assignment
-from common.store.scheduling import ScheduleChange
+from common.store.assign import Assignment
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.store import NotificationStore, Outcome, notification
 from stage5_ops.hosting.backup.store.hold import HoldControl

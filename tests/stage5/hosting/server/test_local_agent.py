@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from common.domain.errors import BadSetting
-from common.store.left_out import joined_agents
+from common.features.workflows.left_out import joined_agents
 from dts_client import Status
 from dts_tools.lab.until import until
 from stage5_ops.agents.enrollment.identity_store import Identities

@@ -11,9 +11,9 @@ import pytest
 from prometheus_client import CollectorRegistry
 from redis import Redis
 
-from common.domain.schedules.schedule import Schedule
 from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.workflow import Workflow
 from common.registries.redis_lease import RedisLeaseRegistry
 from common.service.store_service import StoreService
 from stage4_api.api.app import create_app

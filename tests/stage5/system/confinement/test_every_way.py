@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 
-from common.domain.audit import AuditQuery
 from common.domain.errors import NeedsAdmin, Rejected
 from common.domain.query import Query
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Status
 from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
+from common.features.audit.entry import AuditQuery
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.workflow import Workflow
 from common.service.operations import From, Operation
 from common.service.store_service import all_operations
 from stage5_ops.access.secrets.models import SecretChange

@@ -6,8 +6,8 @@ import pytest
 
 from common.domain.errors import NeedsAdmin
 from common.domain.rights import Grant, Rights, Role
-from common.domain.schedules.schedule import Schedule
 from common.domain.task import Submission
+from common.features.schedules.schedule import Schedule
 from common.service.operations import From, operation_of, reads
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.system.confinement.service import ConfinedService

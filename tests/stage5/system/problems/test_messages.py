@@ -13,19 +13,19 @@ import fakeredis.commands_mixins.server_mixin as fake_server
 import pytest
 
 from common.clock import Clock, SystemClock
-from common.domain.audit import AuditQuery
 from common.domain.errors import Rejected, Unanswered
 from common.domain.ids import IdGenerator
-from common.domain.notify import check_notify
-from common.domain.phrases import phrase
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
-from common.domain.versions import NOTIFY_0_6, features_used
+from common.features.audit.entry import AuditQuery
+from common.features.notifications.receivers import check_notify
+from common.features.schedules.schedule import Schedule
+from common.features.upgrades.versions import NOTIFY_0_6, features_used
 from common.process.catalogue import read_catalogue
 from common.process.settings import Settings
 from common.service.store_service import StoreService
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from common.domain.timestamps import from_seconds
+from common.text.timestamps import from_seconds
 from stage5_ops.automation.notifications.operations import StoreNotifications
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.runs import RunRef

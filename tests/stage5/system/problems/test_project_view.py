@@ -6,8 +6,8 @@ from redis import Redis
 
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
-from common.domain.overview import Letter, Member
 from common.domain.status import Status
+from common.features.queries.overview import Letter, Member
 from common.service.store_service import StoreService
 from common.store.keys import Keys
 from common.store.leases import Leases

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.process.tokens import Role
 from dts_client import Client
 from dts_client.http import Refused

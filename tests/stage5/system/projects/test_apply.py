@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.versions import PROJECTS
+from common.features.upgrades.versions import PROJECTS
 from stage5_ops.automation.apply.kinds import Step
 from stage5_ops.automation.apply.operations import StoreApply
 from stage5_ops.automation.jobs.store import JobStore

@@ -7,9 +7,10 @@ import pytest
 from redis import Redis
 
 from common.domain.status import Answer
-from common.domain.versions import FEATURES, FIELDS, GUESTS, PROJECTS, STAGE_5_FEATURES, STAGE_5_FIELDS
+from common.features.task_hooks import STAGE_5_FIELDS
+from common.features.upgrades.versions import FEATURES, FIELDS, GUESTS, PROJECTS, STAGE_5_FEATURES
 from common.process.settings import Settings
-from common.store.limits import limits_of
+from common.startup.limits import limits_of
 from common.store.tasks import TaskStore
 from dts_client.errors import NotAllowed
 from dts_client.http import Refused

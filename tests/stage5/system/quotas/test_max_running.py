@@ -4,7 +4,7 @@ import pytest
 
 from common.domain.attempt import Attempt
 from common.domain.status import Answer, Status
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from tests.stage5.automation.jobs.flows.stepped import ANN
 from tests.stage5.console.conftest import BOOT
 from tests.stage5.projects import add_projects

@@ -6,10 +6,10 @@ import pytest
 
 from common.clock import SystemClock
 from common.domain.errors import QueueFull
-from common.domain.phrases import id_of
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer, Status
 from common.domain.term import Term
+from common.features.schedules.schedule import Schedule
+from common.text.phrases import id_of
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
 from tests.stage5.automation.jobs.flows.stepped import ANN, workflow
 from tests.stage5.system.quotas.conftest import Team

@@ -4,7 +4,7 @@ import json
 
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
-from common.domain.schedules.schedule import Schedule
+from common.features.schedules.schedule import Schedule
 from common.messaging.redis.list import RedisListQueue
 from stage1_mvp.agent.intake import Intake, decode, encode
 from stage5_ops.automation.jobs.flows.follower_store import FollowerStore

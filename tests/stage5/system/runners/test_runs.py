@@ -57,7 +57,7 @@ def test_lists_have_all_own_runs_and_count_no_others(
     world: World, runner: Visitor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # With so short a search, one through all tasks would return empty pages.
-    monkeypatch.setattr("common.store.search.MAX_SCANNED", 3)
+    monkeypatch.setattr("common.features.queries.search.MAX_SCANNED", 3)
     workflow = world.own["workflow"][0]
     own = sorted([*world.own["task"], f"{workflow}.b"])
     newest = listed(runner, "limit=1")

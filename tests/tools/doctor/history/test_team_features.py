@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from redis import Redis
 
-from common.domain.schedules.schedule import Schedule
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.features.schedules.schedule import Schedule
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from dts_tools.doctor.history.checker import CheckSettings
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.liveness import AvailableAgents

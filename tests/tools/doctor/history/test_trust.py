@@ -11,7 +11,7 @@ from redis import Redis
 from common.domain.attempt import Attempt
 from common.domain.result import Reason, failure
 from common.domain.tracing import acting_as
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
 from dts_tools.doctor.history.liveness import AvailableAgents
 from dts_tools.doctor.history.reader import TaskRecordsReader
 from dts_tools.doctor.history.records import TaskRecords

@@ -1,4 +1,4 @@
-"""Internal. A Query as conditions on `tasks`, with the rules of common/store/search.py."""
+"""Internal. A Query as conditions on `tasks`, with the rules of common/features/queries/search.py."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -7,9 +7,9 @@ from typing import Any
 import sqlalchemy as sa
 
 from common.domain.query import Query, names_function
-from common.domain.stage5.job_patterns import matches
-from common.store.project_indexes import scope_of
-from common.store.search import entry_of
+from common.features.queries.search import entry_of
+from common.features.stage5.teams.indexes import scope_of
+from common.text.name_patterns import matches
 from stage5_ops.history.archive.sql import projects
 from stage5_ops.history.archive.sql.columns import LAST_CHARACTER, Position, SafeText
 from stage5_ops.history.archive.sql.rows import FUNCTION_MARK, tag_text

@@ -15,8 +15,8 @@ from typing import Any, Protocol
 import sqlalchemy as sa
 
 from common.domain.query import Query, names_function
-from common.store.project_indexes import scope_of
-from common.store.search import COUNTED
+from common.features.queries.search import COUNTED
+from common.features.stage5.teams.indexes import scope_of
 from stage5_ops.history.archive.sql import projects
 from stage5_ops.history.archive.sql.columns import safe_text
 from stage5_ops.history.archive.sql.lists import filters

@@ -6,7 +6,7 @@ from dataclasses import replace
 import sqlalchemy as sa
 
 from common.domain.query import Query, has_field_filters
-from common.store.project_indexes import scope_of
+from common.features.stage5.teams.indexes import scope_of
 from stage5_ops.history.archive.sql import projects
 from stage5_ops.history.archive.sql.lists import filters
 from stage5_ops.history.archive.sql.lookups import where_in

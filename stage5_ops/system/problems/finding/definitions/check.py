@@ -3,8 +3,8 @@
 from collections.abc import Mapping, Sequence
 from functools import partial
 
-from common.domain.stage5.projects import DEFAULT_PROJECT
-from common.store.projects import Project
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.store import Project
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.problems.finding.definitions import mistakes

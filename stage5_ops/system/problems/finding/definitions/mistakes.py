@@ -5,10 +5,10 @@ from contextlib import suppress
 from functools import cache, lru_cache, partial
 
 from common.domain.errors import Rejected
-from common.domain.phrases import phrase
-from common.domain.schedules.schedule import Schedule
-from common.domain.stage5.job_run import JobRun
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.stage5.jobs.job_run import JobRun
+from common.features.workflows.workflow import Workflow
+from common.text.phrases import phrase
 from stage5_ops.automation.calendars.working_days import WorkingDays, read_calendar
 from stage5_ops.automation.jobs.inputs import decide_inputs
 from stage5_ops.automation.jobs.model import Job

@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from common.domain.batches import batches
-from common.domain.notify import secrets_of_receivers
-from common.store.scheduling import StoredSchedule
+from common.features.notifications.receivers import secrets_of_receivers
+from common.features.schedules.store import StoredSchedule
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.system.problems.finding.store import PART, SurveyStore

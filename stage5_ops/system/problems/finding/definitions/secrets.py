@@ -3,10 +3,10 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from common.domain.notify import secret_of, secrets_of_receivers
-from common.domain.phrases import phrase
-from common.domain.stage5.job_patterns import MAX_PATTERNS, matches
-from common.domain.stage5.projects import DEFAULT_PROJECT
+from common.features.notifications.receivers import secret_of, secrets_of_receivers
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.text.name_patterns import MAX_PATTERNS, matches
+from common.text.phrases import phrase
 from stage5_ops.access.secrets.checks import job_options
 from stage5_ops.access.secrets.store import Record, SecretStore
 from stage5_ops.automation.notifications.delivery.sender import default_receivers

@@ -13,7 +13,7 @@ from common.domain.messages import Heartbeat, Order
 from common.domain.status import IN_PROGRESS, Answer
 from common.domain.task import Submission, Task
 from common.domain.term import Term
-from common.domain.versions import FIELDS
+from common.features.upgrades.versions import FIELDS
 from common.messaging.redis.bus import RedisBus
 from common.store.keys import Keys
 from common.store.leases import Leases

@@ -2,7 +2,7 @@
 
 from redis import Redis
 
-from common.store.left_out import returning_agents
+from common.features.workflows.left_out import returning_agents
 from tests.stage5.agents.gateway.scheduling.scheduling import LEASE, JoinedLeader
 
 

@@ -9,7 +9,7 @@ from common.domain.attempt import Attempt
 from common.domain.errors import Unavailable
 from common.domain.result import Reason
 from common.domain.status import Answer
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from stage1_mvp.agent.reporter import StoreReport
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
 from stage5_ops.agents.unreachable.agent.unused_grants import PATIENCE, UnusedGrants

@@ -177,7 +177,7 @@ def test_a_list_is_given_by_repeating_its_name(dts: Dts, client: Client) -> None
 def test_output_beyond_the_first_page_of_a_fan_out_is_printed_once(
     dts: Dts, client: Client, agent: FakeAgent, monkeypatch: pytest.MonkeyPatch, older_api: bool
 ) -> None:
-    monkeypatch.setattr("common.domain.workflows.steps.PAGE", 1)
+    monkeypatch.setattr("common.features.workflows.steps.PAGE", 1)
     if older_api:
         monkeypatch.setattr("dts_tools.cli.steps.PATH", "/api/v1/no-such-route")
     tasks = {"a": {**BUILD, "shards": 3}, "b": {**BUILD, "needs": ["a"]}}

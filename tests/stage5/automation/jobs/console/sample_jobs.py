@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 from common.domain.result import Reason, failure
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.console.conftest import ConsoleBackend

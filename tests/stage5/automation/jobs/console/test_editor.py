@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.schedules.schedule import Schedule
+from common.features.schedules.schedule import Schedule
 from stage5_ops.automation.jobs.console.editor import EXAMPLE
 from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, REPORT, allow_jobs, put

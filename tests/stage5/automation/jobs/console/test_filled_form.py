@@ -6,7 +6,7 @@ from typing import Any, get_args
 
 import pytest
 
-from common.domain.notify import Event
+from common.features.notifications.receivers import Event
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, put
 from tests.stage5.automation.jobs.console.test_editor import HOOK, stored, text_of
 from tests.stage5.console.conftest import Browser, ConsoleBackend

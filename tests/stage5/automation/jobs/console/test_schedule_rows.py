@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from common.domain.schedules.schedule import Schedule
+from common.features.schedules.schedule import Schedule
 from stage5_ops.access.tokens.operations import issue
 from stage5_ops.automation.jobs.console.listing import machines_of
 from stage5_ops.console.catalogue import load_catalogue

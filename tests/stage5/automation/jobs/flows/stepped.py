@@ -9,9 +9,9 @@ from redis import Redis
 from common.domain.result import Reason, Result, failure, success
 from common.domain.status import Answer
 from common.domain.task import Task
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
-from common.domain.workflows.workflow import Workflow
-from common.service.admission import admit, store_workflow
+from common.features.admission.admit import admit, store_workflow
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
+from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from dts_tools.doctor.history.checker import CheckSettings
 from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories

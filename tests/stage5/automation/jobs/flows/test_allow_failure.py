@@ -7,10 +7,10 @@ import pytest
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.status import Status
-from common.domain.versions import RELEASES, features_used
-from common.domain.workflows.steps import failed_steps, first_failure, steps_of
-from common.domain.workflows.workflow import Workflow
-from common.service.workflows import retry_failed, workflow_document
+from common.features.upgrades.versions import RELEASES, features_used
+from common.features.workflows.operations import retry_failed, workflow_document
+from common.features.workflows.steps import failed_steps, first_failure, steps_of
+from common.features.workflows.workflow import Workflow
 from stage5_ops.history.runs.recent import recent_tasks
 from tests.stage5.automation.jobs.flows.nesting import Nesting, office
 from tests.stage5.automation.jobs.flows.stepped import ANN, Flows, workflow

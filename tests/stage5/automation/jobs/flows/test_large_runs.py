@@ -7,7 +7,7 @@ import pytest
 
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.flows import item_list
 from stage5_ops.automation.jobs.flows.keys import DUE

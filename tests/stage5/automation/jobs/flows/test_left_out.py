@@ -9,10 +9,10 @@ import pytest
 from redis import Redis
 
 from common.clock import SystemClock
-from common.domain.audit import AuditQuery
 from common.domain.errors import InvalidWorkflow
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer, Status
+from common.features.audit.entry import AuditQuery
 from common.service.store_service import StoreService
 from dts_client import Client
 from dts_tools.lab.until import until

@@ -15,7 +15,7 @@ import pytest
 from common.domain.errors import InvalidTask, InvalidWorkflow
 from common.domain.result import Reason, Result, failure, success
 from common.domain.status import Answer, Status
-from common.store.attempts import Attempt
+from common.store.start import Attempt
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows, workflow
 from tests.stage5.automation.jobs.flows.test_retried_rollouts import warnings
 from tests.stage5.automation.jobs.flows.test_rollbacks import UNDO

@@ -6,9 +6,9 @@ import pytest
 from redis import Redis
 
 from common.domain.status import Answer, Status
-from common.domain.versions import STEPS
+from common.features.upgrades.versions import STEPS
 from common.process.service import UNTIL_WOKEN
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from common.store.keys import Keys
 from common.store.wakeup import WakeupSignal
 from stage5_ops.automation.jobs.flows.keys import BELL

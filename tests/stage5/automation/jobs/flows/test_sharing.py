@@ -8,14 +8,14 @@ import pytest
 from common.domain.attempt import Attempt
 from common.domain.errors import InvalidWorkflow
 from common.domain.result import Reason, failure, success
-from common.domain.stage5.trust import SHARED, kinds_refused
 from common.domain.status import Status
 from common.domain.task import Task
-from common.domain.versions import FEATURES, FIELDS, STAGE_5_FEATURES
-from common.store.attempts import Assignment
+from common.features.stage5.trust import SHARED, kinds_refused
+from common.features.upgrades.versions import FEATURES, FIELDS, STAGE_5_FEATURES
+from common.store.assign import Assignment
+from common.store.base import Limits
 from common.store.codec import decode_task
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
 from common.strategies.pool import requirements_of
 from dts_tools.doctor.history.checker import CheckSettings
 from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories

@@ -2,7 +2,7 @@
 
 from common.domain.attempt import Attempt
 from common.domain.status import Answer, Status
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from tests.stage5.agents.joined.in_process import AGENT, BOOT, INFO, Joined
 from tests.stage5.automation.jobs.flows.stepped import Flows
 

@@ -4,14 +4,14 @@ from typing import Any
 
 import pytest
 
-from common.service import workflow_samples
+from common.features.workflows import samples as workflow_samples
 from common.store.tasks import TaskStore
 from tests.stage5.automation.jobs.flows.stepped import Flows
 
 
 @pytest.mark.parametrize("in_redis", [True, False])
 def test_a_sample_gives_the_answers_of_all_items(flows: Flows, monkeypatch: pytest.MonkeyPatch, in_redis: bool) -> None:
-    monkeypatch.setattr("common.domain.workflows.steps.PAGE", 2)
+    monkeypatch.setattr("common.features.workflows.steps.PAGE", 2)
     if not in_redis:
         monkeypatch.setattr(TaskStore, "outlines", lambda *_: None)
 

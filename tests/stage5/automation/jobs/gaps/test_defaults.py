@@ -10,8 +10,8 @@ from common.clock import Clock
 from common.domain.errors import Rejected
 from common.domain.result import success
 from common.domain.status import Status
-from common.domain.syntax.yaml_reader import parse_yaml
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
+from common.text.syntax.yaml_reader import parse_yaml
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.history.artifacts.services import LostUploadScan
 from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG

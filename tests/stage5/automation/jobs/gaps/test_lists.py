@@ -7,7 +7,7 @@ import pytest
 
 from common.domain.errors import InvalidWorkflow, Rejected
 from common.domain.status import Status
-from common.domain.versions import FEATURES, LISTS, STAGE_5_FEATURES
+from common.features.upgrades.versions import FEATURES, LISTS, STAGE_5_FEATURES
 from tests.stage5.automation.jobs.flows.stepped import SECRET, Flows
 
 CALL = {"type": "CALL", "content": "shop:work"}

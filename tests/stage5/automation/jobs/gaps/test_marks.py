@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from common.domain.versions import ENCODED, FEATURES, STAGE_5_FEATURES, fields_used
-from common.store.needed import NeededResults
+from common.features.upgrades.versions import ENCODED, FEATURES, STAGE_5_FEATURES, fields_used
+from common.features.workflows.needed import NeededResults
 from dts_client.encoding import decode, encode
 from stage5_ops.automation.jobs.flows.followers import Followers
 from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG

@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 
-from common.domain.schedules.schedule import Schedule
-from common.domain.stage5.job_run import JobRun
 from common.domain.status import Answer
 from common.domain.task import Task
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.stage5.jobs.job_run import JobRun
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
+from common.features.workflows.workflow import Workflow
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.store import JobStore, Writer

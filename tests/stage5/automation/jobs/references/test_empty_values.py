@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from common.domain.errors import Rejected
-from common.domain.schedules.runs import PendingRun
-from common.domain.schedules.schedule import Schedule
-from common.domain.stage5.trust import UNTRUSTED
+from common.features.schedules.runs import PendingRun
+from common.features.schedules.schedule import Schedule
+from common.features.stage5.trust import UNTRUSTED
 from common.process.settings import Settings
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.resolver import Resolver

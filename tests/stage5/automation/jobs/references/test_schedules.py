@@ -5,11 +5,11 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidSchedule
-from common.domain.schedules.files import schedule_from_document
-from common.domain.schedules.schedule import Schedule
-from common.domain.stage5.job_run import JobRun
 from common.domain.status import Answer
-from common.service.schedule_documents import command_of
+from common.features.schedules.documents import command_of
+from common.features.schedules.files import schedule_from_document
+from common.features.schedules.schedule import Schedule
+from common.features.stage5.jobs.job_run import JobRun
 from stage5_ops.automation.jobs.errors import InvalidJob
 from tests.common.schedules.conftest import ScheduleHarness
 from tests.stage5.automation.jobs.conftest import RELEASE, REPORT

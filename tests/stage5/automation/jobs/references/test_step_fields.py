@@ -7,11 +7,11 @@ import pytest
 from jsonschema_rs import Draft7Validator
 
 from common.domain.errors import InvalidWorkflow
-from common.domain.stage5.references import BadValue, Condition, Reference
 from common.domain.task import Submission
-from common.domain.versions import FROM_PARAMETER, STAGE_5_FEATURES, STEPS
-from common.domain.workflows.files import parse_workflow
-from common.domain.workflows.workflow import Workflow
+from common.features.stage5.flows.references import BadValue, Condition, Reference
+from common.features.upgrades.versions import FROM_PARAMETER, STAGE_5_FEATURES, STEPS
+from common.features.workflows.files import parse_workflow
+from common.features.workflows.workflow import Workflow
 from stage5_ops.automation.apply.schema import file_schema
 from stage5_ops.automation.jobs.errors import InvalidJob, InvalidParams
 from stage5_ops.automation.jobs.mistakes import mistakes_in

@@ -8,8 +8,8 @@ from redis import Redis
 
 from common.domain.attempt import Attempt
 from common.domain.status import Answer
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
-from common.store.attempts import Assignment
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
+from common.store.assign import Assignment
 from tests.common.workflows.conftest import WorkflowHarness
 from tests.support.store_invariants import assert_consistent
 from tests.support.task_driver import AGENT, BOOT, EPOCH

@@ -11,8 +11,8 @@ from redis import Redis
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.result import Reason, failure
 from common.domain.status import Answer
-from common.domain.versions import FEATURES, RELEASES, STAGE_5_FEATURES
-from common.store.attempts import Assignment
+from common.features.upgrades.versions import FEATURES, RELEASES, STAGE_5_FEATURES
+from common.store.assign import Assignment
 from common.store.leases import Leases
 from tests.stage5.access.trust.office import MENDED, PLAIN, SHIP
 from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG, Nesting

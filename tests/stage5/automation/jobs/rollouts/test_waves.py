@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidWorkflow
-from common.domain.versions import RELEASES, features_used
-from common.domain.workflows.workflow import WorkflowTaskSpec
+from common.features.upgrades.versions import RELEASES, features_used
+from common.features.workflows.workflow import WorkflowTaskSpec
 from tests.stage5.automation.jobs.rollouts.conftest import Rollout
 
 

@@ -11,9 +11,9 @@ from click.testing import CliRunner
 
 from common.clock import SystemClock
 from common.domain.errors import BadSetting, Unavailable
-from common.domain.versions import ARCHIVE, STAGE_5_FEATURES
+from common.features.upgrades.versions import ARCHIVE, STAGE_5_FEATURES
 from common.process.settings import Settings
-from common.store.limits import limits_of
+from common.startup.limits import limits_of
 from common.store.tasks import TaskStore
 from stage5_ops.history.archive.commands import off
 from stage5_ops.history.archive.moving.archiver import Archiver

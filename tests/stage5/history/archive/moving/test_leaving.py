@@ -6,13 +6,13 @@ from typing import Any
 import pytest
 from redis import Redis
 
-from common.domain.audit import AuditEntry, AuditQuery
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
+from common.features.audit.entry import AuditEntry, AuditQuery
+from common.features.workflows.workflow import Workflow
+from common.store.base import Limits
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
 from stage5_ops.history.archive.moving import mover as mover_module
 from stage5_ops.history.archive.moving.mover import Timing
 from stage5_ops.history.archive.opening import Archive

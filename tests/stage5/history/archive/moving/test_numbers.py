@@ -3,7 +3,7 @@
 import pytest
 
 from common.clock import SystemClock
-from common.domain.versions import STAGE_5_FEATURES
+from common.features.upgrades.versions import STAGE_5_FEATURES
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.starting import JobStarter, Start
 from stage5_ops.automation.jobs.store import JobStore, Writer

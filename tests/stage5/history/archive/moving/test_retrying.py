@@ -7,7 +7,7 @@ import pytest
 
 from common.domain.errors import Unavailable
 from common.domain.status import Answer, Status
-from common.domain.versions import STAGE_5_FEATURES
+from common.features.upgrades.versions import STAGE_5_FEATURES
 from common.service.store_service import StoreService
 from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.model import Job

@@ -10,7 +10,7 @@ from common.domain.attempt import LogChunk
 from common.domain.result import Reason, failure, success
 from common.domain.status import Answer, Status
 from common.domain.task import Task
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore

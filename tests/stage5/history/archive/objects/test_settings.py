@@ -8,7 +8,7 @@ import pytest
 
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
-from common.store.limits import check_retention, limits_of
+from common.startup.limits import check_retention, limits_of
 from stage5_ops.history.archive.objects import open_objects
 from stage5_ops.history.archive.opening import open_archive
 from tests.conftest import OwnRedis

@@ -13,10 +13,10 @@ from common.domain.attempt import Attempt
 from common.domain.ids import IdGenerator
 from common.domain.output import TaskOutput, as_text
 from common.domain.result import Reason, Result, failure, success
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
 from common.domain.task import OUTPUT_LIMIT
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.workflows.workflow import Workflow
 from common.process.settings import Settings
 from common.service.store_service import StoreService
 from common.store.tasks import TaskStore

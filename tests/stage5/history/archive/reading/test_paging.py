@@ -15,8 +15,8 @@ from common.domain.ids import IdGenerator
 from common.domain.query import Query
 from common.domain.status import Answer, Status
 from common.domain.task import Task
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
-from common.domain.workflows.workflow import Workflow
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
+from common.features.workflows.workflow import Workflow
 from common.service.store_service import StoreService
 from common.store.keys import Keys
 from stage5_ops.automation.jobs.model import Job

@@ -12,16 +12,16 @@ from redis import Redis
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.query import Query
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Status
 from common.domain.task import Submission
-from common.domain.timestamps import from_ms
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
-from common.domain.workflows.workflow import Workflow
+from common.features.schedules.schedule import Schedule
+from common.features.stage5.teams.indexes import ProjectIndexes
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
+from common.features.workflows.workflow import Workflow
 from common.service.store_service import StoreService
-from common.store.project_indexes import ProjectIndexes
+from common.store.base import Limits
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
+from common.text.timestamps import from_ms
 from dts_tools.doctor.indexes import check_indexes
 from dts_tools.doctor.task_data import TaskInspector
 from dts_tools.lab.until import until

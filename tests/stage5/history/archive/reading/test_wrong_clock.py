@@ -6,10 +6,10 @@ from redis import Redis
 
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
-from common.domain.timestamps import from_ms
-from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.service.store_service import StoreService
 from common.store.keys import Keys
+from common.text.timestamps import from_ms
 from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs

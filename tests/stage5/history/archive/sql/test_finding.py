@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from common.domain.audit import AuditEntry, AuditQuery
 from common.domain.errors import InvalidTask
 from common.domain.query import Query
 from common.domain.status import Status
-from common.store.search import TaskFinder
+from common.features.audit.entry import AuditEntry, AuditQuery
+from common.features.queries.search import TaskFinder
 from common.store.tasks import TaskStore
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.sql import audit

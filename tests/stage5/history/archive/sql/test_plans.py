@@ -11,8 +11,8 @@ from benchmarks.archive_year import reads
 from benchmarks.year_of_runs import Year
 from common.domain.query import Query
 from common.domain.status import Status
+from common.features.stage5.teams.indexes import RunScope, with_scope
 from common.store.codec import decode_task
-from common.store.project_indexes import RunScope, with_scope
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.sql.retention import Retention
 

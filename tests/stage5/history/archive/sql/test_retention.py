@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 import sqlalchemy as sa
 
-from common.domain.audit import AuditQuery
 from common.domain.errors import InvalidJob, Unavailable
 from common.domain.query import Query
+from common.features.audit.entry import AuditQuery
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.store import JobStore, Writer

@@ -7,9 +7,9 @@ from datetime import datetime
 import pytest
 
 from common.domain.attempt import Attempt
-from common.domain.audit import AuditQuery
 from common.domain.errors import Unavailable
 from common.domain.status import Status
+from common.features.audit.entry import AuditQuery
 from dts_tools.lab.until import until
 from stage5_ops.history.archive.opening import Archive
 from tests.stage5.history.archive.trouble.system import AGENT, BOOT, WITHIN, System, noise

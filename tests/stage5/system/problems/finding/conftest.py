@@ -7,15 +7,15 @@ from redis import Redis
 
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
-from common.domain.schedules.decision import Decision
-from common.domain.schedules.runs import PendingRun
-from common.domain.schedules.schedule import Schedule
-from common.domain.versions import fields_lacking
+from common.features.admission.admit import scheduled_run
+from common.features.schedules.decision import Decision
+from common.features.schedules.runs import PendingRun
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.store import ScheduleChange
+from common.features.upgrades.versions import fields_lacking
 from common.process.settings import Settings
-from common.service.admission import scheduled_run
 from common.service.store_service import StoreService
 from common.store.keys import Keys
-from common.store.scheduling import ScheduleChange
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.problems import Problem
 from stage5_ops.system.problems.finding.finder import ProblemFinder

@@ -11,9 +11,9 @@ from common.domain.ids import IdGenerator
 from common.domain.rights import Role
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.domain.versions import GUESTS, fields_lacking
+from common.features.upgrades.versions import GUESTS, fields_lacking
 from common.service.store_service import StoreService
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from stage5_ops.access.tokens.store import Bounds, TokenStore
 from stage5_ops.base.problems import Problem, ProblemList
 from stage5_ops.system.problems.finding import late, waiting

@@ -10,7 +10,7 @@ from typing import cast
 import pytest
 
 from common.clock import SystemClock
-from common.domain.overview import Member
+from common.features.queries.overview import Member
 from common.process.settings import Settings
 from common.transports.redis.sentinel import parse_sentinel_url
 from dts_tools.lab.until import until

@@ -8,7 +8,7 @@ import pytest
 from common.domain.result import Result
 from common.domain.status import Status
 from common.domain.tracing import acting_as
-from common.store.attempts import Assignment
+from common.store.assign import Assignment
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.system.problems.finding.survey import DAY

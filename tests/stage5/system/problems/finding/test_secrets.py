@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 from redis import Redis
 
-from common.domain.schedules.schedule import Schedule
-from common.domain.timestamps import from_seconds
 from common.domain.tracing import acting_as
+from common.features.schedules.schedule import Schedule
 from common.process.settings import Settings
+from common.text.timestamps import from_seconds
 from stage5_ops.access.secrets.models import SecretChange
 from stage5_ops.access.secrets.operations import StoreSecrets
 from stage5_ops.automation.jobs.model import Job

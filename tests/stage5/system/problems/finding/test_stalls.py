@@ -2,7 +2,7 @@
 
 from common.domain.result import Result
 from common.domain.status import Status
-from common.domain.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow
 from tests.stage5.projects import add_projects
 from tests.stage5.system.problems.finding.conftest import Watched
 

@@ -5,13 +5,13 @@ from dataclasses import replace
 
 import pytest
 
-from common.domain.overview import Member
 from common.domain.result import Result
-from common.domain.schedules.decision import Decision
-from common.domain.schedules.schedule import Schedule
 from common.domain.status import Status
+from common.features.queries.overview import Member
+from common.features.schedules.decision import Decision
+from common.features.schedules.schedule import Schedule
+from common.store.base import Limits
 from common.store.tasks import TaskStore
-from common.store.writing import Limits
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.agents.presence.store import Presence
 from stage5_ops.automation.late_runs.model import LateRun

@@ -1,1 +1,0 @@
-"""Finds what a valid definition says, but would not do. checks.py has the list of all checks. Internal."""

@@ -1,0 +1,1 @@
+"""Reads what people write: it accepts each spelling that has one meaning, and names the field of each error."""

@@ -1,0 +1,204 @@
+"""Validates names and short texts in a task, with error messages in plain words instead of patterns."""
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+from pydantic import AfterValidator, BeforeValidator, StringConstraints, WithJsonSchema
+from pydantic.alias_generators import to_camel
+from pydantic_core import ErrorDetails
+
+from common.domain.task_limits import PROJECT_ID_PATTERN, TASK_ID_PATTERN
+from common.text.decoding import UNSAFE, trimmed
+from common.text.durations import EXAMPLES
+from common.text.phrases import Phrase, id_of, phrase
+
+_UNSEEN = r"\x00-\x1f\x7f-\x9f\u061c\u2028-\u202e\u2066-\u2069\ufeff"
+"""The same characters as UNSAFE, written for JSON Schema."""
+_TYPE = r"^[A-Z][A-Z0-9_]{0,63}$"
+_TYPE_IN_ANY_CASE = r"^[A-Za-z][A-Za-z0-9_]{0,63}$"
+_VARIABLE = r"^[A-Za-z_][A-Za-z0-9_]*$"
+_STRATEGY = r"^([a-z0-9][a-z0-9._-]{0,63})?$"
+_USER = r"^([A-Za-z_][A-Za-z0-9._-]{0,30}[A-Za-z0-9._$-]?)?$"
+_MEMBER = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"
+_SECRET = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$"  # noqa: S105
+_JOB_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$"
+_WORKFLOW_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,83}$"
+_PROJECT = rf"^({PROJECT_ID_PATTERN})?$"
+_TAG = rf"^[^{_UNSEEN}:=,]{{1,63}}$"
+_TAG_VALUE = rf"^[^{_UNSEEN}]{{0,200}}$"
+_TAG_ASKED = r"^[^:]{1,63}:[^\n]{0,200}$"
+_LABEL_VALUE = rf"^[^{_UNSEEN},]{{0,200}}$"
+
+WORKFLOW_FIELDS = ("shards", "onEach", "onlyIf", "forEach", "atOnce", "stopAfter", "requireAll", "allowFailure")
+"""Fields that only tasks in workflows have."""
+JSON_TYPES = {"integer": "integer", "number": "number", "boolean": "boolean", "list": "array"}
+"""The JSON types of a job's parameters. The values of the other types are strings."""
+ONLY_JOBS = phrase(
+    "approval.only-jobs", "; write it at the top of a job, or in a task of a job's workflow. Jobs need stage 5"
+)
+"""The end of the error for the field `approval` in another place."""
+DURATIONS = frozenset({"timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter", "jitter"})
+"""Fields in seconds. They also take a duration like 5m."""
+SIZES = frozenset({"memory", "outputLimit"})
+"""Fields in bytes. They also take a size like 512MiB."""
+
+WORDS: Mapping[str, str] = {
+    TASK_ID_PATTERN: phrase(
+        "field.task-id",
+        "must begin with a letter or digit (A to Z, 0 to 9); then up to 127 letters, digits, '.', '_' and '-'",
+    ),
+    _TYPE: phrase(
+        "field.type", "must be a word like SHELL: a letter (A to Z), then letters, digits and '_', 64 at most"
+    ),
+    _VARIABLE: phrase(
+        "field.variable", "must be the name of a variable: letters (A to Z), digits and '_', not a digit first"
+    ),
+    _STRATEGY: phrase(
+        "field.strategy",
+        "must be the name of a strategy, like least-load: small letters, digits, '.', '_' and '-', 64 at most",
+    ),
+    _USER: phrase(
+        "field.user-name",
+        "must be a user name like postgres: a letter (A to Z) or '_', then letters, digits, '.', '_' and '-', "
+        "32 at most",
+    ),
+    _SECRET: phrase(
+        "field.secret-name",
+        "must be the name of a secret, like reports-db: a letter or digit, then letters, digits, '.', '_' and '-', "
+        "100 at most",
+    ),
+    _MEMBER: phrase(
+        "document.name",
+        "must begin with a letter or digit (A to Z, 0 to 9); then up to 63 letters, digits, '.', '_' and '-'",
+    ),
+    _JOB_ID: phrase(
+        "document.id", "must be up to 63 letters (A to Z), digits, '.', '_' and '-', with a letter or digit first"
+    ),
+    _WORKFLOW_ID: "must be up to 84 letters (A to Z), digits, '.', '_' and '-', with a letter or digit first",
+    _PROJECT: phrase(
+        "field.project-id", "must be the id of a project, like billing: up to 24 small letters and digits"
+    ),
+    _TAG: phrase("field.tag", "must have 1 to 63 characters, none of them ':', '=', ',' or a control character"),
+    _TAG_VALUE: phrase("field.tag-value", "must have at most 200 characters and no control characters"),
+    _TAG_ASKED: phrase("filter.tag", "must be name:value, like owner:Ann Lee"),
+    _LABEL_VALUE: phrase(
+        "field.label-value", "must have at most 200 characters, none of them ',' or a control character"
+    ),
+}
+"""The error message for each pattern."""
+_BOUNDS = {
+    "less_than_equal": "must be at most {}",
+    "less_than": "must be less than {}",
+    "greater_than_equal": "must be at least {}",
+    "greater_than": "must be more than {}",
+}
+_LENGTHS = {
+    "string_too_long": "must have at most {} characters",
+    "string_too_short": "must have at least {} characters",
+    "too_long": "must have at most {} items",
+    "too_short": "must have at least {} items",
+}
+_BYTES = {"TiB": 2**40, "GiB": 2**30, "MiB": 2**20, "KiB": 2**10}
+_SECONDS = {"d": 86_400, "h": 3600}
+"""Only limits in seconds are multiples of these, so the names of their fields and settings need no list."""
+
+
+def _shown(name: str) -> str:
+    if name.isprintable() or not UNSAFE.search(name):
+        return name
+    # Only these names are trimmed. Other names were always stored with a trailing blank, and must stay the same.
+    name = trimmed(name)
+    if not name or UNSAFE.search(name):
+        raise ValueError(phrase("document.control", "must not contain control characters"))
+    return name
+
+
+def _trimmed(value: Any) -> Any:
+    return trimmed(value) if isinstance(value, str) else value
+
+
+Name = Annotated[str, StringConstraints(min_length=1, max_length=200), AfterValidator(_shown)]
+TaskId = Annotated[str, StringConstraints(pattern=TASK_ID_PATTERN)]
+RequestId = Annotated[str, StringConstraints(min_length=1, max_length=200)]
+ProjectId = Annotated[str, StringConstraints(pattern=_PROJECT)]
+TypeName = Annotated[
+    str, StringConstraints(pattern=_TYPE), WithJsonSchema({"type": "string", "pattern": _TYPE_IN_ANY_CASE})
+]
+EnvName = Annotated[str, StringConstraints(pattern=_VARIABLE, max_length=200)]
+StrategyName = Annotated[str, StringConstraints(pattern=_STRATEGY)]
+UserName = Annotated[str, StringConstraints(pattern=_USER)]
+SecretName = Annotated[str, StringConstraints(pattern=_SECRET)]
+LabelName = Annotated[str, BeforeValidator(_trimmed), StringConstraints(pattern=_TAG)]
+TagName = Annotated[str, BeforeValidator(_trimmed), StringConstraints(pattern=_TAG)]
+LabelValue = Annotated[str, BeforeValidator(_trimmed), StringConstraints(pattern=_LABEL_VALUE)]
+TagValue = Annotated[str, BeforeValidator(_trimmed), StringConstraints(pattern=_TAG_VALUE)]
+
+TagAsked = Annotated[str, StringConstraints(pattern=_TAG_ASKED)]
+"""A tag in a query: name:value."""
+
+
+def error_message(detail: ErrorDetails) -> str:
+    """Return the error message for one value, in words where pydantic would show a pattern."""
+    if detail["type"] == "string_pattern_mismatch":
+        pattern = detail["ctx"]["pattern"]
+        return WORDS.get(pattern) or Phrase(detail["msg"], "filter.pattern", pattern)
+    if limit := limit_message(detail):
+        return limit
+    advice = _advice(detail)
+    # pydantic's message for an object names the model's class.
+    message = "Input should be an object" if detail["type"] == "model_type" else detail["msg"]
+    context = detail.get("ctx", {})
+    if id_of(cause := str(context.get("error", ""))):
+        return cause
+    text = message.removeprefix("Value error, ") + (f": {advice}" if advice else "")
+    # pydantic's errors have ids and values of their own.
+    return Phrase(text, id_of(advice) or f"pydantic.{detail['type']}", *map(_plain, context.values()))
+
+
+def limit_message(detail: ErrorDetails) -> str:
+    """Return the message for a value that is too large, small, long or short; '' for other errors. Internal."""
+    kind, context = detail["type"], detail.get("ctx", {})
+    if kind not in _BOUNDS and kind not in _LENGTHS:
+        return ""
+    if kind == "greater_than" and detail["loc"][-1:] == ("timeout",):
+        return phrase(
+            "field.timeout", "must be more than 0: every task has a time limit, 1h by default and 30d at most"
+        )
+    units = _SECONDS if SIZES.isdisjoint(detail["loc"]) else _BYTES
+    limit = next(value for name, value in context.items() if name not in ("field_type", "actual_length"))
+    shown = _with_unit(limit, units) if kind in _BOUNDS else _plain(limit)
+    text = "must not be empty" if context.get("min_length") == 1 else (_BOUNDS | _LENGTHS)[kind].format(shown)
+    return Phrase(text, f"pydantic.{kind}", shown)
+
+
+def _with_unit(limit: float, units: Mapping[str, int]) -> str:
+    """Return a limit like "2592000 (30d)"."""
+    unit = next((name for name, size in units.items() if limit > 0 and limit % size == 0), "")
+    return f"{_plain(limit)} ({_plain(limit / units[unit])}{unit})" if unit else _plain(limit)
+
+
+def _plain(value: object) -> str:
+    """Return a limit as pydantic prints it: 60, not 60.0. Choices have no English "or" between them."""
+    return str(int(value) if isinstance(value, float) and value.is_integer() else value).replace("' or '", "', '")
+
+
+def _advice(detail: ErrorDetails) -> str:
+    """Return what to write instead of a value of the wrong type, or ''."""
+    kind, given = detail["type"], detail["input"]
+    name = str(detail["loc"][-1]) if detail["loc"] else ""
+    name = to_camel(name) if "_" in name else name
+    if kind in ("int_type", "float_type"):
+        if name in DURATIONS:
+            return Phrase(f"write seconds, or a duration {EXAMPLES}", "document.seconds")
+        if name in SIZES:
+            return phrase("field.bytes", "write bytes, or a size like 16MiB")
+        return phrase("document.number", "write a whole number like 3")
+    if kind == "string_type" and given is None:
+        return phrase("document.empty", 'write a value in quotes; "" is an empty text')
+    if kind == "string_type" and isinstance(given, dict | list):
+        return phrase("document.text", "if its brackets or colons are text, put it in quotes")
+    if kind == "model_type" and (name == "task" or detail["loc"][-2:-1] == ("tasks",)):
+        return Phrase("write its fields, like {content: ./run.sh}", "document.fields")
+    if kind in ("dict_type", "model_type") and name:
+        return Phrase("write names with their values, like {name: value}", "document.pairs")
+    return phrase("document.list", "write a list like [a, b]") if kind == "list_type" else ""

@@ -1,1 +1,0 @@
-"""The rules of schedules in plain Python: cron expressions, times of runs, and policies for late ones."""

@@ -1,0 +1,218 @@
+"""The first fields of a task (F-API-01), and how further ones are declared. Use them by common.domain.task."""
+
+import json
+from collections.abc import Iterable
+from dataclasses import dataclass
+from functools import cache
+from itertools import chain
+from typing import Annotated, Any, Literal, Self
+
+from pydantic import BaseModel, Field, ValidationInfo, field_validator, model_validator
+from pydantic.alias_generators import to_camel
+
+from common.domain.parsing.field_types import (
+    Encoding,
+)
+from common.domain.parsing.names import (
+    EnvName,
+    Name,
+    TypeName,
+)
+from common.domain.parsing.validation import DOCUMENT_CONFIG
+from common.domain.task_limits import CALL, LARGEST_OUTPUT, MAX_CONTENT, OUTPUT_LIMIT
+from common.text.decoding import INVISIBLE
+from common.text.phrases import phrase
+
+TOO_LARGE_HINT = "Put larger data into a file that the task reads"
+MAX_CHARACTER_BYTES = 4
+"""The largest size of a character, in bytes."""
+MAX_ARGUMENTS = 10_000
+MAX_TIMEOUT = 30 * 86_400.0
+
+_set = object.__setattr__
+
+
+class BadItem(ValueError):
+    """An item of a list is invalid."""
+
+    def __init__(self, number: int, why: str) -> None:
+        super().__init__(why)
+        self.number = number
+
+
+@dataclass(frozen=True, slots=True)
+class Since:
+    """Declares a field of a task, as in `cwd: Annotated[str, Since("0.2.0")] = ""`. Each new field needs one.
+
+    How the field is stored, digested, placed and inherited follows from this and from its type.
+    """
+
+    version: str
+    """The release that added it. Digests omit such a field while it has its default, so old digests stay valid."""
+    stage: Literal[1, 5] = 1
+    """With 5, earlier stages refuse it, and the code that builds it into an agent adds it to `AgentProcess.fields`."""
+    read_by: Literal["all", "agents", "servers", "nobody"] = "all"
+    """Who must know it. A task waits for such an agent, and is refused until all schedulers and task-managers do."""
+    child: Literal["refused", "free", "inherited"] = "refused"
+    """Whether a task that another task submits may set it, or gets its parent's value (dts_client.inheritance)."""
+
+
+FIRST = Since("0.1.0", child="free")
+"""The declaration of the fields that have none."""
+
+
+class BaseFields(BaseModel):
+    """`content` is a command for `sh -c`, a list of arguments (run without a shell), or the text of a script.
+
+    `args` are texts. A CALL task names a function like `shop.billing:charge`, and its `args` and `kwargs` are any JSON.
+
+    `timeout` and `retry_delay` are in seconds. The wait before retry n is `retry_delay` * 2 ** (n - 1), plus up to a
+    quarter at random, but at most `max_retry_delay`. Without that field, the doubling ends at five minutes. With a
+    `fixed` backoff the wait is always `retry_delay`.
+
+    `output_limit` is how many bytes of output are kept per attempt: the first and last half, if there is more.
+    `output_encoding` is the output's encoding, UTF-8 if empty.
+
+    With `on_agent_lost="wait"`, which only stage 5 takes, the task keeps running while its agent is unreachable.
+    """
+
+    # Only TaskSpec is ever created, so pydantic need not build its parts.
+    model_config = DOCUMENT_CONFIG | {"defer_build": True}
+
+    name: Name = "task"
+    type: TypeName = "SHELL"
+    content: str | Annotated[list[str], Field(max_length=MAX_ARGUMENTS)]
+    args: list[Any] = Field(default_factory=list, max_length=MAX_ARGUMENTS)
+    kwargs: Annotated[dict[str, Any], Since("0.2.0", read_by="nobody", child="free")] = Field(
+        default_factory=dict, max_length=1000
+    )
+    env: dict[EnvName, str] = Field(default_factory=dict, max_length=1000)
+    timeout: float = Field(default=3600.0, gt=0, le=MAX_TIMEOUT)
+    retries: int = Field(default=0, ge=0, le=100)
+    retry_delay: float = Field(default=1.0, ge=0, le=86_400)
+    max_retry_delay: float | None = Field(default=None, ge=0, le=86_400)
+    backoff: Literal["exponential", "fixed"] = "exponential"
+    output_limit: int = Field(default=OUTPUT_LIMIT, ge=1024, le=LARGEST_OUTPUT)
+    output_encoding: Annotated[Encoding, Since("0.2.0", read_by="agents", child="free")] = ""
+    on_agent_lost: Literal["requeue", "fail", "wait"] = "requeue"
+
+    @field_validator("content")
+    @classmethod
+    def _runnable(cls, content: str | list[str]) -> str | list[str]:
+        if isinstance(content, list) and not content:
+            raise ValueError("must not be an empty list")
+        first = content[0] if isinstance(content, list) else content
+        if not first.strip().strip(INVISIBLE):
+            raise ValueError("must not be empty")
+        _check_texts([content] if isinstance(content, str) else content)
+        return content
+
+    @field_validator("args")
+    @classmethod
+    def _texts(cls, args: list[Any], info: ValidationInfo) -> list[Any]:
+        if info.data.get("type") == CALL:
+            return args
+        odd = next((number for number, value in enumerate(args) if not isinstance(value, str)), None)
+        if odd is not None:
+            raise BadItem(odd, f"must be text; only {CALL} tasks take other values")
+        _check_texts(args)
+        return args
+
+    @field_validator("env")
+    @classmethod
+    def _sorted(cls, env: dict[str, str]) -> dict[str, str]:
+        _check_texts(env.values())
+        return sorted_by_key(env)
+
+    @model_validator(mode="after")
+    def _consistent(self) -> Self:
+        # One validator for all: calling it takes pydantic longer than most of these checks.
+        self._check()
+        return self
+
+    def _check(self) -> None:
+        """Raise ValueError if the fields don't fit together. Each group of fields extends this."""
+        self._check_size()
+
+    def _check_size(self) -> None:
+        if self.kwargs and self.type != CALL:
+            raise ValueError(f"kwargs: only {CALL} tasks take them")
+        args = [_call_json(self)] if self.type == CALL else self.args
+        texts = [*([self.content] if isinstance(self.content, str) else self.content), *args]
+        texts += chain.from_iterable(self.env.items())
+        # Encoding all text would cost more than all other checks.
+        if MAX_CHARACTER_BYTES * sum(map(len, texts)) > MAX_CONTENT:
+            size = sum(len(text.encode()) for text in texts)
+            if size > MAX_CONTENT:
+                raise ValueError(
+                    f"content, args and env are {size:,} bytes together; at most {MAX_CONTENT:,} are taken. "
+                    f"{TOO_LARGE_HINT}"
+                )
+
+    def _check_type(self, name: str, types: list[str]) -> None:
+        if getattr(self, name) and self.type not in types:
+            english = "only {} tasks take it, and this task's type is {}"
+            raise ValueError(in_field(to_camel(name), phrase("field.other-type", english, ", ".join(types), self.type)))
+
+    @classmethod
+    def trusted(cls, fields: dict[str, Any] | None = None, /, **values: Any) -> Self:
+        """Create it from all fields, already validated. Faster than `model_construct`, and keeps `fields`."""
+        values = fields or values
+        spec = cls.__new__(cls)
+        _set(spec, "__dict__", values)
+        _set(spec, "__pydantic_fields_set__", _all_fields(cls))
+        _set(spec, "__pydantic_extra__", None)
+        _set(spec, "__pydantic_private__", None)
+        return spec
+
+
+def declarations(model: type[BaseFields]) -> dict[str, Since]:
+    """Return the declaration of each field, by its name in Python. Internal."""
+    return {
+        name: next((mark for mark in field.metadata if isinstance(mark, Since)), FIRST)
+        for name, field in model.model_fields.items()
+    }
+
+
+def sorted_by_key(values: dict[str, Any]) -> dict[str, Any]:
+    """Sort the value of a field, so that equal requests have equal digests. Internal."""
+    return dict(sorted(values.items()))
+
+
+@cache
+def _all_fields(model: type[BaseModel]) -> set[str]:
+    """Return one set for all instances. They are frozen, and copies get their own."""
+    return set(model.model_fields)
+
+
+def _call_json(spec: BaseFields) -> str:
+    """Return the arguments of a CALL task as JSON. Raises ValueError if they can't be.
+
+    Its content is checked by its executor, as agents may have another one of that name.
+    """
+    if not spec.args and not spec.kwargs:
+        return "[[],{}]"
+    try:
+        text = json.dumps([spec.args, spec.kwargs], ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+        text.encode()
+    except (TypeError, ValueError, RecursionError) as error:
+        raise ValueError(f"args and kwargs must be JSON: {error}") from None
+    return text
+
+
+def _check_texts(texts: Iterable[str]) -> None:
+    size = 0
+    for text in texts:
+        if "\0" in text:
+            raise ValueError("must not contain NUL bytes: no program can be given them")
+        try:
+            size += len(text.encode())
+        except UnicodeEncodeError:
+            raise ValueError("must be valid Unicode (it has a lone surrogate)") from None
+    if size > MAX_CONTENT:
+        raise ValueError(f"is {size:,} bytes long; at most {MAX_CONTENT:,} are taken. {TOO_LARGE_HINT}")
+
+
+def in_field(name: str, message: str) -> str:
+    """Return an error message with the name of its field."""
+    return phrase("in-field", "{}: {}", name, message)

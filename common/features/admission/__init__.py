@@ -1,0 +1,1 @@
+"""The checks that all work passes before it is stored. Internal."""

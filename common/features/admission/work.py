@@ -1,0 +1,72 @@
+"""Work: what common.features.admission.admit decides on. Internal."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import Protocol
+
+from common.domain.errors import Rejected
+from common.domain.task import TaskSpec
+from common.features.notifications.receivers import NotifyValue
+from common.features.stage5.files import bundles_of
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+
+
+class Way(Enum):
+    """How work comes in."""
+
+    SUBMIT = auto()
+    """Somebody submits tasks or a workflow."""
+    DEFINE = auto()
+    """Somebody stores a schedule, or applies a job."""
+    DRAFT = auto()
+    """Somebody stores one job. Its secrets need not exist yet."""
+    DELETE = auto()
+    """Somebody deletes a job."""
+    RUN = auto()
+    """Somebody starts a job, a copy of a workflow, or runs of a schedule."""
+    TIME = auto()
+    """The leader starts a run of a schedule."""
+    RETRY = auto()
+    """Somebody runs tasks again."""
+    RETRY_MANY = auto()
+    """Somebody runs unrelated tasks again. What the start gate checks must not stop the others."""
+
+    @property
+    def is_new(self) -> bool:
+        """Whether it brings tasks that were not admitted before, as a definition or an earlier run."""
+        return self in (Way.SUBMIT, Way.DEFINE, Way.DRAFT)
+
+
+class Notifying(Protocol):
+    """A task, a workflow or a schedule."""
+
+    @property
+    def notify(self) -> NotifyValue | None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class Work:
+    """Tasks that somebody wants to have run: now, again, or by a definition."""
+
+    way: Way
+    refusal: type[Rejected]
+    tasks: Sequence[TaskSpec]
+    around: Sequence[Notifying] = ()
+    """Their workflow and their schedule."""
+    job: str = ""
+    """The job that it defines or runs. A task can be the run of another one."""
+    features: Sequence[str] = ()
+    """The features that it needs beyond those of its fields."""
+    project: str = field(default=DEFAULT_PROJECT, kw_only=True)
+    """The project that it belongs to. It can use nothing of another one."""
+
+    @property
+    def bundles(self) -> list[str]:
+        """The ids in all its `files` fields."""
+        return bundles_of(*self.around, *self.tasks)
+
+    @property
+    def notify(self) -> list[NotifyValue]:
+        """All its `notify` fields."""
+        return [notify for parts in (self.around, self.tasks) for part in parts if (notify := part.notify)]

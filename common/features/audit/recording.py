@@ -1,0 +1,82 @@
+"""Records changes in the audit log: what an operation records, and how entries are written."""
+
+import logging
+import threading
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from redis.exceptions import RedisError
+
+from common.clock import Clock
+from common.domain.errors import DtsError
+from common.domain.status import Answer
+from common.domain.tracing import caller
+from common.features.audit.entry import AuditEntry
+from common.process.logs import request
+from common.store.tasks import TaskStore
+from common.text.timestamps import from_seconds
+
+audit_log = logging.getLogger("dts.audit")
+
+MOST_LATE = 10_000
+"""How many entries to keep in memory while none can be written. Older ones are dropped first."""
+
+
+def is_new(result: object) -> bool:
+    """Return whether something was changed now, and not by an earlier call."""
+    return getattr(result, "answer", result) in (Answer.OK, Answer.REQUESTED)
+
+
+@dataclass(frozen=True, slots=True)
+class Audited:
+    """What an operation records. By default its first argument is an id, and its result is or has an Answer."""
+
+    verb: str
+    changed: Callable[[Any, Any], Sequence[str]] = lambda first, result: [first] if is_new(result) else []
+    """Returns the ids that were changed, from the first argument and the result. Without any, nothing is recorded."""
+    attempted: Callable[[Any], Sequence[str]] = lambda first: [first]
+    """Returns the ids that may have been changed if the store's answer was lost, from the first argument."""
+
+
+class AuditRecorder:
+    """Writes entries to the audit log, and never raises. Entries that can't be written follow with the next ones."""
+
+    def __init__(self, store: TaskStore, clock: Clock) -> None:
+        self._store, self._clock = store, clock
+        self._lock = threading.Lock()
+        self._late: list[AuditEntry] = []
+
+    def record(self, entries: Sequence[AuditEntry]) -> None:
+        """Write entries, and those that could not be written before."""
+        with self._lock:
+            late, self._late = self._late, []
+        if not late and not entries:
+            return
+        try:
+            self._store.audit([*late, *entries])
+        except (DtsError, RedisError) as error:
+            if not late:
+                audit_log.warning("the audit log can't be written now, but the change was made: %s", error)
+            self.later([*late, *entries])
+        else:
+            if late:
+                audit_log.info("the audit log can be written again; %d entries were late", len(late))
+
+    def later(self, entries: Sequence[AuditEntry]) -> None:
+        """Write entries with the next ones, because the store can't be reached now."""
+        at = from_seconds(self._clock.time())
+        timed = [entry if entry.at else replace(entry, at=at) for entry in entries]
+        with self._lock:
+            self._late = [*self._late, *timed]
+            lost = len(self._late) - MOST_LATE
+            if lost > 0:
+                del self._late[:lost]
+                audit_log.error("%d entries of the audit log are lost, because it can't be written", lost)
+
+
+def audit_entry(verb: str, ids: Sequence[str], by: str) -> AuditEntry:
+    """Return the entry for a change by the current caller."""
+    who = caller.get()
+    projects = tuple(who.scope) if who.scope and len(who.scope) == 1 else ()
+    return AuditEntry(verb, ids, f"{by}/{who.user}" if who.user else by, who.address, request.get(), projects=projects)

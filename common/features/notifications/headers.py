@@ -1,0 +1,93 @@
+"""The headers of receivers are secrets: answers hide their values, and a schedule that is sent back keeps them."""
+
+import re
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from common.features.notifications.receivers import HIDDEN, NotifyValue, is_hidden, list_receivers
+
+Document = dict[str, Any]
+Change = Callable[[str, Document], Document]
+"""Takes the place of a `notify` in its document, and a receiver with headers. Returns the changed receiver."""
+HIDDEN_URL = f"the URL ends with /{HIDDEN}, as viewers see it: write it again, or read it with an operator's token"
+_STRING = r'"(?:\\.|[^"\\])*+"?'
+_HEADERS = re.compile(rf'("headers?"\s*:\s*)(?:[{{\[](?:{_STRING}|[^"}}\]])*+[}}\]]?|{_STRING})', re.IGNORECASE)
+
+
+def hide_headers(document: Mapping[str, Any]) -> Document:
+    """Return the document of a task, a workflow or a schedule with *** for the value of each header."""
+    return _changed(document, lambda _, one: one | {"headers": dict.fromkeys(one["headers"], HIDDEN)})
+
+
+def hide_headers_in(message: str) -> str:
+    """Return a message with *** for the headers of its receivers. It may be invalid JSON, as dead letters are."""
+    return _HEADERS.sub(rf'\1"{HIDDEN}"', message) if "notify" in message else message
+
+
+def restore_headers(document: Mapping[str, Any], stored: Mapping[str, Any]) -> Document:
+    """Return the document with the stored value for each header that is ***.
+
+    Raises ValueError if `stored` has no such header at the same place and for the same URL. Otherwise, whoever may edit
+    a schedule could have the secret sent to another server.
+    """
+    known: dict[tuple[str, str, str], list[str]] = {}
+
+    def collect(place: str, one: Document) -> Document:
+        for name, value in one["headers"].items():
+            known.setdefault((place, one["url"], name), []).append(value)
+        return one
+
+    def restore(place: str, one: Document) -> Document:
+        headers = dict(one["headers"])
+        for name in _hidden(one):
+            # Several receivers can have one URL; they get their values in order.
+            if not (values := known.get((place, one["url"], name))):
+                raise ValueError(f"{place}notify: {_missing(name)}")
+            headers[name] = values.pop(0)
+        return one | {"headers": headers}
+
+    check_urls_given(document)
+    _changed(stored, collect)
+    return _changed(document, restore)
+
+
+def check_urls_given(document: Mapping[str, Any]) -> None:
+    """Raise ValueError if a receiver in a task, workflow, schedule or job was copied from a viewer's answer."""
+
+    def check(place: str, one: Document) -> Document:
+        if is_hidden(one["url"]):
+            raise ValueError(f"{place}notify: {HIDDEN_URL}")
+        return one
+
+    _changed(document, check, having="url")
+
+
+def check_not_hidden(notify: NotifyValue | None) -> NotifyValue | None:
+    """Return the field, unless a header or URL was copied from an answer that hides it. Raises ValueError."""
+    for one in list_receivers(notify):
+        if is_hidden(one["url"]):
+            raise ValueError(HIDDEN_URL)
+        for name in _hidden(one):
+            raise ValueError(_missing(name))
+    return notify
+
+
+def _hidden(receiver: Document) -> list[str]:
+    return [name for name, value in receiver.get("headers", {}).items() if value == HIDDEN]
+
+
+def _missing(name: str) -> str:
+    return f"the header {name} is {HIDDEN}, because dts never shows its value: write the value again"
+
+
+def _changed(document: Mapping[str, Any], change: Change, place: str = "", having: str = "headers") -> Document:
+    found = dict(document)
+    if notify := document.get("notify"):
+        each = [change(place, one) if having in one else one for one in list_receivers(notify)]
+        found["notify"] = each if isinstance(notify, list) else each[0]
+    for part in ("task", "workflow", "schedule"):
+        if isinstance(document.get(part), Mapping):
+            found[part] = _changed(document[part], change, f"{place}{part}.", having)
+    if isinstance(tasks := document.get("tasks"), Mapping):
+        found["tasks"] = {name: _changed(task, change, f"{place}tasks.{name}.", having) for name, task in tasks.items()}
+    return found

@@ -1,0 +1,43 @@
+"""The hold: a system that was restored from a backup starts nothing until an operator resumes it. Internal.
+
+The scripts that start something check the key `restore:hold`. stage5_ops/hosting/backup sets and removes it.
+"""
+
+from dataclasses import dataclass
+from typing import Any
+
+from redis import Redis
+
+from common.features.queries.overview import RestoreHold
+from common.store.keys import Keys
+from common.text.phrases import Phrase, phrase
+from common.transports.redis.client import redis_errors
+
+
+@dataclass(frozen=True, slots=True)
+class Hold:
+    """The hold of a restored system. Times are ISO 8601 text."""
+
+    since: str
+    backup_at: str
+    """When the backup was made."""
+    complete: bool
+    """False while the restore runs, or after it was interrupted."""
+
+    @property
+    def reason(self) -> Phrase:
+        """Why nothing starts, and what to do."""
+        if not self.complete:
+            return phrase("hold-incomplete", "a restore has not finished; stop dts, and run `dts restore` again")
+        return phrase("hold", "this system was restored from a backup, and starts nothing until `dts server resume`")
+
+    def document(self) -> RestoreHold:
+        """Return the hold as a JSON object."""
+        return {"since": self.since, "backupAt": self.backup_at, "complete": self.complete, "because": self.reason}
+
+
+def read_hold(redis: Redis, keys: Keys) -> Hold | None:
+    """Return the hold; None if there is none. Raises Unavailable."""
+    with redis_errors():
+        found: dict[Any, Any] = redis.hgetall(keys.hold)
+    return Hold(found.get("since", ""), found.get("backupAt", ""), "restoring" not in found) if found else None

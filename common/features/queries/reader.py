@@ -1,0 +1,330 @@
+"""TaskReader: finds and counts tasks, and reads their logs and why they wait."""
+
+import json
+import time
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from redis import Redis
+from redis.exceptions import ResponseError
+
+from common.domain.errors import CorruptTask
+from common.domain.query import Query
+from common.domain.responses import LogPage, Page
+from common.domain.status import Status
+from common.domain.task import UNPLACEABLE, Task
+from common.features.queries.agents import AgentReader
+from common.features.queries.attempt_logs import LogReader
+from common.features.queries.search import TaskFinder, matches_query
+from common.features.stage5.flows.phases import OPEN, UNRESOLVED, VALUES, step_text
+from common.features.stage5.teams.indexes import ProjectIndexes, Projects, RunScope, with_scope
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.store import read_projects
+from common.store.base import decode_valid_tasks
+from common.store.dependencies import limit_text, needs_text
+from common.store.keys import Keys
+from common.store.scripts import STAGE5_SCRIPTS, Scripts
+from common.text.phrases import Phrase, decode_phrases, phrase
+from common.text.timestamps import from_ms, to_seconds_or_none
+from common.transports.redis.client import redis_errors
+
+__all__ = ["LogPage", "Page", "Progress", "TaskReader", "decode_valid_tasks"]
+SEEN_WITHIN = 25
+"""Within how many seconds the leading scheduler checks a task again that no agent can run."""
+
+
+class Progress(NamedTuple):
+    """The fields of a task that show whether it has changed."""
+
+    status: Status
+    updated_at: str
+    attempt: int
+
+
+class TaskReader(AgentReader):
+    """All that can be read about tasks and agents. Thread-safe; raises Unavailable and CorruptTask."""
+
+    def __init__(self, redis: Redis, keys: Keys | None = None) -> None:
+        super().__init__(redis, keys)
+        self._stage5_scripts = Scripts(redis, self.keys, STAGE5_SCRIPTS)
+        self._finder = TaskFinder(redis, self.keys)
+        self._by_project = ProjectIndexes(redis, self.keys)
+        self._log_reader = LogReader(redis, self.keys)
+
+    def find(self, query: Query, limit: int = 50, cursor: str = "", finder: TaskFinder | None = None) -> Page:
+        """Return up to `limit` tasks that match the query, in its order.
+
+        `cursor` is the `next_cursor` of the previous page. No task is missed if others are added or deleted between
+        pages. A page can have fewer tasks than `limit`, or none, and still be followed by other pages, because each
+        call reads a limited number of tasks. Raises InvalidTask if the cursor is invalid.
+
+        Long content, arguments and environments are shortened; `truncated` of each task names these fields. Pass a
+        `finder` to search other indexes than the usual ones.
+        """
+        found = (finder or self._finder).find(query, limit, cursor)
+        tasks = self.summaries(found.task_ids)
+        return Page([task for task in tasks if matches_query(query, task)], found.next_cursor)
+
+    def summaries(self, task_ids: Sequence[str]) -> list[Task]:
+        """Return the given tasks, shortened as by `find`. Missing and invalid tasks are left out. Internal."""
+        return decode_valid_tasks(self._listed(task_ids)) if task_ids else []
+
+    def returned_texts(self, task_ids: Sequence[str]) -> list[str]:
+        """Return at least the beginning of the JSON that each task returned, or ''. Internal."""
+        return [fields.get("returned", "") if isinstance(fields, dict) else "" for fields in self._listed(task_ids)]
+
+    def count(self, query: Query) -> tuple[int, bool]:
+        """Return how many tasks match the query, and whether all were counted; see TaskFinder.count."""
+        return self._finder.count(query)
+
+    def page(self, status: Status | None = None, limit: int = 50, cursor: str = "") -> Page:
+        """Return a page of all tasks, or of those in one status, newest first. Only the last page can be shorter."""
+        return self.find(Query((status,) if status else ()), limit, cursor)
+
+    def progress(self, task_ids: Sequence[str]) -> list[Progress | None]:
+        """Return the progress of each task; None if it does not exist.
+
+        It does not read the content, so it is cheap enough for polling. Raises CorruptTask.
+        """
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for task_id in task_ids:
+                pipe.hmget(self.keys.task(task_id), "status", "updatedAt", "attempt")
+            found = pipe.execute()
+        return [decode_progress(task_id, *values) for task_id, values in zip(task_ids, found, strict=True)]
+
+    def run_scope(self, projects: Projects) -> RunScope | None:
+        """Return what selects the runs of some projects of stage 5. Unknown projects have none. Internal."""
+        if projects is None:
+            return None
+        known = read_projects(self._redis, self.keys)
+        since = {name: "" if name == DEFAULT_PROJECT else project.since for name, project in known.items()}
+        return RunScope({name: since[name] for name in projects if name in since})
+
+    def scoped(self, query: Query, projects: Projects) -> Query:
+        """Return a query with which `find` and `count` keep to some projects. Internal."""
+        return query if projects is None else with_scope(query, self.run_scope(projects))
+
+    def counts(self, projects: Projects = None) -> dict[Status, int]:
+        """Return the number of tasks in each status."""
+        if scope := self.run_scope(projects):
+            return dict(zip(Status, self._by_project.counts(scope.since, self.keys.indexes), strict=True))
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for status in Status:
+                pipe.zcard(self.keys.index(status))
+            return dict(zip(Status, pipe.execute(), strict=True))
+
+    def ready_ids(self, project: str) -> list[str]:
+        """Return the ids of all ready tasks of a project in the order of the queue. Internal."""
+        first, last = "0", "+inf"
+        with redis_errors():
+            if project != DEFAULT_PROJECT:
+                # Each project has eight lanes below 0 (scripts/stage5/lanes.lua).
+                number, width = int(self._redis.hget(self.keys.project_lanes, project) or 0), 8 * 10**13
+                first, last = str(-number * width), f"({(1 - number) * width}"
+            return list(map(str, self._redis.zrangebyscore(self.keys.pending, first, last)))
+
+    def any_in(self, statuses: Sequence[Status]) -> bool:
+        """Return whether any task is in one of these statuses."""
+        with redis_errors():
+            return bool(self._redis.exists(*(self.keys.index(status) for status in statuses)))
+
+    def next_waits(self) -> float:
+        """Return for how many seconds the next task in the queue has been ready; 0 if the queue is empty.
+
+        Each project has a next task, unless it is at its quota. The longest of their waits counts.
+        """
+        with redis_errors():
+            ids = self._redis.zrange(self.keys.pending, 0, 0)
+            if ids and (projects := self._redis.hkeys(self.keys.projects)):
+                keys = [self.keys.pending, self.keys.task_prefix]
+                ids = [task_id for task_id, *_ in self._scripts.call("ready", "", keys, [len(projects) + 1, "status"])]
+            return max((self._ready_for(str(task_id)) for task_id in ids), default=0.0)
+
+    def _ready_for(self, task_id: str) -> float:
+        with self._redis.pipeline(transaction=False) as pipe:
+            pipe.zscore(self.keys.pending, task_id)
+            pipe.hget(self.keys.task(task_id), "priority")
+            pipe.time()
+            turn, priority, (seconds, micros) = pipe.execute()
+        if turn is None:
+            return 0.0
+        # The task's score is the time since which it is ready, minus a minute per level of priority above 4 (see
+        # `ready` in lib/queue.lua). A project or a large run adds a multiple of 10**13 (stage5/lanes.lua).
+        since = turn % 10**13 / 1000 + (int(priority or 4) - 4) * 60
+        return max(0.0, float(seconds + micros / 1_000_000 - since))
+
+    def unplaceable(self, limit: int = 1000, *, per_project: int = 0) -> list[Task]:
+        """Return up to `limit` waiting tasks that no agent can run, oldest first.
+
+        The cause may be a task's type or labels, or a drained agent. If there are more, the oldest `per_project`
+        waiting tasks of each project are checked too, so that one project does not hide those of another.
+        """
+        with redis_errors():
+            seconds, _ = self._redis.time()
+            since = (seconds - SEEN_WITHIN) * 1000
+            first = self._redis.zrange(self.keys.unplaceable, since, "+inf", byscore=True, offset=0, num=limit)
+            ids = list(map(str, first))
+            for project in read_projects(self._redis, self.keys) if per_project and len(ids) == limit else ():
+                ids += self._unplaceable_in(project, per_project)
+        found = decode_valid_tasks(self._hashes(list(dict.fromkeys(ids)))) if ids else []
+        return sorted((one for one in found if one.waiting.startswith(UNPLACEABLE)), key=lambda one: one.created_at)
+
+    def _unplaceable_in(self, project: str, size: int) -> list[str]:
+        pending = [self.keys.index(Status.PENDING)]
+        (oldest,) = self._by_project.slices([project], pending, ("-inf", "+inf"), size, rising=True)
+        with self._redis.pipeline(transaction=False) as pipe:
+            for _, task_id in oldest:
+                pipe.zscore(self.keys.unplaceable, task_id)
+            return [task_id for (_, task_id), noted in zip(oldest, pipe.execute(), strict=True) if noted]
+
+    def unplaceable_waits(self) -> tuple[int, float]:
+        """Return how many tasks no agent can run, and the age of the oldest in seconds."""
+        found = self.unplaceable()
+        if not found:
+            return 0, 0.0
+        with redis_errors():
+            seconds, _ = self._redis.time()
+        return len(found), max(0.0, seconds - min(_seconds(one.due_at or one.created_at) for one in found))
+
+    def given_up(self) -> int:
+        """Return how many tasks failed because too many agents were lost while running them."""
+        with redis_errors():
+            return int(self._redis.llen(self.keys.dead))
+
+    def unread(self) -> int:
+        """Return how many invalid messages were pushed into the queue by hand."""
+        with redis_errors():
+            return int(self._redis.llen(self.keys.dead_letters(self.keys.tasks_queue)))
+
+    def server(self) -> dict[str, Any]:
+        """Return the server's `version`, its `memory` in bytes, and the seconds that it `took` to answer."""
+        begun = time.monotonic()
+        try:
+            with redis_errors():
+                parsed = self._redis.info()
+        except ResponseError:
+            # INFO may be forbidden, or not supported by an imitation of Redis.
+            parsed = {}
+        took = round(time.monotonic() - begun, 4)
+        return {"version": parsed.get("redis_version"), "memory": parsed.get("used_memory"), "took": took}
+
+    def read_log(self, task_id: str, attempt: int, offset: int = 0, limit: int = 65_536) -> LogPage:
+        """Return up to `limit` bytes of the attempt's log from byte `offset` on. No character is split at the end.
+
+        A negative `offset` counts from the current end.
+        """
+        return self._log_reader.read(task_id, attempt, offset, limit)
+
+    def cancelling(self, limit: int) -> list[Task]:
+        """Return up to `limit` running tasks with a request to cancel, oldest request first."""
+        with redis_errors():
+            ids = self._redis.zrange(self.keys.cancelling, 0, limit - 1)
+        found = decode_valid_tasks(self._hashes([str(task_id) for task_id in ids])) if ids else []
+        return [task for task in found if task.status is Status.RUNNING and task.cancel_requested]
+
+    def waiting(self, task_id: str) -> str:
+        """Return why this task waits, as JSON; '' if that is unknown.
+
+        The JSON has the reason in `because` and, for a delayed task, the time in `until`. The result is a Phrase, whose
+        values are the messages in the JSON.
+        """
+        with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
+            pipe.hmget(
+                self.keys.task(task_id), "waiting", "waitingIds", "startedAt", "waitsFor", "workflow", "limitedBy"
+            )
+            pipe.zscore(self.keys.delayed, task_id)
+            pipe.exists(self.keys.hold)
+            pipe.hmget(self.keys.task(task_id), UNRESOLVED, "project", "behind")
+            pipe.zscore(self.keys.pending, task_id)
+            pipe.exists(self.keys.projects)
+            (word, ids, started_at, need, workflow, key), due, held, more, turn, projects = pipe.execute()
+        phase, project, behind = more
+        if held and (hold := self.hold()):
+            return _decision({"because": hold.reason, "hold": hold.since})
+        if need:
+            return _decision({"because": needs_text(str(need), str(workflow or "")), "needs": need})
+        if projects and turn is not None and (quota := self.running_quota(project or DEFAULT_PROJECT)):
+            return _decision({"because": quota})
+        if need == "":
+            return _decision({"because": needs_text("", "", behind=behind or "")})
+        if key:
+            return _decision(self._limited_by(str(key)))
+        if phase in (VALUES, OPEN) and not word:
+            return _decision({"because": step_text(phase)})
+        if word or due is None:
+            return Phrase(str(word or ""), "", *decode_phrases(ids))
+        because = (
+            phrase("next-attempt", "it waits for its next attempt")
+            if started_at
+            else phrase("delayed", "it waits for its time")
+        )
+        until = from_ms(due)
+        return _decision({"because": because, "until": until})
+
+    def running_quota(self, project: str) -> str:
+        """Return why the ready tasks of a project wait, if it has reached its quota maxRunning; else ''. Internal."""
+        most = self._stage5_scripts.call("at_quota", "", [], [project])
+        english = "the project {} is at its quota (maxRunning: {}); an admin of the server can raise it"
+        return phrase("quota.running", english, project, most) if most else ""
+
+    def _limited_by(self, key: str) -> dict[str, Any]:
+        """Return the reason for a task that waits under this limit, with the tasks that hold the limit's places."""
+        with redis_errors():
+            held = sorted(map(str, self._redis.smembers(self.keys.limit(key))))
+        others = f" and {len(held) - 10} more" if len(held) > 10 else ""
+        return {"because": limit_text(key), "heldBy": ", ".join(held[:10]) + others}
+
+    def overdue(self, margin: float, first: int = 0, limit: int = 200) -> tuple[list[Task], int]:
+        """Return RUNNING tasks that exceed their time limit by more than `margin` seconds, and how many were checked.
+
+        One call checks `limit` tasks of the RUNNING index, from rank `first` on.
+        """
+        with redis_errors():
+            now, _ = self._redis.time()
+            ids = self._redis.zrange(self.keys.index(Status.RUNNING), first, first + limit - 1)
+        found = decode_valid_tasks(self._hashes([str(task_id) for task_id in ids]))
+        running = [task for task in found if task.status is Status.RUNNING]
+        late = [task for task in running if _seconds(task.started_at) + task.spec.timeout + margin < now]
+        late = [task for task in late if not task.wait_until or _seconds(task.wait_until) < now]
+        return late, len(ids)
+
+    def lingering(self, status: Status, seconds: float, limit: int) -> list[Task]:
+        """Return up to `limit` tasks that have had this status for longer than `seconds`, oldest first."""
+        with redis_errors():
+            now, _ = self._redis.time()
+            before = int((now - seconds) * 1000)
+            ids = self._redis.zrange(self.keys.index(status), "-inf", before, byscore=True, offset=0, num=limit)
+        return [
+            task
+            for task in decode_valid_tasks(self._hashes([str(task_id) for task_id in ids]))
+            if task.status is status
+        ]
+
+    def in_status(self, status: Status, limit: int) -> list[Task]:
+        """Return up to `limit` tasks with this status, oldest first."""
+        with redis_errors():
+            ids = self._redis.zrange(self.keys.index(status), 0, limit - 1)
+        return [
+            task
+            for task in decode_valid_tasks(self._hashes([str(task_id) for task_id in ids]))
+            if task.status is status
+        ]
+
+
+def decode_progress(task_id: str, status: str | None, updated: str | None, attempt: str | None) -> Progress | None:
+    """Read the fields of a task that `progress` returns. Raises CorruptTask."""
+    if status is None and updated is None and attempt is None:
+        return None
+    try:
+        return Progress(Status(status or ""), updated or "", int(attempt or ""))
+    except ValueError as error:
+        raise CorruptTask(f"task {task_id!r} can't be read back: {error}") from error
+
+
+def _decision(decision: dict[str, Any]) -> str:
+    return Phrase(json.dumps(decision), "", decision["because"])
+
+
+def _seconds(stamp: str) -> float:
+    """Convert a timestamp to seconds since 1970. An invalid one becomes infinity, so that it is never reached."""
+    return float("inf") if (seconds := to_seconds_or_none(stamp)) is None else seconds

@@ -1,0 +1,40 @@
+"""Watches: a process asks for a hint when a task ends or changes, so that it need not poll often. Internal.
+
+As in ZooKeeper, a watch fires once. A hint can be lost, so whoever waits for one must also poll now and then.
+"""
+
+from typing import Any
+
+from common.features.queries.reader import Progress, TaskReader, decode_progress
+from common.transports.redis.client import LONGEST_BLOCK, redis_errors
+
+END, CHANGE = "end", "change"
+"""The kinds of watch: for the task's end, and for its next change or output."""
+MOST_HINTS = 1000
+"""The most hints in one answer."""
+
+
+class WatchOperations(TaskReader):
+    """Sets watches and takes their hints. Thread-safe; raises Unavailable.
+
+    In all methods, `watcher` is a unique name of the waiting process, without spaces.
+    """
+
+    def watch(self, task_id: str, kind: str, watcher: str) -> Progress | None:
+        """Ask for one hint about a task, unless the task has ended.
+
+        Returns the task's progress at that moment, or None if the task does not exist.
+        """
+        found = self._scripts.call("watch", watcher, [self.keys.task(task_id)], [f"{kind}:{watcher}"])
+        return decode_progress(task_id, *(value or None for value in found))
+
+    def hints(self, watcher: str, wait: float) -> list[str]:
+        """Take the watcher's hints, each as "<kind>:<taskId>".
+
+        If there are none, this waits up to `wait` seconds for the first hint, and at most two seconds.
+        """
+        # For Redis, a timeout of 0 means forever.
+        timeout = min(max(wait, 0.01), LONGEST_BLOCK)
+        with redis_errors():
+            found: Any = self._redis.blmpop(timeout, 1, self.keys.hints(watcher), direction="LEFT", count=MOST_HINTS)
+        return list(found[1]) if found else []

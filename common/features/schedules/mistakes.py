@@ -1,0 +1,144 @@
+"""Finds fields of schedules that do nothing, or give other times than were meant. Internal."""
+
+import re
+from collections.abc import Iterator
+from datetime import UTC, datetime
+
+from common.domain.task import TaskSpec
+from common.features.admission.field_mistakes import notify_mistakes
+from common.features.admission.mistake import Mistake, Path
+from common.features.notifications.receivers import NotifyValue, list_receivers
+from common.features.schedules.cron import DAY
+from common.features.schedules.cron_syntax import dialect_warning
+from common.features.schedules.runs import SCHEDULED_AT, TAG
+from common.features.schedules.schedule import Schedule, Timetable
+from common.features.schedules.timing import LAST_DAY, UNITS, Interval, format_time, parse_interval
+from common.features.workflows.function_names import tasks_by_path
+from common.text.phrases import phrase
+
+_WITHOUT_SUMMER = {"EST": ("America/New_York", "America/Panama"), "MST": ("America/Denver", "America/Phoenix")}
+_SEASONS = [int(datetime(LAST_DAY.year, month, 1, tzinfo=UTC).timestamp()) for month in (1, 7)]
+"""A time in each half of a year in which the newest rules of all zones apply."""
+_WEEKDAYS = ("MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN")
+_RESULTS = frozenset({"failed", "recovered", "succeeded"})
+_WEEKS = {"1-7": 1, "8-14": 2, "15-21": 3, "22-28": 4}
+
+
+def schedule_mistakes(path: Path, schedule: Timetable) -> Iterator[Mistake]:
+    """Yield the mistakes of a schedule, of a job's `schedule` at `path`, or of a bare timetable."""
+    for text in schedule.expressions:
+        if warning := dialect_warning(text) or _cron_warning(text):
+            yield Mistake((*path, "cron"), text, warning)
+    if warning := zone_warning(schedule.timezone):
+        yield Mistake((*path, "timezone"), schedule.timezone, warning)
+    if isinstance(interval := schedule.timing.sources[0], Interval):
+        if warning := _grid_warning(schedule, interval):
+            yield Mistake((*path, "every"), "every", warning)
+        if parse_interval(schedule.offset or "0s") >= interval.seconds:
+            english = "it acts like `offset: {}`, because whole intervals don't count. To begin later, write `from`"
+            yield Mistake((*path, "offset"), "offset", phrase("schedule.long-offset", english, _span(interval.offset)))
+    if isinstance(schedule, Schedule):
+        yield from _run_mistakes(path, schedule)
+
+
+def _run_mistakes(path: Path, schedule: Schedule) -> Iterator[Mistake]:
+    yield from (Mistake((*path, *place), place[-1], why) for place, why in _run_warnings(schedule))
+    yield from notify_mistakes((*path, "notify"), schedule.notify)
+    for place, task in tasks_by_path(schedule.task, schedule.workflow).items():
+        yield from fixed_times((*path, *place), task)
+
+
+def fixed_times(path: Path, task: TaskSpec) -> Iterator[Mistake]:
+    """Yield the times in a step of a schedule or job, which runs more than once."""
+    for name, time, instead in (("startAt", task.start_at, "delay"), ("startBy", task.start_by, "startWithin")):
+        if time:
+            why = phrase("schedule.one-time", "a fixed time fits only one run; write `{}`", instead)
+            yield Mistake((*path, name), name, why)
+
+
+def zone_warning(name: str) -> str:
+    """Return a warning if a time zone is not what most people mean by its name; otherwise ''."""
+    if name in _WITHOUT_SUMMER:
+        meant, fixed = _WITHOUT_SUMMER[name]
+        english = "{} has no daylight saving time. Write `timezone: {}`, or {} for the same offset all year"
+        return phrase("schedule.no-summer", english, name, meant, fixed)
+    if hours := re.fullmatch(r"Etc/GMT([-+][1-9]\d?)", name):
+        english = "{} is UTC{}, with the opposite sign. Write the name of a place, like Europe/Berlin"
+        return phrase("schedule.zone-sign", english, name, f"{-int(hours[1]):+}")
+    return ""
+
+
+def notify_warning(of_schedule: NotifyValue | None, of_run: NotifyValue | None, field: str) -> str:
+    """Return a warning if a schedule's receiver expects results that go only to those in `field`; otherwise ''."""
+    urls = {receiver["url"] for receiver in list_receivers(of_run)}
+    others = [receiver for receiver in list_receivers(of_schedule) if receiver["url"] not in urls]
+    if urls and any(_RESULTS.intersection(receiver.get("on", _RESULTS)) for receiver in others):
+        english = "only `{}` gets the results of runs. Add the receivers there, or write `on: [missed]` here"
+        return phrase("schedule.own-notify", english, field)
+    return ""
+
+
+def _cron_warning(text: str) -> str:
+    match text.split():
+        case [minute, hour, days, month, day] if days in _WEEKS and re.fullmatch(r"[0-7]|[A-Za-z]{3}", day):
+            day = _WEEKDAYS[int(day) - 1] if day.isdigit() else day.upper()
+            english = "it runs on all of the days {}, and also on each {}. For one day a month, write `cron: {}`"
+            return phrase("schedule.either-day", english, days, day, f"{minute} {hour} * {month} {day}#{_WEEKS[days]}")
+        case [minute, "*", "*", "*", "*"] if re.fullmatch(r"\*/(3[1-9]|[45]\d)", minute):
+            english = "it runs at the minutes 0,{0} of each hour. For equal intervals, write `every: {0}m` instead"
+            return phrase("schedule.uneven", english, minute[2:])
+    return ""
+
+
+def _grid_warning(schedule: Timetable, interval: Interval) -> str:
+    """Return a warning if `every` seems to count from `from`, or from midnight in the schedule's zone."""
+    zone, start, seconds = schedule.timing.zone, schedule.timing.start, interval.seconds
+    winter, summer = map(zone.offset, _SEASONS)
+    in_zone = seconds % DAY == 0 and bool(winter or summer)
+    from_start = start is not None and (not schedule.offset or start % seconds == interval.offset)
+    local = start + zone.offset(start) if start and from_start else interval.offset
+    if in_zone and seconds in (DAY, 7 * DAY) and (winter != summer or not from_start):
+        meant = datetime.fromtimestamp(local, UTC)
+        cron = f"{meant.minute} {meant.hour} * * {'*' if seconds == DAY else _WEEKDAYS[meant.weekday()]}"
+        english = "it counts in UTC, whatever `timezone` says. For {} in {}, write `cron: {}` instead"
+        return phrase("schedule.every-zone", english, f"{meant:%H:%M}", schedule.timezone, cron)
+    if schedule.offset or seconds < UNITS["h"]:
+        return ""
+    if start and start % seconds:
+        english = (
+            "it counts from 1970 in UTC and ignores clock changes, so its first time is {}. "
+            "To count from `from`, add `offset: {}`; `offset: 0s` keeps the times"
+        )
+        return phrase("schedule.every-from", english, format_time(next(interval.times(start))), _span(start % seconds))
+    if in_zone and not start:
+        english = "it counts in UTC, and ignores clock changes. For midnight in {} in January, add `offset: {}`"
+        return phrase("schedule.every-days", english, schedule.timezone, _span(-winter % seconds))
+    return ""
+
+
+def _span(seconds: int) -> str:
+    """Return a duration like 4d9h."""
+    text = ""
+    for unit, size in reversed(UNITS.items()):
+        count, seconds = divmod(seconds, size)
+        text += f"{count}{unit}" if count else ""
+    return text or "0s"
+
+
+def _run_warnings(schedule: Schedule) -> Iterator[tuple[Path, str]]:
+    """Yield the fields that don't reach the runs as they are written, each with its warning."""
+    if schedule.start_by_next and schedule.catch_up == "all":
+        english = "with startByNext, all late runs except the last expire at once. Write `catchUp: last`"
+        yield ("catchUp",), phrase("schedule.all-expire", english)
+    work, kind = schedule.task or schedule.workflow, "task" if schedule.task else "workflow"
+    if work and (warning := notify_warning(schedule.notify, work.notify, f"{kind}.notify")):
+        yield ("notify",), warning
+    yield from _task_warnings(schedule)
+
+
+def _task_warnings(schedule: Schedule) -> Iterator[tuple[Path, str]]:
+    for path, task in tasks_by_path(schedule.task, schedule.workflow).items():
+        for field, name, values in (("env", SCHEDULED_AT, task.env), ("tags", TAG, task.tags)):
+            if name in values:
+                english = "the schedule needs this name for its runs; choose another one"
+                yield (*path, field, name), phrase("schedule.own-name", english)

@@ -1,0 +1,405 @@
+"""The operations on schedules."""
+
+import json
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+
+from common.domain.errors import InvalidSchedule, Rejected
+from common.domain.responses import ChangeResult
+from common.domain.status import Answer, Status
+from common.domain.task import Task
+from common.domain.tracing import acting_as
+from common.features.admission.admit import admit_schedule, scheduled_run, visible_projects
+from common.features.admission.checks import warnings_about
+from common.features.admission.work import Way
+from common.features.audit.recording import Audited, is_new
+from common.features.schedules.decision import backfill_runs, initial_decision, manual_run
+from common.features.schedules.documents import command_of, outcomes, run_document, schedule_document, written_document
+from common.features.schedules.merging import merged
+from common.features.schedules.results import LastResult, last_known_state, run_id_of
+from common.features.schedules.runs import PendingRun
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.store import ScheduleChange, ScheduleChangeResult, ScheduleWrite, StoredSchedule
+from common.features.schedules.timing import format_time, parse_time
+from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.projects import name_warnings
+from common.features.stage5.teams.scope import scope
+from common.features.workflows.workflow import Workflow
+from common.process.tokens import Role
+from common.service import stage5
+from common.service.codecs import ANSWER, CHANGED, SCHEDULE, SCHEDULES, TUPLE, many
+from common.service.documents import task_document, with_warnings
+from common.service.operations import Document, From, Operations, changes, reads
+from common.store.tasks import TaskStore
+from common.text.phrases import phrase
+
+__all__ = ["Document", "StoreSchedules"]
+
+PATH = "/api/v1/schedules/{scheduleId}"
+MOST_FILLED = 1000
+"""The most runs that one backfill creates."""
+RUNS_SHOWN = 20
+TRIES = 5
+"""How often to try a change again if another caller changed the schedule meanwhile."""
+_OF_A_FAILURE = ("taskId", "name", "reason", "exitCode", "updatedAt")
+_PUT_MANY = Audited(
+    "schedule.put",
+    lambda _, result: [one["scheduleId"] for one in result["schedules"] if one["answer"] != "unchanged"],
+    lambda schedules: [schedule_id for schedule_id, _ in schedules],
+)
+_DELETE_MANY = Audited(
+    "schedule.delete",
+    lambda ids, answers: [one for one, answer in zip(ids, answers, strict=True) if is_new(answer)],
+    list,
+)
+
+
+def check_schedule(store: TaskStore, schedule_id: str, schedule: Schedule, *_: object) -> None:
+    """Raise Rejected unless the caller may store the schedule, and all processes can run it."""
+    admit_schedule(store, schedule_id, schedule)
+
+
+def _check_with_jobs(store: TaskStore, schedule_id: str, schedule: Schedule, *_: object) -> None:
+    check_schedule(store, schedule_id, schedule)
+    if schedule.jobs:
+        stage5.jobs(store).accept_schedule(schedule_id, schedule)
+
+
+def _with_mistakes(document: Document, schedule: Schedule, projects: Sequence[str]) -> Document:
+    return with_warnings(document, [*name_warnings(document["scheduleId"], projects), *warnings_about(schedule)])
+
+
+def _has_time(arguments: Document) -> bool:
+    # Without a time, each call starts another run.
+    return arguments["at"] is not None
+
+
+class StoreSchedules(Operations):
+    """The operations on schedules. They also raise InvalidSchedule."""
+
+    @changes(
+        "schedule.put",
+        Role.OPERATOR,
+        f"PUT {PATH}",
+        project=From.NEW_NAME,
+        check=_check_with_jobs,
+        first="id",
+        forms={"schedule": SCHEDULE},
+        result=CHANGED,
+    )
+    def put_schedule(self, schedule_id: str, schedule: Schedule, by: str, revision: str = "") -> ChangeResult:
+        """Create or replace a schedule. Its times count from now on; if nothing changed, it continues as before.
+
+        If `schedule` does not set `paused`, that stays as it is: applying a file again does not resume a paused
+        schedule. With `revision`, the schedule is changed only if it still has that revision.
+        """
+        projects = visible_projects(self._store)
+        for _ in range(TRIES):
+            (record,) = self._store.schedules([schedule_id])
+            wanted = merged(schedule, record)
+            seen = revision or (record.fields.get("revision", "") if record else "")
+            answer = self._put(schedule_id, wanted, by, seen)
+            if answer is Answer.FENCED:
+                raise _owned(schedule_id, "changed", "Change")
+            if answer.done or (revision and answer is not Answer.STALE_STATE):
+                found = self.schedule(schedule_id)
+                document = found and _with_mistakes(found, wanted, projects)
+                return ChangeResult(answer, document, created=answer is Answer.OK and record is None)
+        return ChangeResult(Answer.CONFLICT, self.schedule(schedule_id))
+
+    @changes(
+        _PUT_MANY, Role.OPERATOR, "POST /api/v1/schedules:batch", project=From.NEW_NAME, forms={"schedules": SCHEDULES}
+    )
+    def put_schedules(self, schedules: Sequence[tuple[str, Schedule]], by: str) -> Document:
+        """Like `put_schedule` for each pair of id and schedule, in order. Stops at the first that can't be stored.
+
+        Returns the stored `schedules`, each with its `answer`, and the `problem` of the next one or None.
+        """
+        records, now = self._store.schedules([schedule_id for schedule_id, _ in schedules]), self._store.now()
+        writes, problem = list[ScheduleWrite](), None
+        calendars = stage5.stored_calendars(self._store.redis, self._store.keys)
+        for (schedule_id, schedule), record in zip(schedules, records, strict=True):
+            try:
+                _check_with_jobs(self._store, schedule_id, schedule)
+                wanted = merged(schedule, record).loaded(calendars)
+            except Rejected as error:
+                problem = f"{schedule_id}: {error}"
+                break
+            seen = record.fields.get("revision", "") if record else ""
+            writes.append(ScheduleWrite(schedule_id, wanted, initial_decision(wanted, schedule_id, now), seen))
+        stored, projects = [], visible_projects(self._store)
+        for write, record, answer in zip(writes, records, self._store.put_schedules(writes, by), strict=False):
+            if answer.done:
+                stored.append(_with_mistakes(written_document(write, record, answer, now), write.schedule, projects))
+            elif answer is Answer.FENCED:
+                problem = str(_owned(write.schedule_id, "changed", "Change"))
+            else:
+                problem = f"{write.schedule_id} was changed by somebody else meanwhile; send it again"
+        return {"schedules": stored, "problem": problem}
+
+    @reads(Role.VIEWER, f"GET {PATH}", project=From.NAME, first="id")
+    def schedule(self, schedule_id: str) -> Document | None:
+        """Get a schedule, its next times and its last runs.
+
+        Returns None if it does not exist.
+        """
+        (record,) = self._store.schedules([schedule_id])
+        if record is None:
+            return None
+        names, history = Names(self._store, scope()), self._store.schedule_history(schedule_id, 10 * RUNS_SHOWN)
+        runs = [run for run in outcomes(history, RUNS_SHOWN) if names.saw(schedule_id, run.get("at", ""))]
+        states = self._store.run_states(map(run_id_of, runs))
+        runs = [run_document(run, last_known_state(states[run_id_of(run)], run, record.fields)) for run in runs]
+        # It has no `lastResult`, because 0.2.0 reads this document back as a definition and refuses unknown fields.
+        return _documents(self._store, [record], explained=True)[0] | {"runs": runs}
+
+    @reads(Role.VIEWER, "GET /api/v1/schedules", project=From.SCOPE, result=TUPLE)
+    def schedules(self, limit: int, cursor: str = "") -> tuple[list[Document], str]:
+        """List the schedules, sorted by id.
+
+        Returns up to `limit` of them after `cursor`, and the next cursor ('' after the last one). The `lastResult` of
+        each is its newest run that has ended, or a later time that was missed, or None.
+        """
+        ids = [one for one in visible_schedules(self._store) if one > cursor]
+        found = listed_schedules(self._store, [record for record in self._store.schedules(ids[:limit]) if record])
+        return found, ids[limit - 1] if len(ids) > limit else ""
+
+    @reads(Role.VIEWER, project=From.SCOPE, fresh=2.0)
+    def find_schedules(self, search: str, failing: bool, limit: int, cursor: str = "") -> Document:
+        """Return a page of `schedules` whose id, name or command has the words in `search`, for the console.
+
+        `total` is how many match, and `failing` how many of those failed or missed their last run, can't start one, or
+        are stuck. With the argument `failing`, only these are listed. `cursor` is that of the next page, or ''.
+        """
+        found, bad = matching_schedules(self._store, visible_schedules(self._store), search)
+        rest = [record for record in (bad if failing else found) if record.fields.get("scheduleId", "") > cursor]
+        page = listed_schedules(self._store, rest[:limit])
+        following = page[-1]["scheduleId"] if len(rest) > limit else ""
+        return {"schedules": page, "cursor": following, "total": len(found), "failing": len(bad)}
+
+    @reads(Role.VIEWER, project=From.SCOPE, fresh=1.0)
+    def recent_failures(self, seconds: float, limit: int) -> Document:
+        """Return the `total` of tasks that failed in the last `seconds`, and up to `limit` of their `jobs`.
+
+        A job stands for all failures with one name and `scheduleId`: it has their `count`, and the newest one's
+        `taskId`, `name`, `reason`, `exitCode`, `updatedAt`, and the end of its `result`.
+        """
+        groups, total = self._store.failures(self._store.now() - seconds, scope())
+        own = self._store.run_scope(scope())
+        newest = self._store.each([group.task_ids[0] for group in groups[:limit]])
+        jobs = [
+            {name: value for name, value in task_document(task).items() if name in _OF_A_FAILURE}
+            | {"scheduleId": group.schedule_id, "count": len(group.task_ids), "result": _end_of(task)}
+            for group, task in zip(groups, newest, strict=False)
+            # Another project can have taken the id of an archived task.
+            if isinstance(task, Task) and (own is None or own.has(task))
+        ]
+        return {"jobs": jobs, "total": total}
+
+    @changes("schedule.delete", Role.OPERATOR, f"DELETE {PATH}", project=From.NAME, first="id", result=ANSWER)
+    def delete_schedule(self, schedule_id: str, by: str) -> Answer:
+        """Delete a schedule. The tasks that it created stay, and running ones continue.
+
+        Returns OK or NOT_FOUND.
+        """
+        (answer,) = self._store.delete_schedules([schedule_id], by)
+        if answer is Answer.FENCED:
+            raise _owned(schedule_id, "deleted", "Pause it, or remove")
+        return answer
+
+    @changes(
+        _DELETE_MANY,
+        Role.OPERATOR,
+        "POST /api/v1/schedules:delete",
+        project=From.NAME,
+        first="ids",
+        result=many(ANSWER),
+    )
+    def delete_schedules(self, schedule_ids: Sequence[str], by: str) -> list[Answer]:
+        """Delete schedules. Returns for each OK, NOT_FOUND, or FENCED if it belongs to a job."""
+        return self._store.delete_schedules(schedule_ids, by)
+
+    @changes("schedule.pause", Role.OPERATOR, f"POST {PATH}/pause", project=From.NAME, first="id", result=CHANGED)
+    def pause_schedule(self, schedule_id: str, by: str, until: str | None = None) -> ChangeResult:
+        """Pause a schedule until it is resumed, or until a time. Runs that are due meanwhile are left out."""
+        return self._pause(schedule_id, by, paused=until or True)
+
+    @changes("schedule.resume", Role.OPERATOR, f"POST {PATH}/resume", project=From.NAME, first="id", result=CHANGED)
+    def resume_schedule(self, schedule_id: str, by: str) -> ChangeResult:
+        """Resume a paused schedule. Only times from now on count."""
+        return self._pause(schedule_id, by, paused=False)
+
+    @changes(
+        "schedule.run",
+        Role.OPERATOR,
+        f"POST {PATH}/run",
+        project=From.NAME,
+        repeatable=_has_time,
+        first="id",
+        result=CHANGED,
+    )
+    def run_schedule(self, schedule_id: str, by: str, at: float | None = None) -> ChangeResult:
+        """Start an additional run now, by the same rules. OK comes with its `taskId`, and whether it `waits`.
+
+        CONFLICT if the run before it has not ended and the schedule's overlap is `skip`. Calls with the same `at`, in
+        seconds since 1970, start the same run; all but the first return `repeated`.
+        """
+        (record,) = self._store.schedules([schedule_id])
+        if record is None:
+            return ChangeResult(Answer.NOT_FOUND)
+        turn = manual_run(self._store.now() if at is None else at)
+        is_workflow = self._runs_workflows(record, turn)
+        done = self._request_runs(record, [turn], by)
+        if not done.answer.done or not done.taken:
+            return ChangeResult(Answer.CONFLICT if done.answer.done else done.answer, self.schedule(schedule_id))
+        run_id = turn.run_of(schedule_id)
+        waits = self._store.run_states([run_id])[run_id].status is None
+        repeated = {"repeated": True} if done.answer is Answer.SAME else {}
+        return ChangeResult(Answer.OK, {"workflowId" if is_workflow else "taskId": run_id, "waits": waits, **repeated})
+
+    @changes("schedule.backfill", Role.OPERATOR, f"POST {PATH}/backfill", project=From.NAME, first="id", result=CHANGED)
+    def backfill_schedule(self, schedule_id: str, first: str, last: str, by: str) -> ChangeResult:
+        """Create the missing runs from time `first` to time `last`. OK comes with their `taskIds`, in order.
+
+        They start one after the other, unless the schedule's overlap is `allow`. Raises InvalidSchedule if there are
+        more than MOST_FILLED.
+        """
+        # A repeated call may find all runs in the history, and write nothing.
+        self._store.await_replicas()
+        (record,) = self._store.schedules([schedule_id])
+        if record is None:
+            return ChangeResult(Answer.NOT_FOUND)
+        # Times in the future are not missing.
+        following = record.due.state.next
+        end = min(parse_time(last), int(self._store.now()) if following is None else following - 1)
+        turns = backfill_runs(stage5.with_calendar(self._store, record.schedule), parse_time(first), end, MOST_FILLED)
+        if len(turns) > MOST_FILLED:
+            raise InvalidSchedule(
+                phrase(
+                    "trouble.backfill",
+                    "more than {} runs are between these times: fill in a shorter time",
+                    f"{MOST_FILLED:,}",
+                )
+            )
+        history = self._store.schedule_history(schedule_id)
+        # The history, not the tasks: those are deleted after their retention.
+        ran = {entry["time"] for entry in history if entry.get("outcome") == "fired" and not entry.get("manual")}
+        missing = [turn for turn in turns if format_time(turn.time) not in ran]
+        what = "workflowIds" if self._runs_workflows(record, manual_run(end)) else "taskIds"
+        done = self._request_runs(record, missing, by, how="late") if missing else ScheduleChangeResult(Answer.OK)
+        if not done.answer.done:
+            return ChangeResult(Answer.CONFLICT)
+        return ChangeResult(Answer.OK, {what: [turn.run_of(schedule_id) for turn in done.taken]})
+
+    def _runs_workflows(self, record: StoredSchedule, turn: PendingRun) -> bool:
+        schedule = record.schedule
+        if schedule.job:
+            return isinstance(scheduled_run(self._store, schedule, record.due, turn), Workflow)
+        return schedule.workflow is not None
+
+    def _request_runs(
+        self, record: StoredSchedule, turns: Sequence[PendingRun], by: str, how: str = "asked"
+    ) -> ScheduleChangeResult:
+        due, schedule = record.due, record.schedule
+        first = next(iter([*due.state.waiting, *turns]))
+        run = (first, scheduled_run(self._store, schedule, due, first, Way.RUN))
+        act = ScheduleChange(due.schedule_id, due.revisions, schedule.overlap, asked=turns, how=how, run=run)
+        (done,) = self._store.act_on_schedules([act], by)
+        if done.cancel:
+            self._store.cancel_runs(done.cancel, by)
+        return done
+
+    def _pause(self, schedule_id: str, by: str, *, paused: bool | str) -> ChangeResult:
+        for _ in range(TRIES):
+            (record,) = self._store.schedules([schedule_id])
+            if record is None:
+                return ChangeResult(Answer.NOT_FOUND)
+            wanted = Schedule.of({**record.schedule.document(), "paused": paused})
+            # An admin who pauses a schedule has not checked what it runs, so that must not make it trusted.
+            with acting_as(admin=False):
+                answer = self._put(schedule_id, wanted, by, record.fields.get("revision", ""))
+            if answer.done:
+                return ChangeResult(answer, self.schedule(schedule_id))
+        return ChangeResult(Answer.CONFLICT)
+
+    def _put(self, schedule_id: str, schedule: Schedule, by: str, revision: str) -> Answer:
+        schedule = stage5.with_calendar(self._store, schedule)
+        decision = initial_decision(schedule, schedule_id, self._store.now())
+        return self._store.put_schedule(schedule_id, schedule, decision, by, revision)[0]
+
+
+def _documents(store: TaskStore, stored: Sequence[StoredSchedule], *, explained: bool = False) -> list[Document]:
+    # A schedule lists a run until the leader checks it again, which may be long after the run's end.
+    now, states = store.now(), store.run_states(run_id for record in stored for run_id in record.runs)
+    calendars, names = stage5.stored_calendars(store.redis, store.keys), Names(store)
+    return [
+        schedule_document(record, now, calendars, explained=explained)
+        | {"running": [one for one in record.runs if not states[one].ended], **names.field(record.schedule_id)}
+        for record in stored
+    ]
+
+
+def visible_schedules(store: TaskStore) -> list[str]:
+    """Return the ids of the schedules in the caller's projects, sorted. Internal."""
+    return Names(store, scope()).listed(store.keys.schedules, "zset")
+
+
+def _last_results(store: TaskStore, stored: Sequence[StoredSchedule]) -> list[LastResult | None]:
+    names, results = Names(store, scope()), store.last_results([record.fields for record in stored])
+    return [
+        result if result and names.saw(record.schedule_id, result.entry.get("at", "")) else None
+        for record, result in zip(stored, results, strict=True)
+    ]
+
+
+def matching_schedules(
+    store: TaskStore, ids: Sequence[str], search: str
+) -> tuple[list[StoredSchedule], list[StoredSchedule]]:
+    """Return those of the schedules that match the search, and those of them that are failing. Internal."""
+    stored = store.schedules(ids)
+    found = [record for record in stored if record and _matches(record, search)]
+    results = _last_results(store, found)
+    stuck = stage5.STUCK_IDS.target(store, "schedules")
+    bad = [record for record, result in zip(found, results, strict=True) if _is_failing(record, result, stuck)]
+    return found, bad
+
+
+def listed_schedules(store: TaskStore, stored: Sequence[StoredSchedule]) -> list[Document]:
+    """Return the documents of schedules, each with its `lastResult`. Internal."""
+    results = _last_results(store, stored)
+    return [
+        document | {"lastResult": run_document(*result) if result else None}
+        for document, result in zip(_documents(store, stored), results, strict=True)
+    ]
+
+
+def _owned(schedule_id: str, done: str, instead: str) -> InvalidSchedule:
+    return InvalidSchedule(
+        f"the schedule {schedule_id!r} belongs to the job {schedule_id!r}, and was not {done}. "
+        f"{instead} the field `schedule` of that job"
+    )
+
+
+def _matches(record: StoredSchedule, search: str) -> bool:
+    """Return whether each word is part of the schedule's id, or of the name or command of one of its tasks."""
+    if not search:
+        return True
+    texts = [record.fields.get("scheduleId", "")]
+    with suppress(ValueError, AttributeError):
+        # Validating a thousand definitions would take much longer than the search.
+        spec = json.loads(record.fields.get("spec", ""))
+        for name, task in (spec.get("workflow") or {}).get("tasks", {"": spec.get("task") or spec}).items():
+            texts += [name, task.get("name") or "", command_of({"task": task})]
+    text = "\n".join(texts).casefold()
+    return all(word in text for word in search.casefold().split())
+
+
+def _is_failing(record: StoredSchedule, result: LastResult | None, stuck: Collection[str]) -> bool:
+    if record.fields.get("trouble") or record.fields.get("scheduleId") in stuck:
+        return True
+    return result is not None and (result.state.status is Status.FAILED or result.entry["outcome"] == "missed")
+
+
+def _end_of(task: Task) -> str:
+    output = task.result.output if task.result else ""
+    return output if len(output) <= 2000 else f"…{output[-1999:]}"

@@ -1,0 +1,123 @@
+"""The values of a job's parameters, from and to text. Internal."""
+
+import json
+import re
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
+from decimal import Decimal
+from typing import Any
+
+from common.domain.parsing.names import JSON_TYPES
+from common.text.decoding import trimmed
+from common.text.phrases import phrase
+
+Value = str | int | float | bool | list[Any] | None
+"""None is the value of an optional parameter that was left out."""
+TYPES = ("text", "integer", "number", "boolean", "choice", "date", "agent", "list")
+RELATIVE_DAYS = {"today": 0, "yesterday": -1}
+_BOOLEANS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
+_WHOLE = "(0|[1-9][0-9]{0,30})"
+
+
+def read_value(parameter: Mapping[str, Any], value: Any) -> Any:
+    """Convert a JSON value from any source to the type of a parameter in a job's document.
+
+    A value that can't be converted stays, so that it is refused. Reading the result again does not change it.
+    """
+    if value is None or isinstance(value, dict):
+        return value
+    kind, choices = parameter.get("type", "text"), parameter.get("choices", ())
+    if kind == "list":
+        items = _items(parameter, value) if isinstance(value, str) else value if isinstance(value, list) else [value]
+        return [_scalar(parameter.get("of", "text"), choices, item) for item in items]
+    value = _scalar(kind, choices, value)
+    return None if value == "" and parameter.get("optional") and kind != "text" and "" not in choices else value
+
+
+def typed_value(parameter: Mapping[str, Any], text: str) -> Value:
+    """Like `read_value`, for a form or a command line, where an empty text is the only way to give no value."""
+    left_out = not text and parameter.get("optional") and parameter.get("type") != "list"
+    return None if left_out else read_value(parameter, text)
+
+
+def _scalar(kind: str, choices: Collection[str], value: Any) -> Any:
+    if isinstance(value, float):
+        # It never becomes a text, because the version 1.10 has already been read as 1.1.
+        return int(value) if kind == "integer" and value.is_integer() else value
+    if isinstance(value, int):
+        return value if kind in JSON_TYPES else as_text(value)
+    if not isinstance(value, str) or value in choices:
+        return value
+    if kind == "text":
+        # "$(cat windows.txt)" keeps the byte-order mark, and half of the last line end.
+        return value.lstrip("\ufeff").rstrip("\r") or value
+    return _word(kind, trimmed(value))
+
+
+def _word(kind: str, text: str) -> Value:
+    if kind == "integer" and re.fullmatch(rf"[-+]?{_WHOLE}(\.0)?", text):
+        # More zeros are refused, because 1.000 is a thousand in many countries.
+        return int(text.removesuffix(".0"))
+    if kind == "number" and re.fullmatch(rf"[-+]?({_WHOLE}?\.[0-9]+|{_WHOLE})([eE][-+]?[0-9]{{1,2}})?", text):
+        return int(text) if text.lstrip("-+").isdecimal() else float(text)
+    return _BOOLEANS.get(text.lower(), text) if kind == "boolean" else text
+
+
+def _items(parameter: Mapping[str, Any], text: str) -> list[Any]:
+    """A list is JSON, or has an item on each line. Commas separate items too, if they can't be part of one."""
+    kind = parameter.get("of", "text")
+    with suppress(ValueError, RecursionError):
+        if (bare := trimmed(text)).startswith("["):
+            return list(json.loads(bare, parse_constant=str, parse_float=float if kind in JSON_TYPES else str))
+    has_commas = kind in ("text", "number") or any("," in choice for choice in parameter.get("choices", ()))
+    return lines_of(text if has_commas else text.replace(",", "\n"))
+
+
+def lines_of(text: str) -> list[str]:
+    """Return the lines that are not blank. A line ends with LF, CR LF or CR."""
+    return [line for line in re.split(r"[\r\n]+", text) if trimmed(line)]
+
+
+def list_warning(parameter: Mapping[str, Any], given: object, quote: Callable[[str], str] = str) -> str:
+    """Return a warning if a text that looks like a list, such as a,b or [a,b], is read as one item; otherwise ''."""
+    if (parameter.get("type"), parameter.get("of", "text")) != ("list", "text") or not isinstance(given, str):
+        return ""
+    with suppress(ValueError, RecursionError):
+        json.loads(trimmed(given))
+        return ""
+    text = trimmed(given)
+    if len(lines_of(text)) != 1 or not ("," in text or re.fullmatch(r"\[[^\[\]:]*\]", text)):
+        return ""
+    inside = re.fullmatch(r"'?@?[\[({](.*)[\])}]'?", text)
+    parts = (part.strip(" '\"\\“”‘’") for part in (inside[1] if inside else text).split(","))
+    meant, whole = ([*filter(None, parts)], [text]) if len(text) <= 100 else (["a", "b"], ["a,b"])
+    english = "is read as one item. If you meant a list, write {}; if it is one item, {} avoids this warning"
+    return phrase("param.one-item", english, quote(as_text(meant)), quote(as_text(whole)))
+
+
+def list_warnings(
+    parameters: Mapping[str, Mapping[str, Any]], texts: Mapping[str, str], quote: Callable[[str], str] = str
+) -> list[str]:
+    """Return the warnings about typed texts, with their names. `quote` prepares the advised values for a shell."""
+    found = {name: list_warning(parameters.get(name, {}), text, quote) for name, text in texts.items()}
+    return [phrase("trouble.param", "the parameter {} {}", repr(name), why) for name, why in found.items() if why]
+
+
+def texts_by_name(parameters: Mapping[str, Mapping[str, Any]], pairs: Iterable[tuple[str, str]]) -> dict[str, str]:
+    """Return the texts of a command line, with a line for each item of a list. Raises ValueError."""
+    texts: dict[str, str] = {}
+    for name, text in pairs:
+        if name in texts and name in parameters and parameters[name].get("type") != "list":
+            raise ValueError(f"{name!r} is given twice; only a list takes several values.")
+        texts[name] = f"{texts[name]}\n{text}" if name in texts else text
+    return texts
+
+
+def as_text(value: object) -> str:
+    """Return any JSON value as its environment variable has it: text as it is, null as '', and the rest as JSON."""
+    if value is None or isinstance(value, str):
+        return value or ""
+    if isinstance(value, float):
+        # Programs like bc and `sort -n` misread 5e-05.
+        return format(Decimal(repr(value)), "f")
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":"))

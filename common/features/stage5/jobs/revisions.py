@@ -1,0 +1,42 @@
+"""What commands and pages say about the revisions of jobs. Internal."""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any
+
+from common.text.phrases import phrase
+
+Document = Mapping[str, Any]
+Read = Callable[[str], Document | None]
+SEARCHED = 20
+"""For how many steps of a workflow the job is looked up. Each takes a request."""
+_RETRIED = ("FAILED", "CANCELLED")
+
+
+def commit_text(commit: str) -> str:
+    """Return the short form of a revision's `commit`."""
+    short = commit[:8]
+    return phrase("job.dirty-commit", "{} with uncommitted changes", short) if commit.endswith("-dirty") else short
+
+
+def retried_runs(run: Document, read_task: Read, read_steps: Read) -> Iterator[Document]:
+    """Yield a run, and the steps and child runs that its retry would run.
+
+    `run` is a task, or a workflow with its `steps`.
+    """
+    yield run
+    for step in [step for step in run.get("steps", ()) if step["status"] in _RETRIED][:SEARCHED]:
+        task = next((task for task in step.get("tasks", ()) if task["status"] in _RETRIED), step)
+        inner = read_steps(task["child"]) if task.get("child") else task.get("taskId") and read_task(task["taskId"])
+        if inner:
+            yield from retried_runs(inner, read_task, read_steps)
+
+
+def older_revision_notes(runs: Iterable[Document], read_job: Read) -> list[str]:
+    """Return a note for each revision of these runs that is not the newest of its job."""
+    revisions = [(run["job"]["jobId"], run["job"]["revision"]) for run in runs if run.get("job")]
+    english = "A retry of {} runs revision {}; the newest is {}. To use that one, start a new run."
+    return [
+        phrase("job.older-revision", english, job_id, revision, job["revision"])
+        for job_id, revision in dict.fromkeys(revisions)
+        if (job := read_job(job_id)) and job["revision"] > revision
+    ]

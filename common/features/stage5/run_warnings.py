@@ -1,0 +1,166 @@
+"""The warnings of a run: what it lost although it succeeded. Internal.
+
+They are in the field `warnings` of a task's or workflow's hash, one JSON object on each line. An executor adds one with
+`result.warn(kind, message)`; a new kind needs no other change.
+"""
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from common.domain.task_limits import MOST_WARNINGS
+from common.text.phrases import id_of, phrase, values_of
+from dts_client.status import RunWarning
+
+LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "restarted"
+OTHER_MACHINE, GUEST, SUBTASK_FAILED = "other-machine", "guest", "subtask-failed"
+SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
+CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
+ALLOWED_FAILURE = "allowed-failure"
+ROLLED_BACK, NEWER_RUN, RESTORED = "rolled-back", "newer-run", "restored"
+Warnings = tuple[RunWarning, ...]
+
+
+def encode_warnings(records: Iterable[Mapping[str, Any]]) -> str:
+    """Return the text of the field. A record has a `kind`, and a `message` or the values for one."""
+    return "".join(f"{json.dumps(record)}\n" for record in records)
+
+
+def decode_warnings(text: str | None) -> Warnings:
+    """Read the field. A damaged line is left out, so that the run can still be read."""
+    found = []
+    for line in text.splitlines() if text else ():
+        with suppress(ValueError, KeyError, TypeError):
+            record = json.loads(line)
+            found.append(RunWarning(str(record["kind"]), _message(record)))
+    return tuple(found)
+
+
+def task_warnings(fields: Mapping[str, str]) -> Warnings:
+    """Return the warnings in a task's hash. They count once it has succeeded."""
+    return decode_warnings(fields.get("warnings")) if fields.get("status") == "SUCCESS" else ()
+
+
+def workflow_warnings(own: str | None, tasks: Iterable[tuple[str, Sequence[RunWarning]]]) -> Warnings:
+    """Return the warnings of a workflow: those in its `own` field, and those of its tasks after their names."""
+    named = (replace(one, message=phrase("in-field", "{}: {}", name, one.message)) for name, of in tasks for one in of)
+    by_kind: dict[str, list[RunWarning]] = {}
+    for warning in (*decode_warnings(own), *named):
+        by_kind.setdefault(warning.kind, []).append(warning)
+    for kind, found in by_kind.items():
+        if len(found) > MOST_WARNINGS:
+            found[MOST_WARNINGS:] = [
+                RunWarning(kind, phrase("run-warning.more", "and {} more of this kind", len(found) - MOST_WARNINGS))
+            ]
+    return tuple(warning for found in by_kind.values() for warning in found)
+
+
+def upload_lost(agent: str) -> str:
+    """Return the message about files that have not arrived."""
+    english = "agent {} stopped sending its artifacts; start that agent if it is off, or else run the task again"
+    return phrase("run-warning.upload-lost", english, agent)
+
+
+def clean_up_skipped(step: str, when: str) -> str:
+    """Return the message about a step with `when: always` or `when: failure` that lacks a value."""
+    english = (
+        "{} has `when: {}`, but did not run, because it uses the value of a skipped step; "
+        "give that reference a `default`"
+    )
+    return phrase("run-warning.clean-up", english, step, when)
+
+
+def newer_run(name: str) -> str:
+    """Return the message about the retry of a rollout after a newer one."""
+    english = "the newer run {} has reached its machines, so a retry of this run can put an older release on them"
+    return phrase("run-warning.newer", english, name)
+
+
+def restored() -> str:
+    """Return the message about a rollout that was unfinished in a backup."""
+    english = "it was unfinished in a restored backup, and its machines may have changed since; start a new run"
+    return phrase("run-warning.restored", english)
+
+
+def without_advice(message: str) -> str:
+    """Return the part of a message about a left-out machine that is the same in each run."""
+    return str(values_of(message)[0]) if id_of(message) == "later.advice" else message
+
+
+def _message(record: Mapping[str, Any]) -> str:
+    if record.get("inner"):
+        # It comes from this task of a child run.
+        return phrase("in-field", "{}: {}", record["inner"], _message({**record, "inner": ""}))
+    if record["kind"] == CLEAN_UP_SKIPPED:
+        return clean_up_skipped(record["step"], record.get("when", "always"))
+    if record["kind"] in (ALLOWED_FAILURE, SUBTASK_FAILED):
+        return _about_failure(record)
+    if record["kind"] in (STALE_VALUE, ROLLED_BACK, NEWER_RUN, RESTORED):
+        return _about_old_work(record)
+    if "message" in record:
+        message = str(record["message"])
+        phrases = {
+            SECRET_IN_ARTIFACT: phrase("run-warning.secret", "{}", message),
+            ARTIFACT_DROPPED: phrase("run-warning.artifact", "{}", message),
+        }
+        return phrases.get(record["kind"], message)
+    return _about_agent(record)
+
+
+def _about_failure(record: Mapping[str, Any]) -> str:
+    if record["kind"] == ALLOWED_FAILURE:
+        return phrase("run-warning.allowed", "{} failed, which its allowFailure permits", record["step"])
+    count, ids = record["count"], record["ids"]
+    english = "{} of its subtasks did not succeed: {}. `dts retry ID` runs one again"
+    return phrase("family.failed", english, count, ", ".join([*ids, "…"][:count]))
+
+
+def _about_old_work(record: Mapping[str, Any]) -> str:
+    if record["kind"] == RESTORED:
+        return restored()
+    if record["kind"] == NEWER_RUN and (names := record.get("machines")):
+        english = "it ran on {} after the newer run {}, and may have replaced that release; start a new run"
+        listed = ", ".join(names[:MOST_WARNINGS]) + (", …" if names[MOST_WARNINGS:] else "")
+        return phrase("run-warning.replaced", english, listed, record["newer"])
+    if record["kind"] == NEWER_RUN:
+        return newer_run(record["newer"])
+    if record["kind"] == ROLLED_BACK:
+        english = (
+            "{} ran on {}, and the retry did not repeat the tasks that had succeeded there. If it undid them, "
+            "start a new run. With `{}` on that step, a retry redoes such machines"
+        )
+        machines = ", ".join(record["machines"])
+        return phrase("run-warning.rolled-back", english, record["step"], machines, "onEach: {reached: STEP}")
+    english = (
+        "it used the value that {} had before a retry, and was not repeated; if that value has changed, start a new run"
+    )
+    return phrase("run-warning.stale", english, record["step"])
+
+
+def _about_agent(record: Mapping[str, Any]) -> str:
+    agent = record["agent"]
+    if record["kind"] == ARTIFACT_DROPPED:
+        return upload_lost(agent)
+    if record["kind"] == OTHER_MACHINE:
+        english = (
+            "{} does not run on {}, which lacks {}, but on another machine. "
+            "Correct the labels; if this is intended, name that machine with the label dts.agent"
+        )
+        return phrase("run-warning.other-machine", english, record["step"], agent, record["lacks"])
+    if record["kind"] == GUEST:
+        english = "it ran as a guest in a sandbox on the borrowed machine {}, so its results are untrusted"
+        return phrase("run-warning.guest", english, agent)
+    if record["kind"] == RESTARTED:
+        english = "it was started again after its agent {} was lost or stopped, so some work may have been done twice"
+        return phrase("run-warning.restarted", english, agent)
+    if record.get("run"):
+        english = "{}. When it is back, run `dts retry {} --machine {}`"
+        return phrase("later.advice", english, _about_agent({**record, "run": ""}), record["run"], agent)
+    steps = ", ".join(record["steps"])
+    if record["why"] == "quarantined":
+        return phrase(
+            "run-warning.quarantined", "{} did not run on {}, because that agent was in quarantine", steps, agent
+        )
+    return phrase("run-warning.left-out", "{} did not run on {}, because that agent was not connected", steps, agent)

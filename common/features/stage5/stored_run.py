@@ -1,0 +1,51 @@
+"""StoredRun: what stage 5 reads from the hashes of both tasks and workflows. Internal."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.trust import ORIGIN
+from common.transports.redis.fields import flag_field, mark_field, number_field, text_field
+
+
+@dataclass(frozen=True, slots=True)
+class StoredRun:
+    """The fields that the hashes of tasks and of workflows have in common. Internal."""
+
+    fields: Mapping[str, str]
+
+    created_at = text_field("createdAt")
+    trusted = flag_field("trusted")
+    warnings_json = text_field("warnings")
+    late_after = text_field("lateAfter")
+    late_at = text_field("lateAt")
+    late = mark_field("late")
+    is_stub = mark_field("stub")
+    """Whether the run is in the archive, and Redis has only a few of its fields."""
+
+    submitted_by = text_field("submittedBy")
+    ancestry = text_field("ancestry")
+    """Its path, if it submits tasks or was submitted by one (scripts/stage5/descendants.lua)."""
+
+    # Only in the runs of jobs; see `encode_job`.
+    job_id = text_field("job")
+    job_number = number_field("jobNumber")
+    job_number_text = text_field("jobNumber")
+    job_revision = number_field("jobRevision")
+    job_params_json = text_field("jobParams")
+    job_started_by = text_field("jobStartedBy")
+    job_request = text_field("jobRequest")
+    due_start = text_field("follows")
+    """In a follower: the member of after:due that started it."""
+    followed_name = text_field("followsName")
+    """In a follower: the name of the run that it follows, like release#42. Versions before 0.11.0 did not store it."""
+    untrusted_params = text_field("untrustedParams")
+    """In a follower or a child run: the parameters whose values come from untrusted tasks, separated by blanks."""
+    origin_json = text_field(ORIGIN)
+    """In a descendant of a job's run; see `Origin`."""
+    project_text = text_field("project")
+
+    @property
+    def project(self) -> str:
+        """The project that it belongs to."""
+        return self.project_text or DEFAULT_PROJECT

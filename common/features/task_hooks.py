@@ -1,0 +1,90 @@
+"""What the features add to a task. The core's types know them only through this module. Internal.
+
+It imports their declarations and records, but none of their stores or operations.
+"""
+
+from collections.abc import Callable, Mapping
+from operator import attrgetter
+from typing import Self
+
+from pydantic import Field, field_validator
+from pydantic.alias_generators import to_camel
+
+from common.domain.parsing.field_types import USUAL
+from common.domain.parsing.names import ProjectId
+from common.domain.task_fields import declarations
+from common.domain.task_options import (
+    CallFields,
+    NeedsFields,
+    PlacementFields,
+    ProcessFields,
+    ReuseFields,
+    TimingFields,
+)
+from common.features.notifications.fields import NotifyFields
+from common.features.notifications.headers import check_not_hidden
+from common.features.notifications.receivers import NotifyValue
+from common.features.stage5.attempt_paths import NO_PATHS, AttemptPaths
+from common.features.stage5.fields import STAGE_5_VALUES, AccessFields, ServerFields
+from common.features.stage5.files import check_projects
+from common.features.stage5.jobs.job_run import JobRun, MayBeRun
+from common.features.stage5.state import Stage5State
+from common.features.stage5.teams.projects import PROJECT_FIELD, Ownership, project_fields
+
+__all__ = ["NO_PATHS", "AllFields", "AttemptPaths", "JobRun", "Ownership", "RequestFields", "Stage5State"]
+
+
+class AllFields(
+    CallFields,
+    ServerFields,
+    ReuseFields,
+    AccessFields,
+    NotifyFields,
+    NeedsFields,
+    ProcessFields,
+    TimingFields,
+    PlacementFields,
+):
+    """The fields of a task. Their JSON names are camelCase; unknown fields and wrong types are refused."""
+
+    # The fields of the last base come first. Digests depend on that order, so never change it.
+
+
+DECLARED = declarations(AllFields)
+CHILD_RULES = {to_camel(name): since.child for name, since in DECLARED.items()}
+STAGE_5_FIELDS: Mapping[str, Callable[[AllFields], object]] = {
+    **{
+        to_camel(name): attrgetter(name)
+        for name, since in DECLARED.items()
+        if (since.stage, since.read_by) == (5, "all")
+    },
+    **STAGE_5_VALUES,
+}
+"""The fields, or values of fields, that only the agents of stage 5 have, and whether a task uses each."""
+
+
+def stage_5_fields_used(spec: AllFields) -> list[str]:
+    """Return the STAGE_5_FIELDS of this task."""
+    return [name for name, used in STAGE_5_FIELDS.items() if used(spec)]
+
+
+class RequestFields(AllFields, MayBeRun):
+    """What the features add to a Submission."""
+
+    project: ProjectId = Field(default="", description=PROJECT_FIELD)
+
+    @field_validator("notify")
+    @classmethod
+    def _headers_given(cls, notify: NotifyValue | None) -> NotifyValue | None:
+        return check_not_hidden(notify)
+
+    def _check_dependencies(self) -> None:
+        super()._check_dependencies()
+        check_projects({"": self})
+
+    def _as_digested(self, task_id: str | None) -> tuple[Self, str]:
+        """Return the request without what its parent may change, and the suffix that ties a digest to its project."""
+        request = self.model_copy(update={"files": ""}) if self.files and self.is_by_task else self
+        if self.priority != USUAL and self._inherits_priority(task_id):
+            request = request.model_copy(update={"priority": USUAL})
+        return request, f"@{self.project}" if project_fields(self.project) else ""

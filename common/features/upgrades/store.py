@@ -1,0 +1,112 @@
+"""Tracks features that all schedulers and task-managers must have, because each runs its own scripts. Internal."""
+
+import json
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
+
+from common.domain.errors import Rejected
+from common.domain.status import Answer
+from common.features.upgrades.versions import (
+    DEFAULT,
+    FEATURES,
+    JOINED_AGENTS,
+    LISTS,
+    PROJECTS,
+    RELEASES,
+    STAGE_5_FEATURES,
+    STEPS,
+)
+from common.store.base import milliseconds
+from common.store.clock import ClockOperations, ClockReading
+from common.transports.redis.client import redis_errors
+
+UPGRADE = "`dts docs upgrade` explains it"
+_NAMES = {
+    STEPS: "a step with params, onlyIf, forEach, atOnce, stopAfter, requireAll or a list in onEach",
+    RELEASES: "a field of version 0.11.0, like allowFailure, a list in atOnce, or onEach with `job` or `reached`,",
+    DEFAULT: "the `default` of a reference",
+    LISTS: "a list of steps as an argument",
+}
+_marking = ContextVar("marking", default=True)
+
+
+@contextmanager
+def only_checking() -> Iterator[None]:
+    """For dry runs: in this block, `require` marks nothing as used, so older processes can still start."""
+    before = _marking.set(False)
+    try:
+        yield
+    finally:
+        _marking.reset(before)
+
+
+def is_only_checking() -> bool:
+    """Return whether the caller is in a block of `only_checking`."""
+    return not _marking.get()
+
+
+class Features(ClockOperations):
+    """Refuses a feature until all processes have it. Thread-safe.
+
+    Once a feature has been used, processes that lack it are kept out.
+    """
+
+    def announce(self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float) -> set[str]:
+        """Store the features of a process for the next `seconds`. Returns the features that are in use.
+
+        `silent` names the running processes that announce nothing, like those of 0.2.0. It is None if the caller does
+        not know them.
+        """
+        args = _announcement(features, silent, seconds)
+        return set(self._scripts.call("announce", process, self._feature_keys(), args))
+
+    def announce_and_watch_clock(
+        self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float
+    ) -> tuple[set[str], ClockReading]:
+        """Like `announce`, but also check the store's clock for jumps, so that an idle system needs no extra call."""
+        args = [*_announcement(features, silent, seconds), "1"]
+        now, chores, *used = self._scripts.call("announce", process, self._feature_keys(), args)
+        return set(used), ClockReading(int(now) / 1000, bool(chores))
+
+    def require(self, features: Iterable[str], refusal: type[Rejected]) -> None:
+        """Mark features as used. Call this before storing anything that needs them.
+
+        Raises `refusal` if a process lacks one of the features.
+        """
+        for feature in features:
+            of_stage_5 = feature in STAGE_5_FEATURES
+            args: list[str | int] = [feature, int(of_stage_5), int(_marking.get())]
+            answer, *lacking = self._scripts.call("enable", "", self._feature_keys(), args)
+            if Answer(answer).done:
+                continue
+            if of_stage_5:
+                raise refusal(_needs_stage_5(feature, lacking))
+            needs = f"{FEATURES[feature]} can only be used when all schedulers and task-managers are upgraded"
+            if answer == Answer.CONFLICT:
+                raise refusal(f"{needs}; too old: {', '.join(sorted(set(lacking)))}. {UPGRADE}")
+            raise refusal(f"{needs}, and no upgraded one is running. Start one, then try again. {UPGRADE}")
+
+    def used_features(self) -> set[str]:
+        """Return the features that are in use."""
+        with redis_errors():
+            return set(map(str, self._redis.smembers(self.keys.used_features)))
+
+    def _feature_keys(self) -> list[str]:
+        return [self.keys.announced_features, self.keys.used_features, self.keys.epoch]
+
+
+def _announcement(features: Iterable[str], silent: Sequence[str] | None, seconds: float) -> list[str]:
+    announced = {"features": ",".join(features), **({} if silent is None else {"silent": silent})}
+    return [str(milliseconds(seconds)), json.dumps(announced)]
+
+
+def _needs_stage_5(feature: str, lacking: Sequence[str]) -> str:
+    no_field = {JOINED_AGENTS: "an agent that joins", PROJECTS: "a project"}.get(feature)
+    what = no_field or _NAMES.get(feature, f"`{feature.replace(':', ': ')}`")
+    needs = f"{what} needs stage 5 (`dts server` or `dts up 5`)"
+    if lacking:
+        why = f"these are of an earlier stage or release: {', '.join(sorted(set(lacking)))}. Replace them"
+    else:
+        why = "no scheduler or task-manager of it is running. Start one"
+    return f"{needs}, but {why}{'' if no_field else ', or leave the field out'}. {UPGRADE}"

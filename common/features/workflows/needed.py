@@ -1,0 +1,89 @@
+"""Reads the whole results of the tasks that a task needs, for its agent. Internal."""
+
+from collections.abc import Sequence
+from functools import partial
+
+from redis import Redis
+
+from common.domain.batches import batches
+from common.domain.ids import name_of
+from common.domain.needed import NeededResult
+from common.domain.result import LARGEST_VALUE, Reason
+from common.domain.status import Status
+from common.domain.task import Task
+from common.features.queries.attempt_logs import LogReader
+from common.features.stage5.flows.gaps import MASKED
+from common.features.stage5.trust import gives
+from common.store.keys import Keys
+from common.transports.redis.client import redis_errors
+from dts_client.encoding import plain_returned
+
+PAGE = 1_048_576
+"""How many bytes of output to read with one command, so that Redis serves other clients in between."""
+AT_ONCE = 50
+"""How many tasks to read with one request. Each task may have returned a value of 64 KiB."""
+_FIELDS = ("status", "exitCode", "attempt", "reason", "stub", "trusted", "outputBytes", "logBytes", "gaps", "type")
+
+
+class NeededResults:
+    """Reads the results of the tasks that a task needs. Thread-safe; raises Unavailable."""
+
+    def __init__(self, redis: Redis, keys: Keys) -> None:
+        self._redis, self._keys, self._logs = redis, keys, LogReader(redis, keys)
+
+    def of(self, task: Task) -> list[NeededResult]:
+        """Return the result of each task that `task` needs. The output of these tasks is not read yet."""
+        return self.by_id(task.spec.needs, task.workflow, task.trust.input)
+
+    def by_id(self, needs: Sequence[str], workflow_id: str, wanted: str) -> list[NeededResult]:
+        """Like `of`, but for the needed tasks with the ids in `needs`.
+
+        `workflow_id` is the workflow of the task that needs them, or ''. `wanted` is that task's `input`, which decides
+        whether it gets their output and values.
+        """
+        results: list[NeededResult] = []
+        for task_ids in batches(needs, AT_ONCE):
+            with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+                for task_id in task_ids:
+                    pipe.hmget(self._keys.task(task_id), *_FIELDS)
+                    pipe.hstrlen(self._keys.task(task_id), "returned")
+                answers = pipe.execute()
+            values = self._values(dict(zip(task_ids, answers[1::2], strict=True)))
+            results += map(partial(self._result, workflow_id, wanted), task_ids, answers[::2], values)
+        return results
+
+    def _values(self, sizes: dict[str, int]) -> list[str | None]:
+        """Return the value that each task returned, as JSON: '' if there is none, and None if it exceeds
+        LARGEST_VALUE.
+        """
+        values = {task_id: None if size > LARGEST_VALUE else "" for task_id, size in sizes.items()}
+        if small := [task_id for task_id, size in sizes.items() if 0 < size <= LARGEST_VALUE]:
+            with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+                for task_id in small:
+                    pipe.hget(self._keys.task(task_id), "returned")
+                values.update(zip(small, (value or "" for value in pipe.execute()), strict=True))
+        return list(values.values())
+
+    def _result(
+        self, workflow_id: str, wanted: str, task_id: str, fields: list[str | None], returned: str | None
+    ) -> NeededResult:
+        status, exit_code, attempt, reason, stub, trusted, printed, late, gaps, task_type = fields
+        name = name_of(task_id, workflow_id)
+        # A stub counts as deleted: whatever the archive still has was brought back before the task became ready.
+        if not status or stub:
+            return NeededResult(name, None)
+        code = int(exit_code) if exit_code else None
+        if not gives(wanted, trusted == "1"):
+            return NeededResult(name, Status(status), code)
+        # A task that was skipped after a retry still has the log of its earlier run.
+        ran = Status(status).final and reason != Reason.SKIPPED
+        # Offer no reader for empty output. Otherwise each of 10,000 items would request the empty output of the task
+        # that listed them.
+        with redis_errors():
+            silent = printed == "0" and not late and not self._redis.exists(self._keys.log(task_id, int(attempt or 0)))
+        read = partial(self._logs.read, task_id, int(attempt or 0), limit=PAGE) if ran and not silent else None
+        returned = returned and plain_returned(task_type, returned)
+        masked = f'"{MASKED}"' in (gaps or "")
+        return NeededResult(
+            name, Status(status), code, returned or "", read, large_value=returned is None, masked=masked
+        )

@@ -1,0 +1,316 @@
+"""The operations on workflows."""
+
+import json
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import cached_property
+
+from common.domain.errors import InvalidWorkflow, QueueFull
+from common.domain.ids import task_id_of
+from common.domain.status import Answer, Status
+from common.features.admission.admit import admit, admit_retry, store_workflow, why_id_is_foreign, with_project
+from common.features.admission.work import Way
+from common.features.audit.recording import Audited
+from common.features.notifications.headers import HIDDEN_URL
+from common.features.notifications.receivers import NotifyValue, is_hidden, list_receivers
+from common.features.stage5.jobs.approval import WAITING
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.scope import scope
+from common.features.workflows.dependencies import RETRIED, WorkflowTaskState, without_items, workflow_status
+from common.features.workflows.rollouts import NOT_REACHED
+from common.features.workflows.samples import Sampler, many_items
+from common.features.workflows.steps import label, listed_tasks, with_steps
+from common.features.workflows.store import StoredWorkflow
+from common.features.workflows.workflow import Workflow, check_id
+from common.process.tokens import Role
+from common.service import stage5
+from common.service.codecs import ANSWER, SUBMITTED, TUPLE, WORKFLOW
+from common.service.operations import Document, From, Operations, changes, reads
+from common.store.tasks import TaskStore
+from common.text.formatting import compact_json
+from common.text.phrases import Phrase, id_of
+from dts_client.encoding import MARK, plain
+from dts_client.status import Submitted, warning_documents
+
+PATH = "/api/v1/workflows/{workflowId}"
+TRIES = 1000
+"""How many ids to try for a workflow that is submitted again."""
+VALUE_LENGTH = 80
+"""How many characters of a returned value a step shows."""
+
+
+def notify_fields(workflow: Workflow) -> list[NotifyValue | None]:
+    """Return the `notify` field of a workflow, and those of its tasks."""
+    return [workflow.notify, *(task.notify for task in workflow.tasks.values())]
+
+
+def _admit(store: TaskStore, workflow_id: str, workflow: Workflow, _by: str) -> None:
+    admit(store, with_project(store, workflow).model_copy(update={"workflow_id": workflow_id}))
+    if any(is_hidden(one["url"]) for notify in notify_fields(workflow) for one in list_receivers(notify)):
+        raise InvalidWorkflow(f"notify: {HIDDEN_URL}")
+
+
+class StoreWorkflows(Operations):
+    """The operations on workflows."""
+
+    @changes(
+        "workflow.submit",
+        Role.OPERATOR,
+        "POST /api/v1/workflows",
+        project=From.WORK,
+        check=_admit,
+        first="id",
+        forms={"workflow": WORKFLOW},
+        result=SUBMITTED,
+    )
+    def submit_workflow(self, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
+        """Create all tasks of the workflow, or none: OK, SAME, CONFLICT or FULL."""
+        return store_workflow(self._store, workflow_id, workflow, by)
+
+    @reads(Role.VIEWER, f"GET {PATH}", project=From.WORKFLOW, first="id")
+    def workflow(self, workflow_id: str) -> Document | None:
+        """Get a workflow: its status, and how each of its tasks stands.
+
+        Returns None if it does not exist.
+        """
+        (stored,) = self._store.workflows([workflow_id])
+        return workflow_document(stored, self._store.members(stored), whole=True) if stored else None
+
+    @reads(Role.VIEWER, f"GET {PATH}/steps", project=From.WORKFLOW)
+    def workflow_steps(
+        self, workflow_id: str, step: str = "", page: int = 1, since: str = "", values: bool = False
+    ) -> Document | None:
+        """Get a workflow by steps; see common.features.workflows.steps.with_steps.
+
+        With `values`, tasks have the beginning of what they returned. Returns None if it does not exist.
+        """
+        (stored,) = self._store.workflows([workflow_id])
+        if stored is None:
+            return None
+        sample = self._sampler.read(stored, step, page, since) if many_items(stored) else None
+        members = _with_named_causes(stored, sample.tasks if sample else self._store.members(stored))
+        workflow = workflow_document(stored, members, whole=True) | ({"counts": sample.counts} if sample else {})
+        shown = with_steps(workflow, step, page, since, sample.items if sample else None)
+        if values and (tasks := [task for task in listed_tasks(shown["steps"]) if task["status"] is Status.SUCCESS]):
+            for task, text in zip(tasks, self._store.returned_texts([task["taskId"] for task in tasks]), strict=True):
+                if text not in ("", "null"):
+                    task["value"] = _preview(text)
+        return shown
+
+    @reads(Role.VIEWER, "GET /api/v1/workflows", project=From.SCOPE, result=TUPLE)
+    def workflows(self, limit: int, cursor: str = "") -> tuple[list[Document], str]:
+        """List workflows, newest first.
+
+        Returns up to `limit` of them without their tasks, and the next cursor ('' at the end).
+        """
+        found, following = self._store.workflow_page(limit, cursor, self._store.run_scope(scope()))
+        members = iter(self._store.members_of_each([stored for stored in found if not many_items(stored)]))
+        return [
+            self._summary_of_large(stored)
+            if many_items(stored)
+            else workflow_document(stored, next(members), whole=False)
+            for stored in found
+        ], following
+
+    def _summary_of_large(self, stored: StoredWorkflow) -> Document:
+        sample = self._sampler.summary(stored)
+        return workflow_document(stored, sample.tasks, whole=False) | {"counts": sample.counts}
+
+    @cached_property
+    def _sampler(self) -> Sampler:
+        return Sampler(self._store)
+
+    @changes("workflow.cancel", Role.OPERATOR, f"DELETE {PATH}", project=From.WORKFLOW, first="id", result=ANSWER)
+    def cancel_workflow(self, workflow_id: str, by: str, spared: str = "always") -> Answer:
+        """See TaskStore.cancel_workflow."""
+        return self._store.cancel_workflow(workflow_id, by, spared)
+
+    # Not repeatable: a task could have failed again meanwhile, and would run once more.
+    @changes(
+        "workflow.retry",
+        Role.OPERATOR,
+        f"POST {PATH}/retry",
+        project=From.WORKFLOW,
+        repeatable=False,
+        first="id",
+        result=ANSWER,
+    )
+    def retry_workflow(self, workflow_id: str, by: str) -> Answer:
+        """Run again what failed or was cancelled, and what was skipped because of that.
+
+        Tasks with `when: always` or `when: failure` that need one of these are judged again, even if they succeeded.
+        OK; STALE_STATE if nothing has failed so far, or a task that needs one of these is ready or running; TERMINAL,
+        because it succeeded; NOT_FOUND.
+        """
+        # A repeated call may find nothing left to do, and write nothing.
+        self._store.await_replicas()
+        (stored,) = self._store.workflows([workflow_id])
+        if stored is None:
+            return Answer.NOT_FOUND
+        return retry_failed(self._store, stored, by)
+
+    @changes("workflow.retry", Role.OPERATOR, project=From.WORKFLOW, repeatable=False, first="id", result=ANSWER)
+    def retry_workflow_if_room(self, workflow_id: str, by: str) -> Answer:
+        """Like `retry_workflow`, as a part of a bulk retry: FULL if its tasks don't fit into the queue. Internal."""
+        (stored,) = self._store.workflows([workflow_id])
+        return retry_failed(self._store, stored, by, bound=self._store.pending_bound) if stored else Answer.NOT_FOUND
+
+    @changes(
+        Audited("workflow.submit", changed=lambda _, new_id: [new_id] if new_id else []),
+        Role.OPERATOR,
+        project=From.WORKFLOW,
+        repeatable=False,
+        first="id",
+    )
+    def repeat_workflow(self, workflow_id: str, by: str) -> str:
+        """Submit the same workflow again, and return its new id: nightly-2 after nightly. '' if there is none.
+
+        The run of a job is repeated with the job's present revision.
+        Raises QueueFull, and InvalidWorkflow if no id is left or this version can't read the workflow.
+        """
+        (stored,) = self._store.workflows([workflow_id])
+        if stored is None:
+            return ""
+        if stored.project != DEFAULT_PROJECT or stored.job_id or stored.origin_json or stored.workflow.jobs:
+            stage5.admission(self._store).check_copy(stored)
+        first, number = self._series(stored)
+        for following in range(number + 1, number + 1 + TRIES):
+            # A workflow in the archive keeps its id, too.
+            if self._store.workflows([f"{first}-{following}"])[0]:
+                continue
+            submitted = self._put_copy(check_id(f"{first}-{following}"), stored, by)
+            if submitted.answer is Answer.OK:
+                return f"{first}-{following}"
+            if submitted.answer is Answer.FULL:
+                raise QueueFull(submitted.reason or "too many tasks wait already; try again when some have run")
+        raise InvalidWorkflow(f"{TRIES} runs of {first!r} exist already; submit it with another workflowId")
+
+    def _series(self, stored: StoredWorkflow) -> tuple[str, int]:
+        """Return how the ids of its copies begin, and its own number among them."""
+        first, _, number = stored.workflow_id.rpartition("-")
+        original = self._store.workflows([first])[0] if number.isdecimal() and first else None
+        if not (original and original.project == stored.project):
+            first, number = stored.workflow_id, "1"
+        if why_id_is_foreign(self._store, f"{first}-", stored.project):
+            first = f"copy_{first}"
+        return first, int(number)
+
+    def _put_copy(self, workflow_id: str, stored: StoredWorkflow, by: str) -> Submitted:
+        workflow = stored.workflow
+        if stored.job or workflow.jobs:
+            return stage5.jobs(self._store).put_copy(workflow_id, stored, by)
+        if new := stored.new_files:
+            tasks = workflow.tasks_with_files()
+            tasks |= {name: tasks[name].model_copy(update={"files": bundle}) for name, bundle in new.items()}
+            workflow = workflow.model_copy(update={"tasks": tasks, "files": ""})
+        return self._store.put_workflow(workflow_id, admit(self._store, workflow.with_trust(stored.trust), Way.RUN), by)
+
+
+def retry_failed(store: TaskStore, stored: StoredWorkflow, by: str, step_round: int = 0, bound: int = 0) -> Answer:
+    """See StoreWorkflows.retry_workflow, and TaskStore.retry_together for `step_round` and `bound`. Internal."""
+    tasks = store.members(stored.only_steps())
+    if "steps" in stored.fields and not all(task.status.final for task in tasks):
+        # A step that has not ended may have failed items.
+        tasks = store.members(stored)
+    again = without_items([task for task in tasks if task.status.final and task.how in RETRIED])
+    if not again:
+        return Answer.TERMINAL if workflow_status(tasks) is Status.SUCCESS else Answer.STALE_STATE
+    admit_retry(store, _ids(stored.workflow_id, again))
+    answers = store.retry_together(_ids(stored.workflow_id, again), by, step_round=step_round, bound=bound)
+    if Answer.FULL in answers:
+        return Answer.FULL
+    return Answer.OK if any(answer.done for answer in answers) else Answer.STALE_STATE
+
+
+def workflow_document(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState], *, whole: bool) -> Document:
+    """Return a workflow as a JSON object; only a `whole` one has its tasks."""
+    counts = {str(status): sum(task.status is status for task in tasks) for status in Status}
+    ended = [task.finished_at for task in tasks if task.status.final]
+    started = [task.started_at for task in tasks if task.started_at]
+    return {
+        "workflowId": kept.workflow_id,
+        **({"name": name} if (name := kept.name) else {}),
+        "status": workflow_status(tasks),
+        "project": kept.project,
+        "cancelled": kept.fields.get("cancelled") == "1",
+        "createdAt": kept.fields.get("createdAt", ""),
+        "createdBy": kept.fields.get("createdBy", ""),
+        "job": job.document() if (job := kept.job) else None,
+        "startedAt": min(started, default=None),
+        "finishedAt": max(ended, default=None) if len(ended) == len(tasks) else None,
+        "lateAt": kept.fields.get("lateAt"),
+        "late": "late" in kept.fields,
+        "waitsForApproval": any(task.approval == WAITING for task in tasks),
+        "warnings": warning_documents(kept.warnings(tasks)),
+        **({"each": kept.each} if whole and kept.each else {}),
+        **({"decisions": kept.decisions} if whole and kept.decisions else {}),
+        "counts": {status: count for status, count in counts.items() if count},
+        **({"parent": parent} if (parent := kept.fields.get("parent")) else {}),
+        **({"inFamily": True, "submittedBy": kept.submitted_by or None} if kept.ancestry else {}),
+        **({"machine": kept.machine} if kept.machine else {}),
+        **({"tasks": task_documents(kept, tasks)} if whole else {}),
+    }
+
+
+def task_documents(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState]) -> list[Document]:
+    """Return the tasks of a workflow as JSON objects. Internal."""
+    # Tasks that were stored before 0.7.0 have no title.
+    machines = {f"{name}.{at}": agent for name, each in kept.each.items() for at, agent in enumerate(each["agents"])}
+    return [_task_document(kept.workflow_id, task, task.title or machines.get(task.name, "")) for task in tasks]
+
+
+def _task_document(workflow_id: str, task: WorkflowTaskState, title: str) -> Document:
+    return {
+        "name": task.name,
+        "taskId": task_id_of(workflow_id, task.name),
+        "status": task.status,
+        "needs": list(task.needs),
+        "when": task.when,
+        "attempt": task.attempt,
+        "agent": task.agent or None,
+        "startedAt": task.started_at or None,
+        "finishedAt": task.finished_at or None,
+        "error": task.error or None,
+        "skipped": task.skipped,
+        "waitsFor": task.waits_for or None,
+        "warnings": warning_documents(task.warnings),
+        **({"approval": task.approval} if task.approval else {}),
+        **({"title": title} if title else {}),
+        **({"silent": True} if title and task.silent else {}),
+        **({"failureAllowed": True} if task.failure_allowed else {}),
+        **({"behind": task.behind} if task.behind else {}),
+        **({"held": True} if task.held else {}),
+        **({"child": task.child} if task.child else {}),
+    }
+
+
+def _with_named_causes(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState]) -> list[WorkflowTaskState]:
+    """Let skipped tasks name the machine or item that failed, instead of its id."""
+    failed = task_documents(kept, [task for task in tasks if task.status is Status.FAILED])
+    errors = {
+        f"failure {task['taskId']}": Phrase(f"skipped: {label(task)} failed", "skipped.failure", label(task))
+        for task in failed
+        if "title" in task
+    }
+
+    def named(task: WorkflowTaskState) -> WorkflowTaskState:
+        if id_of(task.error) == "skipped.unreached":
+            rollout = f"{task.cause.split('.')[-2]} ({task.title})"
+            return replace(task, error=Phrase(NOT_REACHED.format(rollout), "skipped.unreached", rollout))
+        return replace(task, error=errors[task.cause]) if task.cause in errors else task
+
+    return [named(task) for task in tasks]
+
+
+def _ids(workflow_id: str, tasks: Sequence[WorkflowTaskState]) -> list[str]:
+    return [task_id_of(workflow_id, task.name) for task in tasks]
+
+
+def _preview(text: str) -> str:
+    """Return the beginning of a returned value, for people."""
+    if MARK in text:
+        # The store has shortened a long value already, so it may not be JSON.
+        with suppress(ValueError):
+            text = compact_json(plain(json.loads(text)))
+    return text if len(text) <= VALUE_LENGTH else f"{text[:VALUE_LENGTH]}…"

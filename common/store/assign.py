@@ -1,0 +1,150 @@
+"""The leading scheduler gives a waiting task to an agent, or says why it waits."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from common.domain.attempt import Attempt
+from common.domain.status import ANSWERS, Answer, Status
+from common.domain.task import Task
+from common.store import BATCH
+from common.store.base import BaseWriter, decode_answers, decode_valid_tasks, encode_epoch
+from common.store.codec import BRIEF, decode_brief
+from common.store.reasons import encode_choice_id
+from common.text.phrases import encode_phrases, values_of
+from common.transports.redis.client import redis_errors
+
+EVICTED_FOR = 86_400
+"""Seconds for which an evicted boot is remembered. No process should be suspended for longer."""
+
+
+@dataclass(frozen=True, slots=True)
+class Assignment:
+    """The decision to run a task on an agent's boot. `why` explains it, as JSON.
+
+    `why` can be a Phrase, whose values are the messages in the JSON. The same is true for `why` of a Deferral.
+    """
+
+    task_id: str
+    agent: str
+    boot: str
+    limit: int = 1_000_000
+    """How many tasks the agent may hold, including this one."""
+    why: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Deferral:
+    """Why a ready task can't run now, as JSON, and for how many seconds it leaves the queue."""
+
+    task_id: str
+    why: str
+    aside: float = 0.0
+
+
+class AssignOperations(BaseWriter):
+    """The operations of the leading scheduler, and of operators who drain agents. Internal."""
+
+    def ready(self, limit: int = BATCH, *, among: Sequence[str] = ()) -> list[Task]:
+        """Return up to `limit` ready tasks in the order of the queue, without their content.
+
+        The queue is only a hint: `assign` checks whether the tasks still wait. A task with invalid data is returned
+        with default values, so that an agent gets it and reports the error. Otherwise it would block the queue.
+
+        With `among`, it returns those of these tasks that are in the queue, wherever they are.
+        """
+        keys = [self.keys.pending, self.keys.task_prefix, *map(self.keys.task, among[:limit])]
+        answers = self._scripts.call("ready", "", keys, [limit, *BRIEF])
+        missing = [""] * len(BRIEF)
+        return [decode_brief(task_id, [value or "" for value in values] or missing) for task_id, *values in answers]
+
+    def in_detail(self, tasks: Sequence[Task]) -> list[Task]:
+        """Return these ready tasks with all their fields, shortened as in lists. Unreadable tasks stay as they are."""
+        found = {task.task_id: task for task in decode_valid_tasks(self._listed([task.task_id for task in tasks]))}
+        return [found.get(task.task_id, task) for task in tasks]
+
+    def assign(self, assignments: Sequence[Assignment], by: str, epoch: int) -> list[tuple[Answer, int]]:
+        """Give tasks to agents: PENDING -> SCHEDULED. Only the leader calls this.
+
+        Returns the answer and the number of the current attempt for each task.
+        """
+
+        def item(a: Assignment) -> tuple[list[str], list[Any]]:
+            agent = [self.keys.agent(a.agent), self.keys.held_tasks(a.agent)]
+            why_id = encode_choice_id(a.why)
+            return [*self.keys.own(a.task_id), *agent], [a.task_id, a.agent, a.boot, a.limit, a.why, why_id]
+
+        answers = self._batch(
+            "assign",
+            by,
+            [self.keys.epoch, self.keys.pending, self.keys.drained, self.keys.quarantined, self.keys.known_agents],
+            [encode_epoch(epoch)],
+            map(item, assignments),
+        )
+        return [(ANSWERS[answer], int(attempt)) for answer, attempt in answers]
+
+    def defer(self, waiting: Sequence[Deferral], by: str, epoch: int) -> Answer:
+        """Store why these ready tasks wait. Only the leader calls this. Returns OK or FENCED.
+
+        A task with `aside` leaves the queue for that many seconds, and `promote` puts it back afterwards.
+        """
+        keys = [
+            self.keys.epoch,
+            self.keys.pending,
+            self.keys.delayed,
+            self.keys.unplaceable,
+            *(self.keys.task(one.task_id) for one in waiting),
+        ]
+        args = [
+            arg
+            for one in waiting
+            for arg in (one.task_id, int(one.aside * 1000), one.why, encode_phrases(values_of(one.why)))
+        ]
+        return Answer(self._scripts.call("defer", by, keys, [encode_epoch(epoch), *args]))
+
+    def abandon(self, tasks: Sequence[tuple[str, str]], by: str, epoch: int) -> list[Answer]:
+        """Fail tasks that only a lost agent could run: PENDING -> FAILED. Only the leader calls this.
+
+        `tasks` are pairs of a task id and the id of that agent.
+        """
+        items = ((self.keys.own(task_id), [task_id, agent]) for task_id, agent in tasks)
+        shared = [self.keys.epoch, self.keys.pending, self.keys.delayed]
+        return decode_answers(self._batch("abandon", by, shared, [encode_epoch(epoch)], items))
+
+    def dispatched(self, attempts: Sequence[Attempt], by: str, epoch: int) -> list[Answer]:
+        """Record that the orders for these attempts were sent: SCHEDULED -> DISPATCHED. Only the leader calls this."""
+        items = ((self.keys.own(a.task_id), [a.task_id, a.attempt]) for a in attempts)
+        return decode_answers(self._batch("dispatched", by, [self.keys.epoch], [encode_epoch(epoch)], items))
+
+    def still_scheduled(self, attempts: Sequence[Attempt]) -> list[Attempt]:
+        """Return the attempts whose tasks are still SCHEDULED. This check costs much less than `dispatched`."""
+        if not attempts:
+            return []
+        with redis_errors():
+            found = self._redis.zmscore(self.keys.index(Status.SCHEDULED), [one.task_id for one in attempts])
+        return [one for one, since in zip(attempts, found, strict=True) if since is not None]
+
+    def evict(self, agent: str, boot: str, by: str, epoch: int) -> Answer:
+        """End a boot's lease for good, so that the boot can't run tasks any more.
+
+        Only the leader calls this. Returns OK, SAME or FENCED.
+        """
+        keys = [self.keys.epoch, self.keys.agent(agent), self.keys.evicted]
+        return Answer(self._scripts.call("evict", by, keys, [encode_epoch(epoch), boot, EVICTED_FOR * 1000]))
+
+    def drain(self, agent: str, by: str) -> Answer:
+        """Give the agent no new tasks until `resume`. Its running tasks continue."""
+        return self._block_agent(agent, by, "drain")
+
+    def resume(self, agent: str, by: str) -> Answer:
+        """Give the agent new tasks again, after a drain or a quarantine."""
+        return self._block_agent(agent, by, "resume")
+
+    def quarantine(self, agent: str, seconds: float, by: str) -> Answer:
+        """Give the agent no new tasks for the next `seconds`."""
+        return self._block_agent(agent, by, "quarantine", int(seconds * 1000))
+
+    def _block_agent(self, agent: str, by: str, how: str, *args: int) -> Answer:
+        return Answer(
+            self._scripts.call("block_agent", by, [self.keys.drained, self.keys.quarantined], [agent, how, *args])
+        )

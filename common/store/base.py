@@ -1,0 +1,282 @@
+"""What all operations of the store stand on: they read the hashes of tasks, and call scripts on batches of them."""
+
+import logging
+import random
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import islice
+from typing import Any, Generic, TypeVar
+
+from redis import Redis
+from redis.exceptions import ResponseError
+
+from common.domain.batches import batches
+from common.domain.errors import CorruptTask
+from common.domain.status import IN_PROGRESS, Answer
+from common.domain.task import Task
+from common.features import store_hooks
+from common.store import BATCH
+from common.store.codec import decode_task
+from common.store.keys import Keys
+from common.store.reasons import decode_entry, within_quota
+from common.store.scripts import Scripts
+from common.text.phrases import decode_phrases, with_phrases
+from common.transports.redis.client import redis_errors
+from common.transports.redis.hashes import read_hashes
+from common.transports.redis.replication import await_replicas
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+ScriptObserver = Callable[[str, Sequence[Any]], object]
+"""A function that is called after each script, with the script's name and its answers.
+
+There is one answer per item, as described in the script's header.
+"""
+LISTED = 1000
+"""How many bytes of content, arguments and environment are read for lists of tasks."""
+Hash = dict[str, str] | Exception
+"""A task's fields (empty if it does not exist), or the error from reading them."""
+
+
+@dataclass(frozen=True, slots=True)
+class Limits:
+    """Limits that the store enforces. Times are in seconds."""
+
+    pending: int = 1_000_000
+    """How many tasks may wait. Further ones are refused with FULL."""
+    lost: int = 3
+    """A task fails after this many agents were lost while running it."""
+    longest_backoff: float = 300.0
+    """The wait before a retry doubles up to this, unless the task has a `maxRetryDelay`."""
+    retention: float = 7 * 86_400.0
+    """How long an ended task is kept, with its history, logs and requestId."""
+    notified: bool = False
+    """Whether the settings name a default receiver, which is notified about new tasks that have no `notify`."""
+    audit_retention: float = 90 * 86_400.0
+    """How long an entry of the audit log is kept."""
+    audit_entries: int = 1_000_000
+    """How many entries of the audit log are kept."""
+    notified_of_success: bool = False
+    """Whether the default receiver is also notified of each success."""
+    archived: bool = False
+    """Whether the settings name an archive. If so, nothing is purged, even before the archive is noted in the store."""
+    run_budget: int = 1_000_000
+    """How many tasks an outermost run may have, with its items, shards and child runs."""
+    notify_secrets: tuple[str, ...] = ()
+    """The secrets of stage 5 that are default receivers."""
+    signs_webhooks: bool = False
+
+
+class BaseReader:
+    """Reads tasks and leases by their ids. Thread-safe; raises Unavailable and CorruptTask. Internal."""
+
+    def __init__(self, redis: Redis, keys: Keys | None = None) -> None:
+        self.keys = keys or Keys()
+        self._redis = redis
+        self._scripts = Scripts(redis, self.keys)
+
+    @property
+    def redis(self) -> Redis:
+        """The Redis client, with which plug-ins store their own keys."""
+        return self._redis
+
+    def get(self, task_id: str) -> Task | None:
+        """Return the task, or None if it does not exist."""
+        return self.get_many([task_id])[0]
+
+    def get_many(self, task_ids: Sequence[str]) -> list[Task | None]:
+        """Return the tasks in the given order. Of many that share a large value, only the first ones have it."""
+        return [decode_hash(fields) for fields in self._hashes(task_ids)]
+
+    def each(self, task_ids: Sequence[str]) -> list[Task | CorruptTask | None]:
+        """Like `get_many`, but return a CorruptTask in place of each task with invalid data."""
+        found: list[Task | CorruptTask | None] = []
+        for fields in self._hashes(task_ids):
+            try:
+                found.append(decode_hash(fields))
+            except CorruptTask as error:
+                found.append(error)
+        return found
+
+    def history(self, task_id: str) -> list[dict[str, Any]]:
+        """Return all changes of the task, oldest first; empty if it does not exist."""
+        with redis_errors():
+            entries = self._redis.lrange(self.keys.history(task_id), 0, -1)
+        return [decode_entry(entry) for entry in entries]
+
+    def with_agent(self, agent_id: str, limit: int = 10_000, *, but: Container[str] = ()) -> list[Task]:
+        """Return up to `limit` tasks that are assigned to this agent or run there, oldest assignment first.
+
+        Tasks whose id is in `but` are neither read nor returned, but they count towards `limit`.
+        """
+        with redis_errors():
+            ids = self._redis.zrange(self.keys.held_tasks(agent_id), 0, limit - 1)
+        found = decode_valid_tasks(self._hashes([str(task_id) for task_id in ids if task_id not in but]))
+        return [task for task in found if task.agent == agent_id and task.status in IN_PROGRESS]
+
+    def with_cancel_request(self, task_ids: Sequence[str]) -> list[str]:
+        """Return the ids of the given tasks that have a cancel request.
+
+        Other fields are not read, and may be invalid.
+        """
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for task_id in task_ids:
+                pipe.hget(self.keys.task(task_id), "cancelRequested")
+            found = pipe.execute(raise_on_error=False)
+        return [task_id for task_id, requested in zip(task_ids, found, strict=True) if requested == "1"]
+
+    def leases(self, agent_ids: Iterable[str]) -> dict[str, dict[str, str]]:
+        """Return the fields of each agent's lease, by agent id. They are empty if the lease has expired."""
+        names = sorted(set(agent_ids))
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for name in names:
+                pipe.hgetall(self.keys.agent(name))
+            leases = pipe.execute()
+        return {
+            name: with_phrases(one, decode_phrases(one.pop("unreadyId", "")))
+            for name, one in zip(names, leases, strict=True)
+        }
+
+    def await_replicas(self) -> None:
+        """Wait until the replicas have all changes so far. Raises Unanswered.
+
+        Call this before a read whose answer confirms a change to the caller.
+        """
+        await_replicas(self._redis, self.keys.all)
+
+    def _listed(self, task_ids: Sequence[str]) -> list[Hash]:
+        keys = [self.keys.task(task_id) for task_id in task_ids]
+        return [
+            ResponseError("WRONGTYPE") if flat is None else dict(zip(flat[::2], flat[1::2], strict=True))
+            for flat in self._scripts.call("summaries", "", keys, [LISTED])
+        ]
+
+    def _hashes(self, task_ids: Sequence[str]) -> list[Hash]:
+        hashes = read_hashes(self._redis, [self.keys.task(task_id) for task_id in task_ids])
+        store_hooks.add_shared(self._redis, self.keys, hashes, store_hooks.FOR_READERS)
+        return hashes
+
+
+class BaseWriter(BaseReader):
+    """Calls the scripts that change tasks. Its subclasses have the operations. Thread-safe. Internal."""
+
+    def __init__(
+        self,
+        redis: Redis,
+        keys: Keys | None = None,
+        limits: Limits | None = None,
+        jitter: Callable[[], float] = random.random,
+        witness: ScriptObserver | None = None,
+    ) -> None:
+        """`witness` gets the answers of scripts (see ScriptObserver).
+
+        It runs in the calling thread, and must be quick.
+        """
+        super().__init__(redis, keys)
+        self._observer = witness
+        self._limits = limits or Limits()
+        self._jitter = jitter
+
+    def observe(self, name: str, items: Sequence[Any]) -> None:
+        """Pass `items` to the witness, for events that the answers of scripts don't show."""
+        if self._observer:
+            self._observer(name, items)
+
+    def change_limits(self, **changes: Any) -> Limits:
+        """Change fields of the limits, and return the earlier limits. Internal."""
+        earlier, self._limits = self._limits, replace(self._limits, **changes)
+        return earlier
+
+    @property
+    def pending_bound(self) -> int:
+        """How many tasks may wait. Internal."""
+        return self._limits.pending
+
+    @property
+    def run_budget(self) -> int:
+        """How many tasks an outermost run may have. Internal."""
+        return self._limits.run_budget
+
+    def _queues(self) -> list[str]:
+        return [self.keys.delayed, self.keys.pending, self.keys.bell, self.keys.task_prefix]
+
+    def _batch(
+        self,
+        name: str,
+        by: str,
+        shared_keys: list[str],
+        shared_args: list[Any],
+        items: Iterable[tuple[list[str], list[Any]]],
+    ) -> list[Any]:
+        def packed() -> Iterator[tuple[list[str], list[Any]]]:
+            for part in batches(items, BATCH):
+                keys, args = list(shared_keys), list(shared_args)
+                for own_keys, own_args in part:
+                    keys += own_keys
+                    args += own_args
+                yield keys, args
+
+        answers: list[Any] = []
+        calls = _Prefetcher(packed())
+        for keys, args in calls:
+            replies = self._scripts.call(name, by, keys, args, meanwhile=calls.prepare)
+            if self._observer:
+                self._observer(name, replies)
+            answers += replies
+        return answers
+
+
+class _Prefetcher(Generic[T]):
+    """Iterates over items, and can prepare the next item early, while Redis works on the previous one."""
+
+    def __init__(self, items: Iterator[T]) -> None:
+        self._items = items
+        self._next: list[T] = []
+
+    def __iter__(self) -> Iterator[T]:
+        self.prepare()
+        while self._next:
+            yield self._next.pop()
+            self.prepare()
+
+    def prepare(self) -> None:
+        if not self._next:
+            self._next += islice(self._items, 1)
+
+
+def decode_answers(texts: Iterable[str]) -> list[Answer]:
+    """Convert the answers of a script, one per item. Raises QueueFull if a quota has refused a retry."""
+    return [Answer(within_quota(text)) for text in texts]
+
+
+def milliseconds(seconds: float) -> int:
+    """Convert seconds to the milliseconds that scripts use. A negative time becomes 0."""
+    return max(0, int(seconds * 1000))
+
+
+def encode_epoch(epoch: int) -> str:
+    """Convert a leader's epoch to the text that scripts use; '' if the caller is not a leader."""
+    return str(epoch) if epoch else ""
+
+
+def decode_valid_tasks(hashes: Iterable[Hash]) -> list[Task]:
+    """Read tasks from their hashes. Tasks with invalid data are logged and left out."""
+    tasks = []
+    for fields in hashes:
+        try:
+            task = decode_hash(fields)
+        except CorruptTask as error:
+            log.warning("left out: %s", error)
+        else:
+            tasks += [task] if task else []
+    return tasks
+
+
+def decode_hash(fields: Hash) -> Task | None:
+    """Read a task from its hash; None if the task does not exist. Raises CorruptTask."""
+    if isinstance(fields, Exception):
+        with redis_errors():
+            raise fields
+    # A stub is what remains of a task that is only in the archive.
+    return decode_task(fields) if fields and "stub" not in fields else None

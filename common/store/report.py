@@ -1,0 +1,96 @@
+"""An agent reports the output and the result of an attempt. Internal."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+from pydantic_core import to_json
+
+from common.domain.attempt import FinishedAttempt, LogChunk
+from common.domain.output import as_bytes
+from common.domain.result import Result
+from common.domain.status import ANSWERS, STATUSES, Answer, Status
+from common.domain.task_fields import MAX_TIMEOUT
+from common.features import store_hooks
+from common.store.base import BaseWriter, decode_answers, milliseconds
+from common.transports.redis.client import redis_errors
+from dts_client.status import warning_documents
+
+
+class ReportOperations(BaseWriter):
+    """Only the current attempt of a task can report; the scripts refuse all others."""
+
+    def report(
+        self, ends: Sequence[FinishedAttempt], by: str, *, ungated: bool = False
+    ) -> list[tuple[Answer, Status | None]]:
+        """Store the results of attempts: RUNNING -> a final status, or PENDING if a retry is left.
+
+        Returns the answer and the new status for each attempt. `ungated` says that agents start without the start gate,
+        so that a result also means that the attempt has started.
+        """
+        items = (self._end(end, milliseconds(end.seconds) if ungated else "") for end in ends)
+        return decode_reports(self._batch("report", by, *self._for_report(), items))
+
+    def log(self, chunks: Sequence[LogChunk], by: str) -> list[Answer]:
+        """Append output of attempts. Parts that are already stored are ignored."""
+
+        def item(chunk: LogChunk) -> tuple[list[str], list[Any]]:
+            task = chunk.task
+            keys = [self.keys.task(task.task_id), self.keys.log(task.task_id, task.attempt)]
+            return keys, [task.attempt, task.agent, task.boot, chunk.offset, as_bytes(chunk.text)]
+
+        return decode_answers(self._batch("log", by, [], [], map(item, chunks)))
+
+    def applied(self, numbers: Mapping[str, tuple[str, int]], refused: Mapping[Answer, int]) -> None:
+        """Store the boot and number of the newest status update that a task-manager applied, for each agent.
+
+        `refused` counts refused updates by answer.
+        """
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            if numbers:
+                pipe.hset(
+                    self.keys.applied, mapping={agent: f"{boot} {number}" for agent, (boot, number) in numbers.items()}
+                )
+            for answer, count in refused.items():
+                pipe.hincrby(self.keys.refused, answer, count)
+            pipe.execute()
+
+    def _for_report(self) -> tuple[list[str], list[Any]]:
+        limits, keys = self._limits, self.keys
+        shared = [keys.pending, keys.delayed, keys.bell, keys.dead, keys.cancelling]
+        return shared, [limits.lost, int(limits.longest_backoff * 1000)]
+
+    def _end(self, end: FinishedAttempt, ran: str | int) -> tuple[list[str], list[Any]]:
+        task, result = end.task, end.result
+        exit_code = "" if result.exit_code is None else result.exit_code
+        budget = _budget(result) if result.reason else ""
+        return (
+            [*self.keys.own(task.task_id), self.keys.log(task.task_id, task.attempt), self.keys.held_tasks(task.agent)],
+            [
+                task.task_id, task.attempt, task.agent, task.boot,
+                result.status, result.reason or "", exit_code, result.error, result.output, result.output_bytes,
+                budget, self._jitter() if budget else "", end.log.offset, as_bytes(end.log.text),
+                to_json(result.proof.record()).decode() if result.proof else "",
+                ran,
+                result.background_ended or "",
+                result.returned_json,
+                "1" if result.has_artifacts else "",
+                store_hooks.encode_warnings(warning_documents(result.warnings)) if result.warnings else "",
+                milliseconds(end.seconds) if 0 < end.seconds < 2 * MAX_TIMEOUT else 0,
+                to_json(result.exception).decode() if result.exception else "",
+                result.gaps_json,
+            ],
+        )  # fmt: skip
+
+
+def decode_reports(answers: Iterable[Sequence[str]]) -> list[tuple[Answer, Status | None]]:
+    """Convert the answers of the script `report`."""
+    return [(ANSWERS[one[0]], STATUSES[one[1]] if one[1] else None) for one in answers]
+
+
+def _budget(result: Result) -> str:
+    """Return the budget that this result uses up: "retries", "lost" or "none"; '' if the result is final."""
+    if result.charged:
+        return "retries"
+    if result.reason in ("AGENT_ERROR", "AGENT_LOST"):
+        return "lost"
+    return "none" if result.handed_back else ""

@@ -1,0 +1,1 @@
+"""Helpers for text, JSON, YAML and times. They know nothing about tasks."""

@@ -1,0 +1,35 @@
+"""Reads some of the fields that fields.py declares, from one hash or from many. Internal."""
+
+from collections.abc import Iterable, Sequence
+
+from redis import Redis
+
+from common.domain.output import as_bytes
+from common.transports.redis.client import redis_errors
+from common.transports.redis.fields import Field, decode_row, names_of
+from common.transports.redis.replication import ReplicatedClient
+
+
+def read_row(redis: Redis, key: str, fields: Sequence[Field[object]]) -> dict[str, str]:
+    """Return some fields of one hash, without the cost of a pipeline. Raises Unavailable and CorruptTask."""
+    with redis_errors():
+        return decode_row(fields, redis.hmget(key, names_of(fields)))
+
+
+def read_fields(
+    redis: Redis, keys: Iterable[str], fields: Sequence[Field[object]], *, strict: bool = True
+) -> list[dict[str, str]]:
+    """Return some fields of each hash, in one round trip. Raises Unavailable.
+
+    A key of another type raises CorruptTask if `strict` is true, and otherwise counts as missing.
+    """
+    names = names_of(fields)
+    if not strict and isinstance(redis, ReplicatedClient):
+        # The start gate reads this way, and a pipeline takes more processor time.
+        commands = [("HMGET", as_bytes(key), *names) for key in keys]
+        with redis_errors():
+            return [decode_row(fields, row) for row in redis.execute_all(commands)] if commands else []
+    with redis_errors(), redis.pipeline(transaction=False) as pipe:
+        for key in keys:
+            pipe.hmget(key, names)
+        return [decode_row(fields, row) for row in pipe.execute(raise_on_error=strict)]
