@@ -12,9 +12,10 @@ from collections.abc import Callable
 
 from redis import Redis
 
+from common.features.basic_store import BasicStore
 from common.process.running import Signals
 from common.process.settings import Settings
-from common.startup.limits import check_retention
+from common.startup.limits import check_retention, limits_of
 from common.startup.options import stage
 from common.startup.resources import Resources
 from common.store.wakeup import WakeupSignal
@@ -35,7 +36,8 @@ def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, 
     name = settings.agent
     resources = Resources(settings, client, name)
     agent_process = AgentProcess(resources, signals, fence_link)
-    store, claiming = resources.store(), resources.store(resources.redis(blocking=True))
+    store = BasicStore(resources.redis(), resources.keys, limits_of(settings))
+    claiming = BasicStore(resources.redis(blocking=True), resources.keys, limits_of(settings))
     report, held = StoreReport(store, name), agent_process.runs.keys
     spooler, reporter = agent_process.reporting(report)
     inbox = TaskInbox(claiming, name, resources.boot, held=held, clock=resources.clock, reporter=reporter)

@@ -113,7 +113,7 @@ class Result:
     decorator_options: tuple[tuple[str, str], ...] = ()
     """Internal. The options of a function's `submittable`. They don't leave the agent."""
     gaps_json: str = ""
-    """Internal. Which parts of the returned value are masked or missing (common.features.stage5.flows.gaps)."""
+    """Internal. Which parts of the returned value are masked or missing (stage5_ops.base.gaps)."""
 
     @property
     def returned(self) -> Any:

@@ -21,8 +21,7 @@ from common.domain.task_options import (
     ReuseFields,
     TimingFields,
 )
-from common.features.notifications.fields import NotifyFields
-from common.features.notifications.headers import check_not_hidden
+from common.features.notifications.fields import NotifyFields, check_not_hidden
 from common.features.notifications.receivers import NotifyValue
 from common.features.stage5.attempt_paths import NO_PATHS, AttemptPaths
 from common.features.stage5.fields import STAGE_5_VALUES, AccessFields, ServerFields

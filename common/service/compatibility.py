@@ -9,10 +9,10 @@ from common.domain.responses import ChangeResult, LogPage, Page
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
 from common.features.audit.entry import AuditEntry, AuditQuery
+from common.features.operations.declarations import Document
 from common.features.queries.reader import Progress
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.workflow import Workflow
-from common.service.operations import Document
 from dts_client.status import Submitted
 
 

@@ -12,19 +12,9 @@ from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.features.audit.entry import AuditEntry, AuditQuery
 from common.features.audit.recording import Audited, AuditRecorder, audit_entry
-from common.features.queries.overview import Activity, Agent, Cluster, HandledLetters, Health, Overview, UpcomingRun
-from common.features.schedules.documents import schedule_document
-from common.features.schedules.operations import StoreSchedules
-from common.features.stage5.teams.names import Names
-from common.features.stage5.teams.scope import scope
-from common.features.workflows.operations import StoreWorkflows
-from common.messaging.dead_letters import AllDeadLetters, DeadLetter, DeadLetters
-from common.process.plugins import plugin_modules
-from common.process.tokens import Role
-from common.service import codecs, stage5
-from common.service.codecs import many
-from common.service.documents import agent_documents
-from common.service.operations import (
+from common.features.operations import codecs
+from common.features.operations.codecs import many
+from common.features.operations.declarations import (
     AllOperations,
     Document,
     From,
@@ -34,6 +24,18 @@ from common.service.operations import (
     operations_of,
     reads,
 )
+from common.features.queries.documents import agent_documents
+from common.features.queries.overview import Activity, Agent, Cluster, HandledLetters, Health, Overview, UpcomingRun
+from common.features.schedules.documents import schedule_document
+from common.features.schedules.operations import StoreSchedules
+from common.features.schedules.stage5 import stored_calendars
+from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.scope import scope
+from common.features.workflows.operations import StoreWorkflows
+from common.messaging.dead_letters import AllDeadLetters, DeadLetter, DeadLetters
+from common.process.plugins import plugin_modules
+from common.process.tokens import Role
+from common.service import stage5
 from common.service.task_operations import StoreTaskOperations
 from common.store.tasks import TaskStore
 
@@ -213,7 +215,7 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
         # Schedules are sorted by when the leader checks them next.
         ids = Names(self._store, scope()).among(self._store.schedule_ids())
         now, soon = self._store.now(), self._store.schedules(ids[:SOON])
-        calendars = stage5.stored_calendars(self._store.redis, self._store.keys)
+        calendars = stored_calendars(self._store.redis, self._store.keys)
         documents = [schedule_document(one, now, calendars) for one in soon if one]
         runs = [UpcomingRun(scheduleId=one["scheduleId"], at=one["next"][0]["utc"]) for one in documents if one["next"]]
         return {"minutes": self._store.minutes(scope()), "upcoming": sorted(runs, key=lambda run: run["at"])}

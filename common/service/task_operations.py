@@ -11,19 +11,20 @@ from common.domain.query import Query
 from common.domain.responses import LARGEST_RESULT, LogPage, Page
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
-from common.features.admission.admit import admit, admit_retry, in_callers_project, why_id_is_foreign
+from common.features.admission.admit import admit, admit_retry, why_id_is_foreign
 from common.features.admission.work import Way
 from common.features.audit.recording import Audited, is_new
-from common.features.queries.attempt_logs import full_output
+from common.features.operations import codecs
+from common.features.operations.codecs import many
+from common.features.operations.declarations import Document, From, Operations, changes, reads
+from common.features.outputs.attempt_logs import full_output
+from common.features.queries.documents import latest_decision, task_document
 from common.features.queries.reader import Progress
-from common.features.stage5.teams.scope import scope
+from common.features.stage5.teams.scope import callers_project, scope
 from common.features.upgrades.versions import PARAMS_0_7
 from common.process.logs import log_by_outcome
 from common.process.tokens import Role
-from common.service import codecs, stage5
-from common.service.codecs import many
-from common.service.documents import latest_decision, task_document
-from common.service.operations import Document, From, Operations, changes, reads
+from common.service import stage5
 from common.store.tasks import TaskStore
 from dts_client.status import Submitted
 
@@ -37,6 +38,13 @@ _SUBMITS = Audited(
 )
 
 
+def _in_callers_project(submissions: Sequence[Submission]) -> Sequence[Submission]:
+    """Give the caller's project to the new tasks that name none. Raises NeedsProject."""
+    if scope() is None:
+        return submissions
+    return [task if task.project else task.in_project(callers_project()) for task in submissions]
+
+
 def _each_task(verb: str) -> Audited:
     """Audit an operation that takes ids and returns an answer for each."""
     return Audited(
@@ -45,7 +53,7 @@ def _each_task(verb: str) -> Audited:
 
 
 def _admit(store: TaskStore, submissions: Sequence[Submission], _by: str) -> None:
-    admit(store, in_callers_project(submissions))
+    admit(store, _in_callers_project(submissions))
 
 
 def _admit_retry(store: TaskStore, task_ids: Sequence[str], _by: str) -> None:
@@ -82,7 +90,7 @@ class StoreTaskOperations(Operations):
 
         A submission can only be repeated safely if it has a task_id or a request_id.
         """
-        submissions = in_callers_project(submissions)
+        submissions = _in_callers_project(submissions)
         submitted = self._store.submit(submissions, by, self._ids)
         refused = len(submitted) == 1 and submitted[0].answer is Answer.CONFLICT
         if refused and (why := why_id_is_foreign(self._store, submissions[0].task_id or "", submissions[0].project)):
@@ -110,7 +118,7 @@ class StoreTaskOperations(Operations):
         result=codecs.ONE,
     )
     def document(self, task_id: str) -> Document | None:
-        """Return the task that `get` returns, as common.service.documents.task_document does."""
+        """Return the task that `get` returns, as common.features.queries.documents.task_document does."""
         task = self.get(task_id)
         return task_document(task) if task else None
 

@@ -4,7 +4,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from common.service.operations import AllOperations, Operation
+from common.features.operations.declarations import AllOperations, Operation
 from common.service.store_service import OPERATIONS, StoreService, all_operations
 
 TaskService: TypeAlias = StoreService

@@ -1,20 +1,18 @@
 """TaskStore: the core of the store, together with the stores of all features."""
 
 from common.features.audit.store import AuditOperations
+from common.features.basic_store import BasicStore
 from common.features.queries.metrics import MetricsHistory
 from common.features.queries.watches import WatchOperations
 from common.features.schedules.store import ScheduleOperations
-from common.features.upgrades.store import Features
 from common.moved import moved_members
-from common.store.core import CoreStore
 
 
 @moved_members
 class TaskStore(
-    CoreStore,
+    BasicStore,
     ScheduleOperations,
     AuditOperations,
-    Features,
     MetricsHistory,
     WatchOperations,
 ):

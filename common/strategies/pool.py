@@ -11,7 +11,8 @@ from common.contracts import Candidate
 from common.domain.task import Task
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, Ownership, OwnMachine, guest_limit
 from common.features.stage5.trust import ROLLOUT
-from common.features.upgrades.versions import SANDBOX, SUBMITS, fields_used
+from common.features.upgrades.agents import fields_used
+from common.features.upgrades.versions import SANDBOX, SUBMITS
 
 MOST_VIEWS = 64
 """For how many kinds of tasks the candidates are cached."""

@@ -31,6 +31,6 @@ def json_of(task: AnyTask) -> Mapping[str, Any]:
     """Return the task as `--json` prints it."""
     if isinstance(task, ApiTask):
         return task.document
-    from common.service.documents import task_document
+    from common.features.queries.documents import task_document
 
     return task_document(task)

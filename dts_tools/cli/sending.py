@@ -65,9 +65,9 @@ def _to_api(api: "Http", fields: Fields, ids: Ids) -> tuple[Submitted, Fields]:
 
 
 def _to_store(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitted, Fields]:
-    from common.features.admission.checks import warnings_about
+    from common.features.admission.checks import as_warnings, mistakes_of_task
+    from common.features.queries.documents import PlacementCheck
     from common.features.stage5.teams.projects import DEFAULT_PROJECT
-    from common.service.documents import PlacementCheck
 
     store, submission = place.service, validated(fields)
     (submitted,) = submit_with_retries(lambda: store.submit_all([submission], BY), ids)
@@ -77,4 +77,4 @@ def _to_store(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitte
         # The task is stored, so this advice must not fail the command.
         with suppress(DtsError):
             warning = PlacementCheck(store.agents, place.clock).warning(submission, project)
-    return submitted, {"warning": warning, "warnings": warnings_about(submission)}
+    return submitted, {"warning": warning, "warnings": as_warnings(mistakes_of_task(submission))}

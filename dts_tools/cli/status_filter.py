@@ -8,7 +8,7 @@ from typing import Any
 import click
 
 from common.domain.status import Status
-from common.features.stage5.jobs.approval import waits_for_approval
+from common.features.stage5.jobs.approval_reports import waits_for_approval
 
 Document = Mapping[str, Any]
 

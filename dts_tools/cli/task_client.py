@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from common.domain.responses import LogPage
-from common.service.requests.schedules import ApiSchedules
-from common.service.requests.workflows import ApiWorkflows
+from common.features.schedules.requests import ApiSchedules
+from common.features.workflows.requests import ApiWorkflows
 from dts_client.api import Api
 from dts_client.audit import Audit
 from dts_client.fields import task_document

@@ -5,7 +5,7 @@ from typing import cast
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.status import Answer
-from common.features.stage5.jobs.approval import why_retry_waits
+from common.features.stage5.jobs.approval_reports import why_retry_waits
 from common.features.workflows.steps import listed_tasks, state_of
 from dts_client import http
 from dts_client.workflows import Workflows

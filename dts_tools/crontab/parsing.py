@@ -10,9 +10,9 @@ from typing import Any
 
 from common.domain.errors import InvalidSchedule
 from common.domain.task import MAX_TIMEOUT
-from common.features.admission.checks import mistakes_of
 from common.features.admission.shell_mistakes import unexpanded
 from common.features.schedules.cron_syntax import DAYS, FIVE, normalize_cron
+from common.features.schedules.mistakes import mistakes_of_schedule
 from common.features.schedules.schedule import Schedule, check_id
 from common.text.decoding import INVISIBLE, is_unicode, trimmed
 from dts_tools.crontab.commands import SH, command_in, notes_on, script_of
@@ -216,7 +216,7 @@ def _entry(job: _Job, *, system: bool) -> CrontabEntry:
             fields["task"]["env"] = dict(settings.env)
         schedule = Schedule.of(fields)
         # A variable gets its note in the line that sets it.
-        reasons = [mistake.why for mistake in mistakes_of(schedule) if "env" not in mistake.path]
+        reasons = [mistake.why for mistake in mistakes_of_schedule(schedule) if "env" not in mistake.path]
         notes += [why.replace("`timezone: ", "`CRON_TZ=") for why in reasons]
         message = _ALSO.join([*notes, *notes_on(command)])
         name, user = job.name and check_id(job.name), job.rest.split()[0] if system else ""

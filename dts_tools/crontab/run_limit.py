@@ -4,8 +4,8 @@ import hashlib
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from common.features.queries.overview import AGENT_LABEL
 from common.features.schedules.schedule import Schedule
-from common.features.workflows.expansion import AGENT_LABEL
 
 PREFIX = "dts.schedule."
 """A schedule skips its times while a limit with such a key has no free place (stage5/job_schedules.lua)."""

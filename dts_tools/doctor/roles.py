@@ -7,8 +7,9 @@ from common.contracts import Registry
 from common.domain.errors import Unavailable
 from common.features.queries.hold import Hold
 from common.features.queries.reader import TaskReader
+from common.features.upgrades.agents import fields_lacking
 from common.features.upgrades.store import Features
-from common.features.upgrades.versions import DEPENDENCIES, JOINED_AGENTS, fields_lacking
+from common.features.upgrades.versions import DEPENDENCIES, JOINED_AGENTS
 from common.startup.announcer import unannounced_processes
 from dts_tools.doctor.verdicts import CheckResult, bad, ok, unknown, warn
 

@@ -35,7 +35,7 @@ class RedisBackend:
 
     def __init__(self, resources: Resources) -> None:
         # Imported here, so that agents with another backend don't load the Redis library.
-        from common.features.workflows.needed import NeededResults
+        from common.features.outputs.needed import NeededResults
         from common.store.leases import Leases
 
         seconds, keys = resources.settings.lease, resources.keys

@@ -4,7 +4,7 @@ from redis import Redis
 
 from common.clock import Clock
 from common.process.service import Service
-from common.store.tasks import TaskStore
+from common.store.core import CoreStore
 from common.transports.redis.client import redis_errors
 from stage1_mvp.agent.running_tasks import RunningTasks
 
@@ -19,7 +19,7 @@ class CancelListener(Service):
 
     name = "control"
 
-    def __init__(self, redis: Redis, store: TaskStore, agent: str, runs: RunningTasks, clock: Clock) -> None:
+    def __init__(self, redis: Redis, store: CoreStore, agent: str, runs: RunningTasks, clock: Clock) -> None:
         self._store, self._runs, self._clock = store, runs, clock
         self._channel = store.keys.control(agent)
         self._listening = redis.pubsub(ignore_subscribe_messages=True)

@@ -15,7 +15,7 @@ from stage1_mvp.agent.batching import Reporter
 from stage1_mvp.agent.reporter import log_answers
 
 if TYPE_CHECKING:
-    from common.store.tasks import TaskStore
+    from common.store.core import CoreStore
 
 log = logging.getLogger("dts.inbox")
 
@@ -44,7 +44,7 @@ class TaskInbox:
 
     def __init__(
         self,
-        store: "TaskStore",
+        store: "CoreStore",
         agent: str,
         boot: str,
         *,
@@ -111,7 +111,7 @@ class TaskInbox:
         requeue_unknown(self._store, running, self._agent)
 
 
-def requeue_unknown(store: "TaskStore", tasks: Sequence[Task], agent: str) -> None:
+def requeue_unknown(store: "CoreStore", tasks: Sequence[Task], agent: str) -> None:
     """Requeue tasks that Redis gave to this agent in an answer that never arrived.
 
     Each task gets a new attempt, because the granted attempt may have run already: when Redis crashes, it loses the

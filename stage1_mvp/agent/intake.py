@@ -14,12 +14,12 @@ from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.features.admission.admit import admit, why_id_is_foreign
+from common.features.basic_store import BasicStore
 from common.messaging.redis.list import RedisListQueue
 from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome
 from common.process.service import LONG_WAIT, Service, interrupt_of
 from common.startup.resources import Resources
-from common.store.tasks import TaskStore
 
 log = logging.getLogger("dts.intake")
 
@@ -39,7 +39,7 @@ class Intake(Service):
 
     name = "intake"
 
-    def __init__(self, queue: Queue[Submission], store: TaskStore, agent: str, ids: IdGenerator) -> None:
+    def __init__(self, queue: Queue[Submission], store: BasicStore, agent: str, ids: IdGenerator) -> None:
         self._queue, self._store, self._agent, self._ids = queue, store, agent, ids
         self._waiting: Sequence[Message[Submission]] = []
         self._full = False

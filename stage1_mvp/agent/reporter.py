@@ -23,7 +23,7 @@ from stage1_mvp.agent.running_tasks import RunningTask, RunningTasks
 from stage1_mvp.agent.safety.spool import Spool
 
 if TYPE_CHECKING:
-    from common.store.tasks import TaskStore
+    from common.store.core import CoreStore
 
 log = logging.getLogger("dts.reporter")
 
@@ -123,7 +123,7 @@ class ResultSender:
 class StoreReport:
     """A Report that writes directly to the store (stages 1 and 2)."""
 
-    def __init__(self, store: "TaskStore", agent: str) -> None:
+    def __init__(self, store: "CoreStore", agent: str) -> None:
         self._store, self._agent = store, agent
 
     def started(self, attempts: Sequence[tuple[Task | Attempt, float]]) -> None:

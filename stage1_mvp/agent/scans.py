@@ -12,9 +12,10 @@ from common.domain.result import Reason
 from common.domain.status import Answer
 from common.executors.commands import marker_variables
 from common.executors.containment.orphans import kill_marked
+from common.features.basic_store import BasicStore
 from common.process.service import LONG_WAIT, Service
 from common.store import BATCH
-from common.store.tasks import TaskStore
+from common.store.core import CoreStore
 
 log = logging.getLogger("dts.scans")
 LISTEN = 1.0
@@ -29,7 +30,7 @@ class RecoveryScan(Service):
 
     name = "recover"
 
-    def __init__(self, store: TaskStore, agent: str, boot: str, inherited: threading.Event) -> None:
+    def __init__(self, store: CoreStore, agent: str, boot: str, inherited: threading.Event) -> None:
         self._store, self._agent, self._boot, self._inherited = store, agent, boot, inherited
 
     def step(self) -> float:
@@ -62,7 +63,7 @@ class PromotionScan(Service):
 
     name = "promote"
 
-    def __init__(self, store: TaskStore, agent: str) -> None:
+    def __init__(self, store: CoreStore, agent: str) -> None:
         self._store, self._agent = store, agent
         self._rank, self._steps = 0, 0
 
@@ -88,7 +89,7 @@ class ExpiryScan(Service):
 
     name = "expire"
 
-    def __init__(self, store: TaskStore, agent: str) -> None:
+    def __init__(self, store: CoreStore, agent: str) -> None:
         self._store, self._agent = store, agent
 
     def step(self) -> float:
@@ -103,7 +104,7 @@ class PurgeScan(Service):
 
     name = "purge"
 
-    def __init__(self, store: TaskStore, agent: str) -> None:
+    def __init__(self, store: BasicStore, agent: str) -> None:
         self._store, self._agent = store, agent
 
     def step(self) -> float:
@@ -121,7 +122,7 @@ class DependencyScan(Service):
 
     name = "judge"
 
-    def __init__(self, store: TaskStore, by: str, bell: Callable[[float], bool]) -> None:
+    def __init__(self, store: CoreStore, by: str, bell: Callable[[float], bool]) -> None:
         self._store, self._by, self._bell = store, by, bell
 
     def step(self) -> float:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from common.contracts import Candidate, Dispatches
 from common.domain.task import Task
 from common.domain.term import Term
-from common.features.upgrades.versions import STORED_BY_AGENT
+from common.features.upgrades.agents import STORED_BY_AGENT
 from common.process.service import UNTIL_WOKEN, Service
 from common.startup.member import RegisteredProcess
 from common.startup.resources import Resources

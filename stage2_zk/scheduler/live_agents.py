@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 
 from common.clock import Clock
 from common.contracts import Candidate, Closing, Info, Registry
+from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.teams.projects import Ownership
 from common.features.stage5.trust import kinds_refused
-from common.features.upgrades.versions import fields_lacking, takes_guests
-from common.features.workflows.expansion import AGENT_LABEL
+from common.features.upgrades.agents import fields_lacking, takes_guests
 from common.process.service import Service
 
 log = logging.getLogger("dts.live")

@@ -20,10 +20,12 @@ from common.clock import Clock
 from common.contracts import Candidate, Strategy
 from common.domain.task import UNPLACEABLE, Task
 from common.features.queries.reader import TaskReader
-from common.features.stage5.teams.projects import DEFAULT_PROJECT, no_machine, open_offer
+from common.features.stage5.teams.advice import no_machine, open_offer
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.trust import KINDS, NOT_TRUSTED
 from common.features.task_hooks import STAGE_5_FIELDS
-from common.features.upgrades.versions import SANDBOX, fields_used, lacks_only_uv
+from common.features.upgrades.agents import fields_used, lacks_only_uv
+from common.features.upgrades.versions import SANDBOX
 from common.store.assign import Assignment, Deferral
 from common.store.reasons import load_phrase
 from common.strategies.guard import StrategyFailed, placeholders

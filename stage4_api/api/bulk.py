@@ -8,9 +8,9 @@ from common.domain.errors import DtsError, InvalidTask, Unanswered
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import acting_as
-from common.features.admission.checks import mistakes_of, warnings_about
+from common.features.admission.checks import as_warnings, mistakes_of_task
+from common.features.operations.declarations import role_of
 from common.features.schedules.operations import Document
-from common.service.operations import role_of
 from common.service.store_service import StoreService
 from dts_client.api import WITH_TASK
 from stage4_api.api import models, requests
@@ -32,7 +32,7 @@ from stage4_api.api.tasks import log_outcomes, read_task, retry_response, with_t
 def submit_batch(context: Context, request: Request) -> Reply:
     """Submit up to 1,000 tasks. `results` has one entry for each, with the status that a single request would get."""
     read = [_read(item, context) for item in request.body.tasks]
-    warnings = [warnings_about(one) if isinstance(one, Submission) else [] for one in read]
+    warnings = [as_warnings(mistakes_of_task(one)) if isinstance(one, Submission) else [] for one in read]
     try:
         read = [
             _admitted(one, context, request.by) if found else one for one, found in zip(read, warnings, strict=True)
@@ -150,7 +150,7 @@ def _read(item: str, context: Context) -> Submission | Problem:
 
 def _admitted(task: Submission | Problem, context: Context, by: str) -> Submission | Problem:
     """Send a task with a certain mistake alone, so that it can't fail the batch. Only a repeated request passes."""
-    if isinstance(task, Submission) and any(mistake.certain for mistake in mistakes_of(task)):
+    if isinstance(task, Submission) and any(mistake.certain for mistake in mistakes_of_task(task)):
         try:
             retry_once(lambda: context.service.submit_all([task], by))
         except InvalidTask as error:

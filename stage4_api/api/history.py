@@ -3,8 +3,8 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from common.features.operations.declarations import role_of
 from common.features.schedules.operations import Document
-from common.service.operations import role_of
 from common.service.store_service import StoreService
 from stage4_api.api import models
 from stage4_api.api.operation_routes import route_for

@@ -1,4 +1,4 @@
-"""Creates routes for operations. Method, path and role come from the declaration; see common.service.operations."""
+"""Creates routes for operations. Method, path and role come from the declaration; see common.features.operations."""
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
@@ -8,7 +8,7 @@ from pydantic import BaseModel
 from pydantic.alias_generators import to_camel
 
 from common.domain.status import Answer
-from common.service.operations import Document, operation_of, role_of
+from common.features.operations.declarations import Document, operation_of, role_of
 from stage4_api.api.problems import NOT_FOUND, Problem, ProblemType
 from stage4_api.api.routes import Body, Context, Handler, Reply, Request, ResponseSpec, Route, retry_once
 

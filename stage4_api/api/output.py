@@ -12,8 +12,8 @@ from flask import Response
 
 from common.domain.errors import DtsError, Unavailable
 from common.domain.responses import LogPage
+from common.features.operations.declarations import role_of
 from common.features.queries.reader import Progress
-from common.service.operations import role_of
 from common.service.store_service import StoreService
 from stage4_api.api import models, requests
 from stage4_api.api.access import Logins

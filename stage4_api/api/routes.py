@@ -31,12 +31,12 @@ from common.domain.rights import Rights
 from common.domain.task import TaskSpec
 from common.features.admission.field_mistakes import strategy_warning
 from common.features.notifications.urls import hide_urls, receiver_urls
+from common.features.operations.declarations import retry_once as retry_once  # noqa: PLC0414  # handlers import it from here
+from common.features.queries.documents import PlacementCheck, with_warnings
 from common.features.queries.reader import Progress
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.process.tokens import Role
 from common.service import stage5
-from common.service.documents import PlacementCheck, with_warnings
-from common.service.operations import retry_once as retry_once  # noqa: PLC0414  # handlers import it from here
 from common.service.tasks import TaskService
 from stage4_api.api import problems
 from stage4_api.api.problems import CONTENT_TYPE, UNANSWERED, Problem, ProblemType, problem_from_error, task_not_found

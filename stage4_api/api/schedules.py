@@ -3,13 +3,14 @@
 from common.domain.errors import Rejected
 from common.domain.responses import ChangeResult
 from common.domain.status import Answer
-from common.features.admission.checks import warnings_about
+from common.features.admission.checks import as_warnings
+from common.features.queries.documents import with_warnings
 from common.features.schedules.documents import preview_of
+from common.features.schedules.mistakes import mistakes_of_schedule
 from common.features.schedules.operations import Document
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.timing import parse_time
 from common.process.tokens import Role
-from common.service.documents import with_warnings
 from common.service.store_service import StoreService
 from stage4_api.api import schedule_models as models
 from stage4_api.api.operation_routes import page_of, plain_route, route_for
@@ -55,7 +56,7 @@ def preview_schedule(context: Context, request: Request) -> Reply:
     """Show when a schedule would run, without creating it."""
     after = parse_time(request.body.after) if request.body.after else int(context.clock.time())
     found = preview_of(context.service, request.body, after, request.body.count)
-    return Reply(with_warnings(found, warnings_about(request.body)))
+    return Reply(with_warnings(found, as_warnings(mistakes_of_schedule(request.body))))
 
 
 def run_schedule(context: Context, request: Request) -> Reply:

@@ -11,10 +11,10 @@ from typing import Any
 from common.domain.errors import InvalidTask, Unanswered
 from common.domain.status import Answer, Status
 from common.domain.task import MAX_CONTENT, Submission
-from common.features.admission.checks import warnings_about
+from common.features.admission.checks import as_warnings, mistakes_of_task
+from common.features.queries.documents import task_document
 from common.features.schedules.operations import Document
 from common.process.logs import log_by_outcome
-from common.service.documents import task_document
 from common.service.store_service import StoreService
 from stage4_api.api import models, requests
 from stage4_api.api.long_polling import awaited_task, preferred_wait
@@ -61,7 +61,11 @@ def submit_task(context: Context, request: Request) -> Reply:
     new = submitted.answer is Answer.OK or (submitted.task_id == task_id and request.body.task_id is None)
     status = Status.PENDING if new else context.progress(submitted.task_id).status
     location = {"Location": f"/api/v1/tasks/{submitted.task_id}"}
-    warnings = context.warning_fields(submission, warnings_about(submission)) if status is Status.PENDING else {}
+    warnings = (
+        context.warning_fields(submission, as_warnings(mistakes_of_task(submission)))
+        if status is Status.PENDING
+        else {}
+    )
     document = {"taskId": submitted.task_id, "status": status} | warnings
     return Reply(document, 201 if new else 200, location)
 

@@ -2,9 +2,10 @@
 
 from common.domain.errors import Unanswered, Unavailable, UnknownMethod
 from common.domain.status import Answer, Status
-from common.features.admission.checks import warnings_about
+from common.features.admission.checks import as_warnings
 from common.features.schedules.operations import Document
-from common.features.stage5.jobs.approval import why_retry_waits
+from common.features.stage5.jobs.approval_reports import why_retry_waits
+from common.features.workflows.mistakes import mistakes_of_workflow
 from common.features.workflows.steps import with_steps
 from common.features.workflows.workflow import LARGEST, MAX_TASKS, Workflow
 from common.service.store_service import StoreService
@@ -56,7 +57,7 @@ def submit_workflow(context: Context, request: Request) -> Reply:
         document |= {name: shown[name] for name in ("status", "each") if name in shown}
     if not new:
         document["existed"] = True
-    if warnings := warnings_about(workflow):
+    if warnings := as_warnings(mistakes_of_workflow(workflow)):
         document["warnings"] = warnings
     return Reply(document, 201 if new else 200, {"Location": f"/api/v1/workflows/{workflow_id}"})
 

@@ -1,7 +1,7 @@
 """Operations over RPC: task-managers serve them, task-apis and agents call them.
 
 `methods` is the TaskService of tiny/manager.py, and RemoteService is `manager.root` of tiny/api.py.
-The declaration of an operation says how its arguments and its result are sent; see common.service.operations.
+The declaration of an operation says how its arguments and its result are sent; see common.features.operations.
 """
 
 from collections.abc import Callable, Mapping
@@ -11,14 +11,14 @@ from typing import Any
 from common.clock import Clock
 from common.contracts import Registry
 from common.domain.errors import BadSetting
+from common.features.operations.declarations import CallSpec, Operation, Parameters
+from common.features.operations.codecs import LOG, Codec
 from common.process.failpoints import failpoint
 from common.process.settings import Settings
 from common.rpc.client import Providers, RpcClient
 from common.rpc.connections import RpcConnection
 from common.rpc.providers import TASK_MANAGER
 from common.rpc.server import Methods
-from common.service.codecs import LOG, Codec
-from common.service.operations import CallSpec, Operation, Parameters
 from common.service.store_service import all_operations
 from common.service.tasks import ServiceProxy, TaskService
 

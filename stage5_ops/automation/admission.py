@@ -6,13 +6,15 @@ from common.domain.errors import InvalidWorkflow, NeedsAdmin
 from common.domain.task import Submission, TaskSpec
 from common.domain.tracing import caller
 from common.features.admission.work import Way, Work
+from common.features.basic_store import BasicStore
 from common.features.notifications.receivers import secrets_of_receivers
 from common.features.stage5.flows.budget import check_budget
-from common.features.stage5.jobs.job_run import JobRun, MayBeRun, Origin
+from common.features.stage5.jobs.job_run import JobRun, MayBeRun
+from common.features.stage5.jobs.origin import Origin
 from common.features.upgrades.versions import STEPS
+from common.features.workflows import stage5
 from common.features.workflows.store import StoredWorkflow
 from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
-from common.service import stage5
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.access.secrets.checks import check_receivers, check_secrets, why_outdated
@@ -36,8 +38,9 @@ from stage5_ops.history.bundles.admission import check_bundles
 class Admission(stage5.Admission):
     """Secrets are checked again when they are used: at the start gate, and when a notification is sent."""
 
-    def __init__(self, store: TaskStore) -> None:
-        self._store = store
+    def __init__(self, store: BasicStore) -> None:
+        # Somebody may push a task of stage 5 to the agent of stage 1.
+        self._store = TaskStore.extending(store)
 
     def check(self, work: Work) -> None:
         # First, because the other checks read the jobs that the work names.

@@ -5,7 +5,7 @@ from typing import Any
 
 from typing_extensions import TypedDict
 
-from common.features.workflows.expansion import AGENT_LABEL
+from common.features.queries.overview import AGENT_LABEL
 
 
 def machines_of(definition: Mapping[str, Any]) -> list[str]:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, Self, TypedDict
 
 from common.domain.status import Status
-from common.features.stage5.jobs.approval import waits_for_approval
+from common.features.stage5.jobs.approval_reports import waits_for_approval
 from common.features.stage5.jobs.parameter_values import Value
 from common.features.stage5.run_warnings import Warnings
 from common.features.workflows.dependencies import WorkflowTaskState

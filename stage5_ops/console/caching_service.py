@@ -14,7 +14,7 @@ from flask import g, has_request_context
 from common.clock import Clock
 from common.domain.errors import DtsError, Unanswered, Unavailable
 from common.domain.tracing import caller
-from common.service.operations import Operation
+from common.features.operations.declarations import Operation
 from common.service.store_service import all_operations
 from common.service.tasks import ServiceProxy, TaskService
 

@@ -25,8 +25,8 @@ from common.domain.errors import (
 from common.domain.query import Query
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
+from common.features.queries.documents import task_document
 from common.service.client import Client, Refused
-from common.service.documents import task_document
 from dts_tools.lab.until import until
 from tests.client.backend import ApiBackend
 

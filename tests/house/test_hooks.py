@@ -2,10 +2,13 @@
 
 from typing import TypeVar
 
+from common.features.admission import admit
 from common.features.audit import store as audit
+from common.features.operations.declarations import operations_of
+from common.features.schedules import stage5 as schedules
+from common.features.workflows import stage5 as workflows
 from common.process.plugins import Hook, installed_entry_points
 from common.service import stage5
-from common.service.operations import operations_of
 from dts_tools.course import sandboxed
 from dts_tools.doctor.history import archived
 from stage4_api.api import access
@@ -40,14 +43,16 @@ def _loaded(hook: Hook[T], expected: T) -> object:
 
 def test_each_hook_loads_an_object_of_its_type() -> None:
     checked = {
-        _loaded(stage5._ADMISSION, Admission),
-        _loaded(stage5._JOBS, Resolver),
-        _loaded(stage5._READ_CALENDAR, read_calendar),
+        _loaded(admit._STAGE_5, Admission),
+        _loaded(workflows.ADMISSION, Admission),
+        _loaded(workflows.JOBS, Resolver),
+        _loaded(schedules.JOBS, Resolver),
+        _loaded(schedules._READ_CALENDAR, read_calendar),
         _loaded(stage5.EXPIRING_CALENDARS, expiring_calendars),
         _loaded(stage5.UNREACHABLE_AGENTS, unreachable_agents),
         _loaded(stage5.SLOT_HOLDERS, slot_holders),
         _loaded(stage5.PROJECT_OVERVIEW, project_overview),
-        _loaded(stage5.STUCK_IDS, stuck_ids),
+        _loaded(schedules.STUCK_IDS, stuck_ids),
         _loaded(stage5.BUNDLES, Bundles),
         _loaded(stage5.COMMAND_STORE, command_store),
         _loaded(access._STORED_TOKENS, TokenCache),
@@ -61,10 +66,22 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
     assert checked == {entry.load() for entry in installed_entry_points().select(group="dts.hooks")}
 
 
-class _Plugins(StoreProjects, LeftOutMachines, StoreReceivers, StoreJobs, StoreCalendars, stage5.Stage5Operations):
+class _Plugins(
+    StoreProjects,
+    LeftOutMachines,
+    StoreReceivers,
+    StoreJobs,
+    StoreCalendars,
+    stage5.Stage5Operations,
+    schedules.CalendarOperations,
+):
     """mypy compares the methods of these groups with those of the protocol."""
 
 
 def test_plug_ins_have_the_operations_that_earlier_stages_call() -> None:
-    called = {name for name in vars(stage5.Stage5Operations) if not name.startswith("_")}
+    called = {
+        name
+        for name in (*vars(stage5.Stage5Operations), *vars(schedules.CalendarOperations))
+        if not name.startswith("_")
+    }
     assert called <= operations_of(_Plugins).keys()

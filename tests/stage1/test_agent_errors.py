@@ -8,7 +8,7 @@ import pytest
 
 from common.domain.result import Reason
 from common.domain.status import Status
-from common.service.documents import agent_documents
+from common.features.queries.documents import agent_documents
 from dts_tools.lab.until import until
 from stage1_mvp.agent.safety.work_directory import WorkDirectory
 from tests.stage1.conftest import StartThreadAgent

@@ -2,7 +2,7 @@
 
 import json
 
-from common.features.workflows.expansion import AGENT_LABEL
+from common.features.queries.overview import AGENT_LABEL
 from common.store.assign import Deferral
 from stage2_zk.scheduler.scans.pinned import GRACE_PERIOD, PinnedTaskScan
 from tests.stage2.conftest import EPOCH, LeaderHarness

@@ -7,10 +7,11 @@ from typing import Any
 import pytest
 
 from common.domain.task import TaskSpec
+from common.features.queries.documents import agent_documents
 from common.features.stage5.trust import SHARED, WITHHELD
 from common.features.task_hooks import STAGE_5_FIELDS
-from common.features.upgrades.versions import FIELDS, STORED_BY_AGENT, fields_lacking, fields_used
-from common.service.documents import agent_documents
+from common.features.upgrades.agents import STORED_BY_AGENT, fields_lacking, fields_used
+from common.features.upgrades.versions import FIELDS
 from dts_tools.lab.until import until
 from stage1_mvp.agent.readiness import Readiness
 from stage2_zk.agent.registration import REGISTER_WITHIN, AgentRegistration

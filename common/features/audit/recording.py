@@ -13,8 +13,8 @@ from common.domain.errors import DtsError
 from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.features.audit.entry import AuditEntry
+from common.features.audit.store import AuditOperations
 from common.process.logs import request
-from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds
 
 audit_log = logging.getLogger("dts.audit")
@@ -42,7 +42,7 @@ class Audited:
 class AuditRecorder:
     """Writes entries to the audit log, and never raises. Entries that can't be written follow with the next ones."""
 
-    def __init__(self, store: TaskStore, clock: Clock) -> None:
+    def __init__(self, store: AuditOperations, clock: Clock) -> None:
         self._store, self._clock = store, clock
         self._lock = threading.Lock()
         self._late: list[AuditEntry] = []

@@ -7,8 +7,8 @@ from redis import Redis
 
 from common.domain.errors import InvalidTask
 from common.features.audit.entry import AuditEntry, AuditQuery
+from common.features.audit.retention import AuditRetention
 from common.process.plugins import Hook
-from common.store.clock import ClockOperations
 from common.store.keys import Keys
 from common.text.phrases import phrase
 from common.text.timestamps import from_ms, to_ms
@@ -24,7 +24,7 @@ MAX_SCANNED = 20_000
 _WITH_PROJECTS = Hook[Callable[[Redis, Keys, Sequence[AuditEntry]], list[AuditEntry]]]("audit_projects")
 
 
-class AuditOperations(ClockOperations):
+class AuditOperations(AuditRetention):
     """Writes, reads and trims the audit log. Thread-safe; raises Unavailable and Unanswered."""
 
     def audit(self, entries: Sequence[AuditEntry]) -> None:
@@ -81,19 +81,6 @@ class AuditOperations(ClockOperations):
         """Stage 5: delete the index of a removed project. Its entries stay in the log."""
         with redis_errors():
             self._redis.delete(self.keys.of_project(project, self.keys.audit))
-
-    def trim_audit(self) -> int:
-        """Delete entries that exceed the log's retention or size. Returns how many were deleted.
-
-        One call may delete only some of them. With an archive, this deletes nothing: the archiver deletes entries once
-        it has archived them.
-        """
-        with redis_errors():
-            if self._limits.archived or self._redis.exists(self.keys.archive_id):
-                return 0
-            before = int((int(self.retention_time()) - self._limits.audit_retention) * 1000)
-            gone = self._redis.xtrim(self.keys.audit, minid=str(max(0, before)), approximate=True)
-            return int(gone) + int(self._redis.xtrim(self.keys.audit, self._limits.audit_entries, approximate=True))
 
 
 def _fields(entry: AuditEntry, projects: str) -> dict[Any, Any]:

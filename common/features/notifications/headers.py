@@ -4,12 +4,12 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from common.features.notifications.receivers import HIDDEN, NotifyValue, is_hidden, list_receivers
+from common.features.notifications.fields import HIDDEN_URL, hidden_headers, missing_value
+from common.features.notifications.receivers import HIDDEN, is_hidden, list_receivers
 
 Document = dict[str, Any]
 Change = Callable[[str, Document], Document]
 """Takes the place of a `notify` in its document, and a receiver with headers. Returns the changed receiver."""
-HIDDEN_URL = f"the URL ends with /{HIDDEN}, as viewers see it: write it again, or read it with an operator's token"
 _STRING = r'"(?:\\.|[^"\\])*+"?'
 _HEADERS = re.compile(rf'("headers?"\s*:\s*)(?:[{{\[](?:{_STRING}|[^"}}\]])*+[}}\]]?|{_STRING})', re.IGNORECASE)
 
@@ -39,10 +39,10 @@ def restore_headers(document: Mapping[str, Any], stored: Mapping[str, Any]) -> D
 
     def restore(place: str, one: Document) -> Document:
         headers = dict(one["headers"])
-        for name in _hidden(one):
+        for name in hidden_headers(one):
             # Several receivers can have one URL; they get their values in order.
             if not (values := known.get((place, one["url"], name))):
-                raise ValueError(f"{place}notify: {_missing(name)}")
+                raise ValueError(f"{place}notify: {missing_value(name)}")
             headers[name] = values.pop(0)
         return one | {"headers": headers}
 
@@ -60,24 +60,6 @@ def check_urls_given(document: Mapping[str, Any]) -> None:
         return one
 
     _changed(document, check, having="url")
-
-
-def check_not_hidden(notify: NotifyValue | None) -> NotifyValue | None:
-    """Return the field, unless a header or URL was copied from an answer that hides it. Raises ValueError."""
-    for one in list_receivers(notify):
-        if is_hidden(one["url"]):
-            raise ValueError(HIDDEN_URL)
-        for name in _hidden(one):
-            raise ValueError(_missing(name))
-    return notify
-
-
-def _hidden(receiver: Document) -> list[str]:
-    return [name for name, value in receiver.get("headers", {}).items() if value == HIDDEN]
-
-
-def _missing(name: str) -> str:
-    return f"the header {name} is {HIDDEN}, because dts never shows its value: write the value again"
 
 
 def _changed(document: Mapping[str, Any], change: Change, place: str = "", having: str = "headers") -> Document:

@@ -8,6 +8,8 @@ from typing import NotRequired, Required, TypedDict
 
 from common.domain.status import Status
 
+AGENT_LABEL = "dts.agent"
+"""A label that each agent has, with its id as the value."""
 Minute = Mapping[str, float]
 """The end of a minute (`at`, in seconds since 1970), and a number for each status.
 

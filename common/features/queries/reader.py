@@ -13,8 +13,8 @@ from common.domain.query import Query
 from common.domain.responses import LogPage, Page
 from common.domain.status import Status
 from common.domain.task import UNPLACEABLE, Task
+from common.features.outputs.attempt_logs import LogReader
 from common.features.queries.agents import AgentReader
-from common.features.queries.attempt_logs import LogReader
 from common.features.queries.search import TaskFinder, matches_query
 from common.features.stage5.flows.phases import OPEN, UNRESOLVED, VALUES, step_text
 from common.features.stage5.teams.indexes import ProjectIndexes, Projects, RunScope, with_scope

@@ -5,17 +5,17 @@ from collections.abc import Sequence
 from datetime import datetime
 from functools import lru_cache
 from itertools import islice
-from typing import Any
+from typing import Any, cast
 
 from common.domain.errors import InvalidSchedule
 from common.domain.status import Answer
 from common.features.notifications.headers import hide_headers
 from common.features.schedules.results import RunState
 from common.features.schedules.schedule import Schedule, Timetable
+from common.features.schedules.stage5 import CalendarLookup, CalendarOperations
 from common.features.schedules.store import OUTCOMES, ScheduleWrite, StoredSchedule
 from common.features.schedules.summary import command_of as command_of  # noqa: PLC0414  released here
 from common.features.schedules.timing import Timing, WorkingDays, format_time, parse_time
-from common.service.stage5 import CalendarLookup, operations
 from common.text.phrases import decode_phrases, phrase, with_phrases
 from dts_client.status import warning_documents
 
@@ -149,7 +149,7 @@ def preview_of(service: object, timetable: Timetable, after: int, count: int = S
     fields = timetable.model_dump(
         mode="json", by_alias=True, exclude_defaults=True, include=set(Timetable.model_fields)
     )
-    return operations(service).calendar_preview(fields, after, count)
+    return cast(CalendarOperations, service).calendar_preview(fields, after, count)
 
 
 def outcomes(history: Sequence[dict[str, Any]], limit: int) -> list[dict[str, Any]]:

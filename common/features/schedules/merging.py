@@ -4,9 +4,9 @@ from contextlib import suppress
 
 from common.domain.errors import InvalidSchedule
 from common.features.notifications.headers import restore_headers
+from common.features.operations.declarations import Document
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.store import StoredSchedule
-from common.service.operations import Document
 
 
 def merged(schedule: Schedule, record: StoredSchedule | None) -> Schedule:

@@ -14,6 +14,7 @@ from common.features.schedules.runs import SCHEDULED_AT, TAG
 from common.features.schedules.schedule import Schedule, Timetable
 from common.features.schedules.timing import LAST_DAY, UNITS, Interval, format_time, parse_interval
 from common.features.workflows.function_names import tasks_by_path
+from common.features.workflows.mistakes import task_mistakes, unused_files
 from common.text.phrases import phrase
 
 _WITHOUT_SUMMER = {"EST": ("America/New_York", "America/Panama"), "MST": ("America/Denver", "America/Phoenix")}
@@ -22,6 +23,15 @@ _SEASONS = [int(datetime(LAST_DAY.year, month, 1, tzinfo=UTC).timestamp()) for m
 _WEEKDAYS = ("MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN")
 _RESULTS = frozenset({"failed", "recovered", "succeeded"})
 _WEEKS = {"1-7": 1, "8-14": 2, "15-21": 3, "22-28": 4}
+
+
+def mistakes_of_schedule(schedule: Timetable) -> Iterator[Mistake]:
+    """Yield all mistakes of a timetable, or of a schedule that is not part of a job, with those of its tasks."""
+    yield from schedule_mistakes((), schedule)
+    if isinstance(schedule, Schedule):
+        tasks = tasks_by_path(schedule.task, schedule.workflow)
+        yield from task_mistakes(tasks)
+        yield from unused_files(tasks.values(), {(): schedule, ("workflow",): schedule.workflow})
 
 
 def schedule_mistakes(path: Path, schedule: Timetable) -> Iterator[Mistake]:

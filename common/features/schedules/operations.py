@@ -3,33 +3,35 @@
 import json
 from collections.abc import Collection, Sequence
 from contextlib import suppress
+from typing import Any
 
 from common.domain.errors import InvalidSchedule, Rejected
 from common.domain.responses import ChangeResult
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.domain.tracing import acting_as
-from common.features.admission.admit import admit_schedule, scheduled_run, visible_projects
-from common.features.admission.checks import warnings_about
+from common.features.admission.checks import as_warnings
 from common.features.admission.work import Way
 from common.features.audit.recording import Audited, is_new
+from common.features.operations.codecs import ANSWER, CHANGED, TUPLE, Codec, many
+from common.features.operations.declarations import Document, From, Operations, changes, reads
+from common.features.queries.documents import task_document, with_warnings
+from common.features.schedules import stage5
+from common.features.schedules.admission import admit_schedule, scheduled_run
 from common.features.schedules.decision import backfill_runs, initial_decision, manual_run
 from common.features.schedules.documents import command_of, outcomes, run_document, schedule_document, written_document
 from common.features.schedules.merging import merged
+from common.features.schedules.mistakes import mistakes_of_schedule
 from common.features.schedules.results import LastResult, last_known_state, run_id_of
 from common.features.schedules.runs import PendingRun
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.store import ScheduleChange, ScheduleChangeResult, ScheduleWrite, StoredSchedule
 from common.features.schedules.timing import format_time, parse_time
-from common.features.stage5.teams.names import Names
-from common.features.stage5.teams.projects import name_warnings
+from common.features.stage5.teams.advice import name_warnings
+from common.features.stage5.teams.names import Names, visible_projects
 from common.features.stage5.teams.scope import scope
 from common.features.workflows.workflow import Workflow
 from common.process.tokens import Role
-from common.service import stage5
-from common.service.codecs import ANSWER, CHANGED, SCHEDULE, SCHEDULES, TUPLE, many
-from common.service.documents import task_document, with_warnings
-from common.service.operations import Document, From, Operations, changes, reads
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 
@@ -54,6 +56,15 @@ _DELETE_MANY = Audited(
 )
 
 
+def _schedule(schedule: Schedule) -> dict[str, Any]:
+    paused = {"paused": schedule.paused} if "paused" in schedule.model_fields_set else {}
+    return schedule.document() | paused
+
+
+SCHEDULE = Codec(_schedule, Schedule.of)
+SCHEDULES = many(Codec(lambda pair: [pair[0], _schedule(pair[1])], lambda pair: (pair[0], Schedule.of(pair[1]))))
+
+
 def check_schedule(store: TaskStore, schedule_id: str, schedule: Schedule, *_: object) -> None:
     """Raise Rejected unless the caller may store the schedule, and all processes can run it."""
     admit_schedule(store, schedule_id, schedule)
@@ -62,11 +73,13 @@ def check_schedule(store: TaskStore, schedule_id: str, schedule: Schedule, *_: o
 def _check_with_jobs(store: TaskStore, schedule_id: str, schedule: Schedule, *_: object) -> None:
     check_schedule(store, schedule_id, schedule)
     if schedule.jobs:
-        stage5.jobs(store).accept_schedule(schedule_id, schedule)
+        stage5.JOBS.target(store).accept_schedule(schedule_id, schedule)
 
 
 def _with_mistakes(document: Document, schedule: Schedule, projects: Sequence[str]) -> Document:
-    return with_warnings(document, [*name_warnings(document["scheduleId"], projects), *warnings_about(schedule)])
+    return with_warnings(
+        document, [*name_warnings(document["scheduleId"], projects), *as_warnings(mistakes_of_schedule(schedule))]
+    )
 
 
 def _has_time(arguments: Document) -> bool:

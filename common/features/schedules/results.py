@@ -9,10 +9,10 @@ from common.domain.ids import task_id_of
 from common.domain.query import Query
 from common.domain.status import Status
 from common.features.schedules.runs import TAG
-from common.features.stage5.jobs.approval import has_open_request
-from common.features.stage5.run_warnings import Warnings, decode_warnings, task_warnings, workflow_warnings
+from common.features.stage5.jobs.approval_reports import has_open_request
+from common.features.stage5.run_warnings import Warnings, decode_warnings, task_warnings
 from common.features.stage5.teams.indexes import Projects
-from common.features.workflows.dependencies import WorkflowTaskState, workflow_status
+from common.features.workflows.dependencies import WorkflowTaskState, workflow_status, workflow_warnings
 from common.features.workflows.store import WorkflowOperations
 from common.transports.redis.client import redis_errors
 

@@ -5,9 +5,8 @@ They are in the field `warnings` of a task's or workflow's hash, one JSON object
 """
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from dataclasses import replace
 from typing import Any
 
 from common.domain.task_limits import MOST_WARNINGS
@@ -41,20 +40,6 @@ def decode_warnings(text: str | None) -> Warnings:
 def task_warnings(fields: Mapping[str, str]) -> Warnings:
     """Return the warnings in a task's hash. They count once it has succeeded."""
     return decode_warnings(fields.get("warnings")) if fields.get("status") == "SUCCESS" else ()
-
-
-def workflow_warnings(own: str | None, tasks: Iterable[tuple[str, Sequence[RunWarning]]]) -> Warnings:
-    """Return the warnings of a workflow: those in its `own` field, and those of its tasks after their names."""
-    named = (replace(one, message=phrase("in-field", "{}: {}", name, one.message)) for name, of in tasks for one in of)
-    by_kind: dict[str, list[RunWarning]] = {}
-    for warning in (*decode_warnings(own), *named):
-        by_kind.setdefault(warning.kind, []).append(warning)
-    for kind, found in by_kind.items():
-        if len(found) > MOST_WARNINGS:
-            found[MOST_WARNINGS:] = [
-                RunWarning(kind, phrase("run-warning.more", "and {} more of this kind", len(found) - MOST_WARNINGS))
-            ]
-    return tuple(warning for found in by_kind.values() for warning in found)
 
 
 def upload_lost(agent: str) -> str:

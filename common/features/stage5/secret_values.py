@@ -5,6 +5,8 @@ from typing import NoReturn, Self
 
 GRANTED = "secretValues"
 """The field in which the start gate adds them to its copy of the task's hash, as JSON. It is never stored."""
+MASKED = "masked"
+"""In the field `gaps`, it marks a part of a returned value in which *** has replaced a secret."""
 ATTEMPT_TOKEN = "dts:token"  # noqa: S105
 """The name under which they have the token of an attempt with `submits`. No secret can have this name."""
 

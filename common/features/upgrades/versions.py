@@ -9,19 +9,15 @@ STAGE_5_FIELDS use both ways. Each is a field that an agent lists only if it was
 schedulers and task-managers of stage 5 announce. So earlier stages refuse such tasks.
 """
 
-from collections.abc import Iterable, Mapping
-from operator import itemgetter
+from collections.abc import Iterable
 
 from pydantic.alias_generators import to_camel
 
 from common.domain.task import DEFAULTS, TaskSpec
 from common.domain.task_fields import FIRST
 from common.features.notifications.receivers import NotifyValue, needs_0_3, needs_0_5, needs_0_6, secrets_of_receivers
-from common.features.stage5.fields import PROJECT, WAIT
-from common.features.stage5.trust import REFUSE, SHARED, WITHHELD
+from common.features.stage5.trust import SHARED, WITHHELD
 from common.features.task_hooks import DECLARED, STAGE_5_FIELDS, stage_5_fields_used
-from common.features.workflows.workflow import WorkflowTaskSpec
-from dts_client.list_params import is_element
 
 USER, MAX_LOST = "user", "maxLost"
 SECRETS, SECRET_FILES = "secrets", "secretFiles"
@@ -78,16 +74,8 @@ FIELDS = (
     SHARED,
 )
 """The fields of a task that all agents of this version understand."""
-_LATER = {name: since for name, since in DECLARED.items() if since.stage == 1 and since.version != FIRST.version}
-_ADDED = [name for name, since in _LATER.items() if since.read_by in ("all", "agents")]
-"""The fields of all stages that an older agent may lack."""
-_SINCE_0_2 = [name for name in _ADDED if DECLARED[name].version == "0.2.0"]
-_FOR_SERVERS = {to_camel(name): name for name, since in _LATER.items() if since.read_by in ("all", "servers")}
-STORED_BY_AGENT = frozenset({"limits", "notify"})
-"""Fields that take effect when the result is stored. An agent that reports to a task-manager does not need them."""
-_added = itemgetter(*_ADDED)
-_UNUSED = _added(DEFAULTS)
-_NOT_EVERYWHERE = frozenset((*map(to_camel, _ADDED), *STAGE_5_FIELDS))
+LATER_FIELDS = {name: since for name, since in DECLARED.items() if since.stage == 1 and since.version != FIRST.version}
+_FOR_SERVERS = {to_camel(name): name for name, since in LATER_FIELDS.items() if since.read_by in ("all", "servers")}
 
 NOTIFY_0_3, NOTIFY_0_5, NOTIFY_0_6 = "notify-0.3", "notify-0.5", "notify-0.6"
 AGENT_LABELS = "agent-labels"
@@ -103,6 +91,14 @@ FEATURES = {
 _OF_ANY_PART = {**SERVER_FIELDS, FILES: "files"}
 
 
+class HasOwnFields:
+    """A kind of task with more fields than TaskSpec."""
+
+    def own_features(self) -> Iterable[str]:
+        """Return the features that those fields need. Internal."""
+        raise NotImplementedError
+
+
 def features_used(
     notify: Iterable[NotifyValue | None], tasks: Iterable[TaskSpec] = (), around: Iterable[object] = ()
 ) -> list[str]:
@@ -114,16 +110,8 @@ def features_used(
     used = {name for task in tasks for name in stage_5_fields_used(task)}
     for task in tasks:
         used.update(name for name, field in _FOR_SERVERS.items() if task.__dict__[field] != DEFAULTS[field])
-        if isinstance(task, WorkflowTaskSpec) and _uses_steps(task):
-            used.add(STEPS)
-            used.update([LISTS] if len(task.params) > 100 or any(map(is_element, task.params)) else [])
-            used.update([RELEASES] if _runs_job_on_each(task) else [])
-            used.update([RELEASES] if task.reached or isinstance(task.at_once, str | list) else [])
-            used.update(DEFAULT for reference in task.references.values() if reference.has_default)
-        if isinstance(task, WorkflowTaskSpec) and (
-            task.allow_failure or getattr(task.only_if, "not_equals", None) is not None
-        ):
-            used.add(RELEASES)
+        if isinstance(task, HasOwnFields):
+            used.update(task.own_features())
         # `getattr` is slow for the fields that a model lacks.
         used.update(name for name, attribute in _OF_ANY_PART.items() if task.__dict__.get(attribute))
     for part in around:
@@ -134,54 +122,3 @@ def features_used(
         features += [NOTIFY_0_5] if any(map(needs_0_5, newer)) else []
         features += [NOTIFY_0_6] if any(map(needs_0_6, newer)) else []
     return features
-
-
-def _runs_job_on_each(step: WorkflowTaskSpec) -> bool:
-    return bool(step.on_each and (step.job or step.job_on_each))
-
-
-def _uses_steps(step: WorkflowTaskSpec) -> bool:
-    values = step.params and (not step.job or any(to.task for to in step.param_references.values()))
-    rollout = step.at_once or step.stop_after or step.require_all or not isinstance(step.on_each, bool)
-    return bool(values or _runs_job_on_each(step) or rollout) or step.only_if is not None or step.for_each is not None
-
-
-def fields_used(spec: TaskSpec) -> frozenset[str]:
-    """Return the fields of this task that some agents don't understand."""
-    values, of_stage_5 = _added(spec.__dict__), frozenset(stage_5_fields_used(spec))
-    if values == _UNUSED:
-        return of_stage_5
-    return of_stage_5.union(to_camel(name) for name in _ADDED if spec.__dict__[name] != DEFAULTS[name])
-
-
-def fields_lacking(lease: Mapping[str, str]) -> frozenset[str]:
-    """Return the fields that the agent with this lease does not understand."""
-    if "fields" in lease:
-        known = set(lease["fields"].split(","))
-    else:
-        known = set(map(to_camel, _SINCE_0_2)) if version_of(lease) == "0.2.0" else set()
-    if WAIT in known or "joined" in lease:
-        # All agents of stage 5 use the start gate and leave their results to a task-manager, which is all it needs.
-        known.add(MAX_LOST)
-    return _NOT_EVERYWHERE - known
-
-
-def takes_guests(lease: Mapping[str, str]) -> bool:
-    """Return whether the agent with this lease can run the tasks of a project to which it is lent."""
-    return "joined" in lease and GUESTS in lease.get("fields", "").split(",") and lease.get("untrusted") != REFUSE
-
-
-def lacks_only_uv(lacking: frozenset[str]) -> bool:
-    """Return whether an agent would have these fields if it had uv."""
-    return lacking - {PROJECT} == {DEPENDENCIES}
-
-
-def version_of(lease: Mapping[str, str]) -> str | None:
-    """Return the version of the agent with this lease; None if it is unknown.
-
-    Version 0.2.0 reports itself as 0.1.0, or as 0 if it is not installed. Version 0.1.0 reports none.
-    """
-    version = lease.get("version")
-    if "fields" not in lease and "types" in lease:
-        return {None: "0.1.0", "0.1.0": "0.2.0", "0": "0.2.0"}.get(version, version)
-    return version

@@ -3,12 +3,15 @@
 common/store/scripts/lib/judging.lua applies the same rule in the store; a test compares them.
 """
 
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Literal
 
 from common.domain.status import Status
-from common.features.stage5.run_warnings import Warnings
+from common.domain.task_limits import MOST_WARNINGS
+from common.features.stage5.run_warnings import Warnings, decode_warnings
+from common.text.phrases import phrase
+from dts_client.status import RunWarning
 
 How = Literal["ok", "failure", "cancel", "gone"]
 """How a needed task ended: SUCCESS, or skipped although nothing had failed; FAILED, or skipped because of a failure;
@@ -105,3 +108,17 @@ def workflow_status(tasks: Sequence[WorkflowTaskState]) -> Status:
     if "failure" in ends:
         return Status.FAILED
     return Status.CANCELLED if ends & {"cancel", "gone"} else Status.SUCCESS
+
+
+def workflow_warnings(own: str | None, tasks: Iterable[tuple[str, Sequence[RunWarning]]]) -> Warnings:
+    """Return the warnings of a workflow: those in its `own` field, and those of its tasks after their names."""
+    named = (replace(one, message=phrase("in-field", "{}: {}", name, one.message)) for name, of in tasks for one in of)
+    by_kind: dict[str, list[RunWarning]] = {}
+    for warning in (*decode_warnings(own), *named):
+        by_kind.setdefault(warning.kind, []).append(warning)
+    for kind, found in by_kind.items():
+        if len(found) > MOST_WARNINGS:
+            found[MOST_WARNINGS:] = [
+                RunWarning(kind, phrase("run-warning.more", "and {} more of this kind", len(found) - MOST_WARNINGS))
+            ]
+    return tuple(warning for found in by_kind.values() for warning in found)

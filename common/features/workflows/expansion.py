@@ -7,6 +7,7 @@ from typing import Any
 from common.domain.errors import InvalidWorkflow
 from common.domain.ids import task_id_of
 from common.domain.task import CALL, Submission
+from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.trust import NOT_TRUSTED, TRUSTED, Trust, callers_trust
 from common.features.workflows.rollouts import turn_fields
 from common.features.workflows.step_spec import fields_with
@@ -17,8 +18,6 @@ TAG = "workflow"
 """The tag by which the tasks of a workflow are found."""
 MOST_TAGS = 20
 """How many tags a task may have."""
-AGENT_LABEL = "dts.agent"
-"""A label that each agent has, with its id as the value."""
 SHARD, SHARDS = "TASK_SHARD", "TASK_SHARDS"
 """The variables in which a shard finds its number, and how many there are."""
 MACHINE = "TASK_MACHINE"

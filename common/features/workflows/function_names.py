@@ -1,4 +1,4 @@
-"""Names workflows by their Python functions, and recognizes a function that was given as a command. Internal."""
+"""Names workflows by their Python functions. Internal."""
 
 import re
 
@@ -6,9 +6,7 @@ from common.domain.query import function_of
 from common.domain.task import TaskSpec
 from common.features.workflows.workflow import Workflow
 from common.text.formatting import json_object
-from common.text.phrases import phrase
 
-_FUNCTION = re.compile(r"[^\W\d][\w.]{0,200}:[^\W\d][\w.]{0,200}")
 _GENERATED_ID = re.compile(r"([0-9a-f]{32}|[0-9A-Z]{26})(-\d+)?")
 
 
@@ -19,14 +17,6 @@ def workflow_name(workflow_id: str, spec_json: str) -> str:
     steps = json_object(spec_json).get("tasks", {}).values()
     names = list(dict.fromkeys(filter(None, (function_of(step.get("type"), step.get("content")) for step in steps))))
     return ", ".join(names if len(names) <= 3 else [names[0], "…", names[-1]])
-
-
-def function_warning(task: TaskSpec) -> str:
-    """Return a warning if the task's shell command looks like MODULE:FUNCTION; otherwise ''."""
-    if task.type != "SHELL" or not isinstance(task.content, str) or not _FUNCTION.fullmatch(task.content.strip()):
-        return ""
-    english = "{} will run as a shell command. If it is a Python function, add {}"
-    return phrase("job.function", english, task.content.strip(), "`type: CALL` (--type CALL)")
 
 
 def tasks_by_path(task: TaskSpec | None, workflow: Workflow | None) -> dict[tuple[str, ...], TaskSpec]:

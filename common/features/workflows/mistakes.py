@@ -1,11 +1,55 @@
-"""Finds steps that would not run when their author expects it. Internal."""
+"""Finds the mistakes of workflows, like steps that would not run when their author expects it. Internal."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Any
 
 from common.domain.task import CALL, TaskSpec
+from common.features.admission.checks import mistakes_of_task
+from common.features.admission.field_mistakes import label_mistakes, notify_mistakes
 from common.features.admission.mistake import Mistake, Path
-from common.features.workflows.workflow import WorkflowTaskSpec
+from common.features.stage5.files import nearest_files
+from common.features.stage5.flows.references import ITEM, Condition
+from common.features.workflows.plain_references import plain_references
+from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.text.phrases import phrase
+
+
+def mistakes_of_workflow(workflow: Workflow) -> Iterator[Mistake]:
+    """Yield all mistakes of a workflow that is not part of a job or schedule."""
+    yield from task_mistakes({("tasks", name): task for name, task in workflow.tasks.items()})
+    yield from unused_files(workflow.tasks.values(), {(): workflow})
+    yield from notify_mistakes(("notify",), workflow.notify, unscheduled=not workflow.is_by_task)
+
+
+def unused_files(tasks: Iterable[TaskSpec], around: Mapping[Path, Any]) -> Iterator[Mistake]:
+    """Yield the `files` that no task gets. `around` has the tasks' job or schedule, and then their workflow."""
+    used = {nearest_files(task, *reversed(list(around.values()))) for task in tasks}
+    english = "no task gets them: a task gets only the nearest `files`, and a step that names a job only that job's"
+    for path, part in around.items():
+        if part and part.files and part.files not in used:
+            yield Mistake((*path, "files"), "files", phrase("field.files-unused", english))
+
+
+def task_mistakes(tasks: Mapping[Path, TaskSpec], parameters: Collection[str] = ()) -> Iterator[Mistake]:
+    """Yield the mistakes in the tasks of one document. `parameters` are those of its job."""
+    steps = {path[-1] for path, task in tasks.items() if isinstance(task, WorkflowTaskSpec)}
+    for path, task in tasks.items():
+        yield from mistakes_of_task(task, path)
+        data: dict[str, object] = {"content": task.content, "args": task.args, "kwargs": task.kwargs, "env": task.env}
+        sources = {"task": steps.difference(path[-1:]), "from": parameters}
+        if isinstance(task, WorkflowTaskSpec):
+            yield from step_mistakes(path, task, tasks)
+            data |= {"params": task.constants, "forEach": task.for_each}
+            data |= {
+                ".".join((*place, "default")): to.default for place, to in task.references.items() if not to.fallback
+            }
+            if isinstance(task.only_if, Condition):
+                data[f"onlyIf.{task.only_if.comparison}"] = task.only_if.operand
+            sources["from"] = parameters if task.for_each is None else [*parameters, ITEM]
+            if isinstance(task.on_each, list):
+                yield from label_mistakes((*path, "onEach"), dict.fromkeys(task.on_each, ""))
+        for field, values in data.items():
+            yield from plain_references((*path, *field.split(".")), values, sources)
 
 
 def step_mistakes(path: Path, step: WorkflowTaskSpec, tasks: Mapping[Path, TaskSpec]) -> Iterator[Mistake]:

@@ -5,18 +5,23 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
+from typing import TYPE_CHECKING
 
 from common.domain.errors import InvalidWorkflow, QueueFull
 from common.domain.ids import task_id_of
 from common.domain.status import Answer, Status
-from common.features.admission.admit import admit, admit_retry, store_workflow, why_id_is_foreign, with_project
+from common.features.admission.admit import admit_retry, why_id_is_foreign
 from common.features.admission.work import Way
 from common.features.audit.recording import Audited
-from common.features.notifications.headers import HIDDEN_URL
+from common.features.notifications.fields import HIDDEN_URL
 from common.features.notifications.receivers import NotifyValue, is_hidden, list_receivers
+from common.features.operations.codecs import ANSWER, SUBMITTED, TUPLE, Codec
+from common.features.operations.declarations import Document, From, Operations, changes, reads
 from common.features.stage5.jobs.approval import WAITING
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import scope
+from common.features.workflows import stage5
+from common.features.workflows.admission import admit_run, store_workflow, with_project
 from common.features.workflows.dependencies import RETRIED, WorkflowTaskState, without_items, workflow_status
 from common.features.workflows.rollouts import NOT_REACHED
 from common.features.workflows.samples import Sampler, many_items
@@ -24,16 +29,16 @@ from common.features.workflows.steps import label, listed_tasks, with_steps
 from common.features.workflows.store import StoredWorkflow
 from common.features.workflows.workflow import Workflow, check_id
 from common.process.tokens import Role
-from common.service import stage5
-from common.service.codecs import ANSWER, SUBMITTED, TUPLE, WORKFLOW
-from common.service.operations import Document, From, Operations, changes, reads
-from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
 from common.text.phrases import Phrase, id_of
 from dts_client.encoding import MARK, plain
 from dts_client.status import Submitted, warning_documents
 
+if TYPE_CHECKING:
+    from common.store.tasks import TaskStore
+
 PATH = "/api/v1/workflows/{workflowId}"
+WORKFLOW = Codec(lambda one: one.as_request() | ({"project": one.project} if one.project else {}), Workflow.of)
 TRIES = 1000
 """How many ids to try for a workflow that is submitted again."""
 VALUE_LENGTH = 80
@@ -45,8 +50,8 @@ def notify_fields(workflow: Workflow) -> list[NotifyValue | None]:
     return [workflow.notify, *(task.notify for task in workflow.tasks.values())]
 
 
-def _admit(store: TaskStore, workflow_id: str, workflow: Workflow, _by: str) -> None:
-    admit(store, with_project(store, workflow).model_copy(update={"workflow_id": workflow_id}))
+def _admit(store: "TaskStore", workflow_id: str, workflow: Workflow, _by: str) -> None:
+    admit_run(store, with_project(store, workflow).model_copy(update={"workflow_id": workflow_id}))
     if any(is_hidden(one["url"]) for notify in notify_fields(workflow) for one in list_receivers(notify)):
         raise InvalidWorkflow(f"notify: {HIDDEN_URL}")
 
@@ -173,7 +178,7 @@ class StoreWorkflows(Operations):
         if stored is None:
             return ""
         if stored.project != DEFAULT_PROJECT or stored.job_id or stored.origin_json or stored.workflow.jobs:
-            stage5.admission(self._store).check_copy(stored)
+            stage5.ADMISSION.target(self._store).check_copy(stored)
         first, number = self._series(stored)
         for following in range(number + 1, number + 1 + TRIES):
             # A workflow in the archive keeps its id, too.
@@ -199,15 +204,17 @@ class StoreWorkflows(Operations):
     def _put_copy(self, workflow_id: str, stored: StoredWorkflow, by: str) -> Submitted:
         workflow = stored.workflow
         if stored.job or workflow.jobs:
-            return stage5.jobs(self._store).put_copy(workflow_id, stored, by)
+            return stage5.JOBS.target(self._store).put_copy(workflow_id, stored, by)
         if new := stored.new_files:
             tasks = workflow.tasks_with_files()
             tasks |= {name: tasks[name].model_copy(update={"files": bundle}) for name, bundle in new.items()}
             workflow = workflow.model_copy(update={"tasks": tasks, "files": ""})
-        return self._store.put_workflow(workflow_id, admit(self._store, workflow.with_trust(stored.trust), Way.RUN), by)
+        return self._store.put_workflow(
+            workflow_id, admit_run(self._store, workflow.with_trust(stored.trust), Way.RUN), by
+        )
 
 
-def retry_failed(store: TaskStore, stored: StoredWorkflow, by: str, step_round: int = 0, bound: int = 0) -> Answer:
+def retry_failed(store: "TaskStore", stored: StoredWorkflow, by: str, step_round: int = 0, bound: int = 0) -> Answer:
     """See StoreWorkflows.retry_workflow, and TaskStore.retry_together for `step_round` and `bound`. Internal."""
     tasks = store.members(stored.only_steps())
     if "steps" in stored.fields and not all(task.status.final for task in tasks):

@@ -8,8 +8,7 @@ from functools import lru_cache
 from common.domain.status import Status
 from common.features.workflows.dependencies import WorkflowTaskState
 from common.features.workflows.steps import STATE_OF, STATES, page_number, page_of, step_name
-from common.features.workflows.store import StoredWorkflow, TaskOutline
-from common.store.tasks import TaskStore
+from common.features.workflows.store import StoredWorkflow, TaskOutline, WorkflowOperations
 
 FEW = 200
 """A workflow with up to so many items is read completely."""
@@ -40,7 +39,7 @@ def many_items(stored: StoredWorkflow) -> list[str]:
 class Sampler:
     """Thread-safe; raises the errors of TaskStore."""
 
-    def __init__(self, store: TaskStore) -> None:
+    def __init__(self, store: WorkflowOperations) -> None:
         self._store = store
         self._archived = lru_cache(KEPT)(self._read_completely)
         self._summaries: dict[tuple[object, ...], Sample] = {}

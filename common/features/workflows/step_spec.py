@@ -1,7 +1,7 @@
 """One task of a workflow as people write it. Import it from common.features.workflows.workflow."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Annotated, Any, Self
 
 from pydantic import ConfigDict, Field, ValidationInfo, field_validator, model_validator
@@ -16,6 +16,7 @@ from common.features.stage5.flows.steps import JobOnEach, KeptRevision
 from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.jobs.parameter_names import check_names, variable_of
 from common.features.stage5.jobs.parameter_values import as_text
+from common.features.upgrades.versions import DEFAULT, LISTS, RELEASES, STEPS, HasOwnFields
 from common.features.workflows.rollouts import AtOnce, Reached, check_at_once
 from common.text.phrases import Phrase, phrase
 from dts_client.list_params import MAX_PARAMS, argument_of, is_element
@@ -36,7 +37,7 @@ BESIDE_JOB |= {"on_each", "labels", "require_all", "allow_failure"}
 """The only fields of a task that names a job. Any other would change what the job runs. Jobs add `approval`."""
 
 
-class WorkflowTaskSpec(TaskSpec, MayBeRun):
+class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
     """A task of a workflow, which can stand for many.
 
     `shards` tasks find their number in TASK_SHARD, from 0 on, and how many there are in TASK_SHARDS. With `on_each`,
@@ -262,6 +263,21 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun):
                 )
             )
         return self
+
+    def own_features(self) -> Iterator[str]:
+        job_on_each = self.on_each and (self.job or self.job_on_each)
+        values = self.params and (not self.job or any(to.task for to in self.param_references.values()))
+        rollout = self.at_once or self.stop_after or self.require_all or not isinstance(self.on_each, bool)
+        if values or job_on_each or rollout or self.only_if is not None or self.for_each is not None:
+            yield STEPS
+            if len(self.params) > 100 or any(map(is_element, self.params)):
+                yield LISTS
+            if job_on_each or self.reached or isinstance(self.at_once, str | list):
+                yield RELEASES
+            if any(reference.has_default for reference in self.references.values()):
+                yield DEFAULT
+        if self.allow_failure or getattr(self.only_if, "not_equals", None) is not None:
+            yield RELEASES
 
 
 STEP_FIELDS = frozenset(WorkflowTaskSpec.model_fields.keys() - TaskSpec.model_fields.keys())

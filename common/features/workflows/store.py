@@ -12,21 +12,22 @@ from common.domain.ids import name_of, task_id_of
 from common.domain.query import Query
 from common.domain.status import Answer, Status
 from common.domain.tracing import caller
+from common.features.queries.overview import AGENT_LABEL
 from common.features.queries.search import WorkflowFinder
 from common.features.queries.writer import TaskWriter
 from common.features.stage5.flows.budget import check_budget, within_budget
 from common.features.stage5.flows.steps import CONDITION_FAILED
-from common.features.stage5.jobs.approval import WAITING, decode_approval, decode_decisions, expired_text
+from common.features.stage5.jobs.approval import WAITING, decode_approval
+from common.features.stage5.jobs.approval_reports import decode_decisions, expired_text
 from common.features.stage5.jobs.job_run import JobRun, decode_job, encode_job
-from common.features.stage5.run_warnings import Warnings, task_warnings, workflow_warnings
+from common.features.stage5.run_warnings import Warnings, task_warnings
 from common.features.stage5.stored_run import StoredRun
 from common.features.stage5.teams.indexes import RunScope, with_scope
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_fields
 from common.features.stage5.trust import ROLLOUT, Trust, callers_trust, trust_of
 from common.features.store_hooks import NOTIFIES
-from common.features.workflows.dependencies import WorkflowTaskState, workflow_status
+from common.features.workflows.dependencies import WorkflowTaskState, workflow_status, workflow_warnings
 from common.features.workflows.expansion import (
-    AGENT_LABEL,
     MACHINE,
     Agent,
     expand_tasks,

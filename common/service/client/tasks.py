@@ -6,11 +6,11 @@ from typing import Any
 from common.domain.query import Query
 from common.domain.responses import LogPage, Page
 from common.domain.task import Submission, Task
+from common.features.queries.documents import task_from_document
+from common.features.schedules.requests import ApiSchedules
+from common.features.workflows.call_arguments import check_calls
+from common.features.workflows.requests import ApiWorkflows
 from common.service.client.notifications import ApiNotifications
-from common.service.documents import task_from_document
-from common.service.requests.calls import check_calls
-from common.service.requests.schedules import ApiSchedules
-from common.service.requests.workflows import ApiWorkflows
 from dts_client.api import BATCH, LARGEST, LISTED, Api, path_of
 from dts_client.audit import Audit
 from dts_client.http import Document, Http

@@ -153,7 +153,7 @@ class _Retry:
 
 def _held_back(place: "TaskConnection", task_ids: Sequence[str], *, alone: bool) -> dict[str, str]:
     """Return the reason for those of these refused tasks that have ended themselves."""
-    from common.features.stage5.jobs.approval import why_retry_waits
+    from common.features.stage5.jobs.approval_reports import why_retry_waits
 
     advice = ". Retry after its end" if alone else ", or it can't run again at all; retry it alone to see which"
     reasons, workflow = {}, cache(place.tasks.workflow)

@@ -200,12 +200,17 @@ def _entries(file: Any, zone: str, *, system: bool | None) -> list["CrontabEntry
 
 
 def _note_lines(entries: Sequence["CrontabEntry"], plan: "ImportPlan") -> None:
-    from common.features.admission.checks import warnings_about
+    from common.features.admission.checks import as_warnings
+    from common.features.schedules.mistakes import mistakes_of_schedule
     from dts_tools.cli.views.schedule import mark_printed
 
     steps = {step.line: step for step in plan.steps}
     # The notes of the lines have these already.
-    mark_printed(f"{step.schedule_id}: {text}" for step in plan.steps for text in warnings_about(step.schedule))
+    mark_printed(
+        f"{step.schedule_id}: {text}"
+        for step in plan.steps
+        for text in as_warnings(mistakes_of_schedule(step.schedule))
+    )
     for entry in entries:
         step = steps.get(entry.line)
         if step and step.action == "refuse":

@@ -6,8 +6,9 @@ from typing import Any
 import click
 
 from common.domain.errors import InvalidSchedule
-from common.features.admission.checks import warnings_about
+from common.features.admission.checks import as_warnings
 from common.features.schedules.documents import preview_document, preview_of
+from common.features.schedules.mistakes import mistakes_of_schedule
 from common.features.schedules.schedule import Timetable
 from common.features.schedules.timing import format_time
 from dts_tools.cli.views.schedule import print_warnings, skipped_days
@@ -18,7 +19,7 @@ MOST_BY_API = 100
 
 def print_preview(ctx: click.Context, timetable: Timetable, after: int, count: int, *, as_json: bool) -> None:
     """Print the next times on stdout; and on stderr the days that a calendar skips, and warnings."""
-    print_warnings({"warnings": warnings_about(timetable)})
+    print_warnings({"warnings": as_warnings(mistakes_of_schedule(timetable))})
     found = _asked(ctx, timetable, after, count) if timetable.calendar else preview_document(timetable, after, count)
     if as_json:
         click.echo(json.dumps([one["utc"] for one in found["next"]]))

@@ -6,7 +6,8 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from common.domain.errors import DtsError
-from common.features.stage5.teams.projects import DEFAULT_PROJECT, only_project, project_of_name
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
+from common.features.stage5.teams.scope import only_project
 
 if TYPE_CHECKING:
     from dts_tools.cli.connection import Connection

@@ -16,8 +16,8 @@ from dts_tools.cli.options import PairType
 from dts_tools.output.console import print_json, print_note, print_table, waiting
 
 if TYPE_CHECKING:
+    from common.features.queries.documents import Agents
     from common.features.schedules.schedule import Schedule
-    from common.service.documents import Agents
     from common.service.tasks import Tasks
 
 BY = "cli"
@@ -222,27 +222,28 @@ def show(done: Iterable[Done], *, as_json: bool) -> None:
 
 def check_mistakes(schedules: Mapping[str, "Schedule"], stored: Iterable[Mapping[str, Any]]) -> None:
     """Warn about likely mistakes. Raises InvalidSchedule for a certain one that is not in the `stored` schedules."""
-    from common.features.admission.checks import mistakes_of, refuse_certain, warnings_about
+    from common.features.admission.checks import as_warnings, refuse_certain
     from common.features.schedules.files import schedule_from_document
+    from common.features.schedules.mistakes import mistakes_of_schedule
     from dts_tools.cli.views.schedule import print_warnings
 
     before = {document["scheduleId"]: document for document in stored}
 
     def known(schedule_id: str) -> Iterable[Any]:
-        return mistakes_of(schedule_from_document(before[schedule_id])) if schedule_id in before else ()
+        return mistakes_of_schedule(schedule_from_document(before[schedule_id])) if schedule_id in before else ()
 
     for schedule_id, schedule in schedules.items():
         try:
-            refuse_certain(mistakes_of(schedule), InvalidSchedule, partial(known, schedule_id))
+            refuse_certain(mistakes_of_schedule(schedule), InvalidSchedule, partial(known, schedule_id))
         except InvalidSchedule as error:
             raise InvalidSchedule(f"{schedule_id}: {error}") from None
-        print_warnings({"warnings": warnings_about(schedule)}, f"{schedule_id}: ")
+        print_warnings({"warnings": as_warnings(mistakes_of_schedule(schedule))}, f"{schedule_id}: ")
 
 
 def warn_of_machines(tasks: "Tasks", schedule: "Schedule") -> None:
     """Warn if the schedule's task may run on any of several machines, or if no agent has its labels."""
-    from common.features.workflows.expansion import AGENT_LABEL
-    from common.service.documents import placement_warning
+    from common.features.queries.documents import placement_warning
+    from common.features.queries.overview import AGENT_LABEL
 
     if schedule.task is None:
         return

@@ -75,8 +75,9 @@ def submit(
     """
     from common.domain.errors import InvalidWorkflow
     from common.domain.ids import IdGenerator
-    from common.features.admission.checks import mistakes_of, refuse_certain
+    from common.features.admission.checks import refuse_certain
     from common.features.workflows.files import parse_workflow
+    from common.features.workflows.mistakes import mistakes_of_workflow
     from common.features.workflows.workflow import check_id
     from common.text.yaml_files import read_file
     from dts_tools.cli.connection import open_tasks
@@ -89,7 +90,7 @@ def submit(
     wanted = parse_workflow(text, name, uploads.beside(name))
     given_id = check_id(workflow_id) if workflow_id else wanted.workflow_id
     if dry_run:
-        refuse_certain(mistakes_of(wanted), InvalidWorkflow)
+        refuse_certain(mistakes_of_workflow(wanted), InvalidWorkflow)
         _warn_of_mistakes(wanted)
         _preview(given_id, wanted, as_json=as_json)
         return
@@ -161,9 +162,10 @@ def list_workflows(
 
 
 def _warn_of_mistakes(wanted: "Workflow") -> None:
-    from common.features.admission.checks import warnings_about
+    from common.features.admission.checks import as_warnings
+    from common.features.workflows.mistakes import mistakes_of_workflow
 
-    for warning in warnings_about(wanted):
+    for warning in as_warnings(mistakes_of_workflow(wanted)):
         print_note(f"warning: {warning}")
 
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from common.domain.output import EXCERPT_HEAD, EXCERPT_TAIL
 from common.domain.task_limits import UNPLACEABLE
-from common.features.stage5.jobs.approval import waits_for_approval
+from common.features.stage5.jobs.approval_reports import waits_for_approval
 from common.features.stage5.jobs.revisions import commit_text
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.text.formatting import shorten_value

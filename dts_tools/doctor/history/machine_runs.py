@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from functools import lru_cache
 
 from common.domain.status import Verb
-from common.features.workflows.expansion import AGENT_LABEL
+from common.features.queries.overview import AGENT_LABEL
 from common.text.formatting import json_object
 from common.text.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.invariants import I40, Violation

@@ -14,9 +14,9 @@ from redis import Redis
 
 from common.domain.attempt import Attempt
 from common.domain.status import Verb
-from common.features.stage5.jobs.job_run import Origin
+from common.features.queries.overview import AGENT_LABEL
+from common.features.stage5.jobs.origin import Origin
 from common.features.stage5.trust import ORIGIN
-from common.features.workflows.expansion import AGENT_LABEL
 from common.store.keys import Keys
 from common.text.name_patterns import matches
 from common.text.timestamps import to_seconds

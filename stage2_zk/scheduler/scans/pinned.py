@@ -8,8 +8,8 @@ from common.contracts import Candidate
 from common.domain.status import Answer
 from common.domain.task import Task
 from common.domain.term import Term
+from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.teams.projects import Ownership
-from common.features.workflows.expansion import AGENT_LABEL
 from common.process.service import Service
 from common.store.tasks import TaskStore
 

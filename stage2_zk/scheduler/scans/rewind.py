@@ -8,10 +8,10 @@ from contextlib import suppress
 from common.domain.errors import InvalidSchedule
 from common.domain.status import Answer
 from common.domain.term import Term
+from common.features.schedules import stage5
 from common.features.schedules.decision import ON_TIME, initial_decision
 from common.features.schedules.store import DueSchedule, StoredSchedule
 from common.features.schedules.timing import format_time, parse_time
-from common.service import stage5
 from common.store import BATCH
 from common.store.clock import DAY
 from common.store.tasks import TaskStore

@@ -7,7 +7,8 @@ from collections.abc import Callable, Sequence
 from common.clock import Clock
 from common.domain.errors import InvalidSchedule, Rejected
 from common.domain.term import Term
-from common.features.admission.admit import scheduled_run
+from common.features.schedules import stage5
+from common.features.schedules.admission import scheduled_run
 from common.features.schedules.decision import decide
 from common.features.schedules.runs import PendingRun
 from common.features.schedules.schedule import Schedule
@@ -15,7 +16,6 @@ from common.features.schedules.store import DueSchedule, ScheduleChange, Schedul
 from common.features.stage5.teams.names import Names
 from common.process.logs import task_fields
 from common.process.service import LONG_WAIT, Service
-from common.service import stage5
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage2_zk.scheduler.scans.rewind import Rewinder

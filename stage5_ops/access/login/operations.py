@@ -7,9 +7,9 @@ from typing import TypeVar, cast
 from common.domain.errors import Rejected, Unavailable, UnknownMethod
 from common.domain.status import Answer
 from common.features.audit.recording import Audited
+from common.features.operations.declarations import Document, From, Operations, changes, reads
 from common.features.stage5.teams.store import read_projects
 from common.process.tokens import Role
-from common.service.operations import Document, From, Operations, changes, reads
 from stage5_ops.access.login.documents import Session, SessionList, SessionStart, StoredSession
 from stage5_ops.access.login.identity import person_id, readable_part
 from stage5_ops.access.login.session_store import SessionStore, guarded, session_id

@@ -12,9 +12,9 @@ from common.domain.errors import BadSetting, DtsError, UnknownMethod
 from common.domain.rights import Grant
 from common.domain.status import Answer
 from common.domain.tracing import caller
+from common.features.operations.declarations import Document, retry_once
 from common.process.settings import Settings
 from common.process.tokens import Role, Token, hash_secret
-from common.service.operations import Document, retry_once
 from common.service.tasks import TaskService
 from stage5_ops.access.login.config import LoginConfig, read_config
 from stage5_ops.access.login.documents import Session

@@ -9,8 +9,8 @@ from functools import partial
 from typing import TypeVar
 
 from common.clock import Clock
+from common.features.operations.declarations import retry_once
 from common.process.tokens import Role, Token, hash_secret
-from common.service.operations import retry_once
 from common.service.tasks import TaskService
 from stage5_ops.access.login.calls import BoundedCalls
 from stage5_ops.access.login.documents import Session

@@ -5,8 +5,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any, TypeVar
 
 from common.domain.status import Answer
+from common.features.operations.declarations import Document
 from common.features.stage5.teams.store import Project, read_projects
-from common.service.operations import Document
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds

@@ -10,9 +10,9 @@ from common.domain.result import Reason, Result
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.domain.tracing import caller
-from common.features.stage5.jobs.job_run import Origin
+from common.features.queries.overview import AGENT_LABEL
+from common.features.stage5.jobs.origin import Origin
 from common.features.stage5.secret_values import ATTEMPT_TOKEN, GRANTED, SecretValues
-from common.features.workflows.expansion import AGENT_LABEL
 from common.store.codec import decode_task
 from common.store.start import Grant
 from common.store.tasks import TaskStore

@@ -4,16 +4,16 @@ from typing import cast
 
 from common.domain.status import Answer
 from common.features.audit.recording import Audited
+from common.features.operations.codecs import Codec
+from common.features.operations.declarations import From, Operations, changes, reads
+from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.projects import Ownership
 from common.features.stage5.teams.scope import scope
 from common.features.stage5.teams.store import read_ownerships
 from common.features.upgrades.versions import SECRETS
-from common.features.workflows.expansion import AGENT_LABEL
 from common.process.tokens import Role
 from common.rpc.privacy import SECRET
-from common.service.codecs import Codec
-from common.service.operations import From, Operations, changes, reads
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from dts_client.secrets import KEY_PATH, PATH

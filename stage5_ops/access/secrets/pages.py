@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from flask import Response, request
 
 from common.domain.errors import Rejected
-from common.service.operations import role_of
+from common.features.operations.declarations import role_of
 from common.text.phrases import phrase
 from stage5_ops.access.secrets.documents import ListedSecret
 from stage5_ops.access.secrets.flaws import trimmed

@@ -12,8 +12,8 @@ from flask import Response, request
 
 from common.domain.errors import DtsError, Unavailable, UnknownMethod
 from common.domain.status import Answer
+from common.features.operations.declarations import retry_once, role_of
 from common.process.tokens import hash_secret
-from common.service.operations import retry_once, role_of
 from stage4_api.api.access import is_local
 from stage4_api.api.problems import UNAUTHENTICATED, Problem
 from stage5_ops.access.tokens.access import MAX_CALLS

@@ -10,11 +10,11 @@ from common.domain.rights import Grant
 from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.features.audit.recording import Audited, audit_entry
+from common.features.operations.codecs import ANSWER
+from common.features.operations.declarations import From, Operations, changes, reads, retry_once
 from common.features.stage5.teams.scope import scope
 from common.features.stage5.teams.store import read_projects
 from common.process.tokens import NAME, Role, hash_secret, jobs_of_role
-from common.service.codecs import ANSWER
-from common.service.operations import From, Operations, changes, reads, retry_once
 from common.service.tasks import TaskService
 from stage5_ops.access.exposure import ExposureWarning, exposure_warning
 from stage5_ops.access.tokens.documents import (

@@ -7,8 +7,8 @@ from flask import Response, request
 
 from common.domain.errors import Rejected
 from common.domain.status import Answer
+from common.features.operations.declarations import role_of
 from common.process.tokens import NAME, Role
-from common.service.operations import role_of
 from common.text.name_patterns import MAX_PATTERNS, PATTERN
 from stage5_ops.access.exposure import exposure_warning
 from stage5_ops.access.tokens.link_pages import LINK_PAGES

@@ -3,7 +3,7 @@
 from pydantic import ConfigDict, Field
 
 from common.domain.errors import BadSetting
-from common.service.operations import retry_once
+from common.features.operations.declarations import retry_once
 from stage4_api.api.problems import JOIN_REFUSED, NAME_TAKEN, Problem, ProblemType
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, Route

@@ -6,7 +6,7 @@ from typing import Annotated, Self
 from pydantic import BaseModel, ConfigDict, Field, field_validator, model_validator
 
 from common.domain.parsing.names import LabelName, LabelValue
-from common.features.workflows.expansion import AGENT_LABEL
+from common.features.queries.overview import AGENT_LABEL
 
 AGENT_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"
 MAX_SECONDS = 366 * 86_400

@@ -8,13 +8,13 @@ from common.domain.rights import EVERYWHERE
 from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.features.audit.recording import Audited
+from common.features.operations.codecs import ANSWER
+from common.features.operations.declarations import Document, From, Operations, changes, reads, retry_once
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import callers_project, in_scope, is_admin_of, scope
 from common.features.stage5.teams.store import read_projects
 from common.features.upgrades.versions import AGENT_LABELS
 from common.process.tokens import Role
-from common.service.codecs import ANSWER
-from common.service.operations import Document, From, Operations, changes, reads, retry_once
 from common.service.tasks import TaskService
 from common.text.phrases import phrase
 from stage5_ops.agents.enrollment.documents import (

@@ -8,7 +8,7 @@ from pydantic import ValidationError
 
 from common.domain.errors import Rejected
 from common.domain.status import Answer
-from common.service.operations import retry_once, role_of
+from common.features.operations.declarations import retry_once, role_of
 from common.text.phrases import phrase
 from stage4_api.api.problems import LABELS_REFUSED, NOT_FOUND, Problem
 from stage4_api.api.requests import chosen_project, parse_path

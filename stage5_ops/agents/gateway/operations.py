@@ -4,9 +4,9 @@ from collections.abc import Callable, Sequence
 from functools import cached_property, partial
 from typing import Any
 
+from common.features.operations import codecs
+from common.features.operations.declarations import From, Operations, changes, reads
 from common.process.tokens import Role
-from common.service import codecs
-from common.service.operations import From, Operations, changes, reads
 from stage5_ops.agents.enrollment.identity_store import Identities, Identity
 from stage5_ops.agents.gateway.manager.attempts import JoinedAttempts
 from stage5_ops.agents.gateway.manager.leases import JoinedLeases

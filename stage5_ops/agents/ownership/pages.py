@@ -4,7 +4,7 @@ from functools import partial
 
 from flask import Response, request
 
-from common.service.operations import role_of
+from common.features.operations.declarations import role_of
 from stage4_api.api.requests import parse_path
 from stage5_ops.agents.enrollment.operations import Enrollment
 from stage5_ops.agents.ownership.operations import VERBS, MachineOwners, change_machine

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from pydantic import Field
 
 from common.domain.status import Answer
-from common.service.operations import operation_of
+from common.features.operations.declarations import operation_of
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, MACHINE_REFUSED, NOT_FOUND, Problem
 from stage4_api.api.requests import json_body

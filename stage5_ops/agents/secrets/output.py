@@ -3,9 +3,9 @@
 from collections.abc import Collection, Iterable
 
 from common.contracts import Output
-from common.features.stage5.flows.gaps import MASK
 from stage5_ops.access.secrets.forms import encoded
 from stage5_ops.agents.secrets.patterns import CONTEXT, Patterns, Span
+from stage5_ops.base.gaps import MASK
 
 _BYTE_ORDER_MARK = "\ufeff"
 _WITH_BYTE_ORDER = ("utf-16", "utf-32")

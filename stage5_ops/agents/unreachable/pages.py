@@ -2,7 +2,7 @@
 
 from flask import Response
 
-from common.service.operations import retry_once, role_of
+from common.features.operations.declarations import retry_once, role_of
 from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path

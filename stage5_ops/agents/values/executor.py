@@ -15,11 +15,11 @@ from common.executors.directory import FREE, remove_directory
 from common.executors.failures import machine_failure
 from common.executors.needs import with_warning
 from common.features.admission.field_mistakes import return_warning
-from common.features.stage5.flows.gaps import MASK, masked_gaps
 from common.features.stage5.jobs.parameter_values import as_text
 from common.text.phrases import in_sequence
 from stage5_ops.agents.secrets.files import Owner
 from stage5_ops.agents.values.return_file import read_return
+from stage5_ops.base.gaps import MASK, masked_gaps
 
 RETURN, PARAMS = "TASK_RETURN", "TASK_PARAMS"
 _FILE = "return"

@@ -15,16 +15,16 @@ from common.domain.status import Answer
 from common.domain.tracing import acting_as
 from common.features.admission.work import Way
 from common.features.notifications.headers import restore_headers
+from common.features.operations.declarations import Document
 from common.features.schedules import files, schedule
 from common.features.schedules.decision import initial_decision
 from common.features.schedules.operations import check_schedule
 from common.features.schedules.schedule import Schedule
+from common.features.schedules.stage5 import stored_calendars
 from common.features.schedules.store import ScheduleWrite
 from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import scope
-from common.service.operations import Document
-from common.service.stage5 import stored_calendars
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.automation.calendars import model as calendar

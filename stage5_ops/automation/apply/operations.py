@@ -16,13 +16,13 @@ from common.domain.status import Answer
 from common.domain.tracing import acting_as, as_caller
 from common.features.audit.entry import AuditEntry
 from common.features.audit.recording import audit_entry
+from common.features.operations.codecs import Codec, many
+from common.features.operations.declarations import From, Operations, changes, reads
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import in_scope
 from common.features.upgrades.store import only_checking
 from common.process.failpoints import failpoint
 from common.process.tokens import Role
-from common.service.codecs import Codec, many
-from common.service.operations import From, Operations, changes, reads
 from common.text.phrases import Phrase, values_of
 from stage5_ops.automation.apply.kinds import KINDS, Caller, Step, Stored, put_schedules, reference_problems
 from stage5_ops.automation.apply.rights import ApplyRights, lock_name

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 
 from common.domain.errors import Rejected
 from common.domain.tracing import caller
+from common.features.operations.declarations import Document
 from common.features.schedules.schedule import Schedule
 from common.service.diff import FieldChange, changed_fields
-from common.service.operations import Document
 from stage5_ops.automation.apply.kinds import KINDS, Key, Step, Stored
 from stage5_ops.automation.apply.models import Action, AppliedChange, ApplyRequest
 from stage5_ops.automation.apply.reader import Definition, FileError

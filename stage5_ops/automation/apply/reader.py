@@ -13,7 +13,7 @@ from common.domain.errors import BadText, Rejected
 from common.domain.parsing.coercion import EXTENSION
 from common.features.admission.mistake import Mistake
 from common.features.schedules.schedule import Schedule
-from common.features.stage5.teams.projects import name_warnings
+from common.features.stage5.teams.advice import name_warnings
 from common.text.decoding import decode_text, trimmed
 from common.text.phrases import find_phrase, id_of, values_of
 from common.text.syntax.values import BadSyntax, LocatedMapping, line_of, to_plain, without_keys

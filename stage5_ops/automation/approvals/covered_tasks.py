@@ -9,12 +9,13 @@ from common.domain.errors import Rejected
 from common.domain.ids import name_of
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
+from common.features.operations.declarations import Document
+from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.files import nearest_files
 from common.features.stage5.jobs.job_run import JobRun
-from common.features.workflows.expansion import AGENT_LABEL, MACHINE, SHARD, SHARDS
+from common.features.workflows.expansion import MACHINE, SHARD, SHARDS
 from common.features.workflows.store import StoredWorkflow
 from common.features.workflows.workflow import WorkflowTaskSpec
-from common.service.operations import Document
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from stage5_ops.automation.jobs.flows.review import review_step

@@ -10,10 +10,10 @@ from common.domain.task import Task
 from common.domain.tracing import caller
 from common.features.audit.entry import REFUSED
 from common.features.audit.recording import Audited, AuditRecorder, audit_entry
+from common.features.operations.declarations import Document, From, Operations, changes, reads
 from common.features.stage5.jobs.approval import APPROVED, REJECTED
 from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
-from common.service.operations import Document, From, Operations, changes, reads
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.automation.approvals import refusals

@@ -9,12 +9,12 @@ from functools import partial
 from flask import Response, request
 
 from common.domain.errors import InvalidTask
-from common.features.stage5.jobs.approval import with_short_values
-from common.service.operations import Document, retry_once, role_of
+from common.features.operations.declarations import Document, retry_once, role_of
 from stage4_api.api.problems import BAD_REQUEST, INVALID_BODY, Problem, task_not_found
 from stage4_api.api.requests import parse_path
 from stage5_ops.automation.approvals.operations import LONGEST_COMMENT, StoreApprovals
 from stage5_ops.automation.approvals.routes import request_of
+from stage5_ops.base.approval_views import with_short_values
 from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.translation import translated

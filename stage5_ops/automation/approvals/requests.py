@@ -5,9 +5,9 @@ from contextlib import suppress
 from functools import cache
 
 from common.domain.task import Task
+from common.features.operations.declarations import Document
 from common.features.stage5.jobs.approval import LATER, WAITING, WITHDRAWN, decode_approval
 from common.features.workflows.store import StoredWorkflow
-from common.service.operations import Document
 from common.store.tasks import TaskStore
 from stage5_ops.automation.approvals.covered_tasks import CoveredTasks, approval_of, run_of, step_name
 from stage5_ops.automation.approvals.run_context import run_context

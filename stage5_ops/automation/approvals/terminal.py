@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from common.features.stage5.jobs.approval import decision_text, with_short_values
+from common.features.stage5.jobs.approval_reports import decision_text
 from common.features.stage5.jobs.revisions import commit_text
 from dts_client.approvals import Approvals
 from dts_client.errors import NotAllowed
@@ -17,6 +17,7 @@ from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import Refused
 from dts_tools.cli.views.times import ago
 from dts_tools.output.console import Cell, print_details, print_json, print_line, print_note, print_table
+from stage5_ops.base.approval_views import with_short_values
 from stage5_ops.base.refusals import open_api
 from stage5_ops.base.runs import RunRef
 

@@ -8,16 +8,16 @@ from typing import Any, cast
 from common.domain.errors import InvalidCalendar, InvalidSchedule
 from common.domain.responses import ChangeResult
 from common.domain.status import Answer
+from common.features.operations.codecs import CHANGED
+from common.features.operations.declarations import Document, From, Operations, changes, reads
 from common.features.schedules.documents import preview_document
 from common.features.schedules.schedule import Timetable
+from common.features.schedules.stage5 import with_calendar
 from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import scope
 from common.features.upgrades.versions import CALENDAR
 from common.process.tokens import Role
-from common.service.codecs import CHANGED
-from common.service.operations import Document, From, Operations, changes, reads
-from common.service.stage5 import with_calendar
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.automation.calendars.documents import CalendarListed, CalendarShown

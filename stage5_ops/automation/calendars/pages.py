@@ -7,7 +7,7 @@ from flask import Response, request
 
 from common.domain.errors import InvalidCalendar, Rejected
 from common.domain.status import Answer
-from common.service.operations import role_of
+from common.features.operations.declarations import role_of
 from common.text.decoding import trimmed
 from common.text.phrases import find_phrase, phrase
 from stage4_api.api.problems import BAD_QUERY, Problem

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from common.domain.task import Task
 from common.features.stage5.family import Family
-from common.features.stage5.jobs.job_run import Origin
+from common.features.stage5.jobs.origin import Origin
 from common.features.stage5.stored_run import StoredRun
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors

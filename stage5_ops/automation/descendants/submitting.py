@@ -13,13 +13,14 @@ from common.domain.status import Answer
 from common.domain.task import Submission, TaskSpec
 from common.domain.tracing import called_by, caller
 from common.features.notifications.receivers import NotifyValue
-from common.features.stage5.jobs.job_run import Origin
+from common.features.operations.codecs import SUBMISSION, SUBMITTED, Codec, many
+from common.features.operations.declarations import Document, From, Operations, changes, reads
+from common.features.stage5.jobs.origin import Origin
 from common.features.stage5.trust import Submitter, Trust, trust_of
 from common.features.task_hooks import CHILD_RULES
+from common.features.workflows.operations import WORKFLOW
 from common.features.workflows.workflow import Workflow
 from common.process.tokens import Role
-from common.service.codecs import SUBMISSION, SUBMITTED, WORKFLOW, Codec, many
-from common.service.operations import Document, From, Operations, changes, reads
 from common.service.store_service import StoreService
 from dts_client.inheritance import OWN_ID, child_task, child_workflow
 from dts_client.status import Submitted

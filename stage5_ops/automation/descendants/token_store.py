@@ -8,7 +8,7 @@ from typing import NamedTuple
 from common.domain.ids import name_of
 from common.domain.status import Status
 from common.domain.task_limits import TASK_ID_PATTERN
-from common.features.stage5.jobs.job_run import Origin, OriginRun
+from common.features.stage5.jobs.origin import Origin, OriginRun
 from common.features.workflows.store import StoredWorkflow
 from common.process.tokens import ATTEMPT_PREFIX, hash_secret
 from common.store.scripts import Scripts

@@ -6,10 +6,10 @@ from contextlib import suppress
 from functools import partial
 
 from common.domain.errors import Rejected
-from common.features.admission.admit import visible_projects
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.store import StoredSchedule
-from common.features.stage5.teams.projects import name_warnings
+from common.features.stage5.teams.advice import name_warnings
+from common.features.stage5.teams.names import visible_projects
 from common.features.upgrades.versions import JOBS
 from common.features.workflows.function_names import tasks_by_path
 from common.process.settings import Settings

@@ -7,9 +7,10 @@ from functools import cache
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.ids import task_id_of
+from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.flows.steps import KeptRevision, StepPlan
 from common.features.stage5.run_warnings import OTHER_MACHINE, encode_warnings
-from common.features.workflows.expansion import AGENT_LABEL, MACHINE, pinned_to
+from common.features.workflows.expansion import MACHINE, pinned_to
 from common.features.workflows.store import StoredWorkflow
 from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.store.tasks import TaskStore

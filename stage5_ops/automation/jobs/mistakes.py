@@ -6,12 +6,14 @@ from difflib import get_close_matches
 from itertools import islice
 
 from common.domain.task import TaskSpec
-from common.features.admission.checks import MOST, mistakes_of, plain_references, task_mistakes, unused_files
+from common.features.admission.checks import MOST
 from common.features.admission.field_mistakes import label_mistakes
 from common.features.admission.mistake import COMMENT, Mistake, Path
-from common.features.schedules.mistakes import schedule_mistakes
+from common.features.schedules.mistakes import mistakes_of_schedule, schedule_mistakes
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.function_names import tasks_by_path
+from common.features.workflows.mistakes import task_mistakes, unused_files
+from common.features.workflows.plain_references import plain_references
 from common.features.workflows.workflow import WorkflowTaskSpec
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.field_mistakes import job_field_mistakes
@@ -42,7 +44,7 @@ class _AnyName:
 
 def mistakes_in(definition: Job | Schedule) -> list[Mistake]:
     """Return the first mistakes, beginning with the certain ones."""
-    found = _mistakes(definition) if isinstance(definition, Job) else mistakes_of(definition)
+    found = _mistakes(definition) if isinstance(definition, Job) else mistakes_of_schedule(definition)
     return sorted(dict.fromkeys(islice(found, 50 * MOST)), key=lambda mistake: not mistake.certain)[:MOST]
 
 

@@ -9,19 +9,18 @@ from typing import Any, cast
 from common.domain.responses import ChangeResult
 from common.domain.status import Answer
 from common.domain.tracing import acting_as
-from common.features.admission.admit import visible_projects
 from common.features.admission.work import Way
 from common.features.audit.recording import Audited, AuditRecorder
 from common.features.notifications.headers import hide_headers, restore_headers
-from common.features.stage5.teams.names import Names
-from common.features.stage5.teams.projects import name_warnings
+from common.features.operations.codecs import ANSWER, CHANGED, Codec
+from common.features.operations.declarations import Document, From, Operations, changes, reads
+from common.features.queries.documents import with_warnings
+from common.features.schedules import stage5
+from common.features.stage5.teams.advice import name_warnings
+from common.features.stage5.teams.names import Names, visible_projects
 from common.features.stage5.teams.scope import scope
 from common.features.upgrades.store import only_checking
 from common.process.tokens import Role
-from common.service import stage5
-from common.service.codecs import ANSWER, CHANGED, Codec
-from common.service.documents import with_warnings
-from common.service.operations import Document, From, Operations, changes, reads
 from common.store.tasks import TaskStore
 from common.text.name_patterns import matches
 from dts_client.run_names import RunId

@@ -8,15 +8,16 @@ from functools import partial
 from common.domain.errors import InvalidSchedule, InvalidWorkflow, Unavailable
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.features.admission.admit import admit
 from common.features.admission.work import Way
 from common.features.schedules.runs import PendingRun
 from common.features.schedules.schedule import Schedule
+from common.features.schedules.stage5 import Jobs as ScheduleJobs
 from common.features.stage5.teams.store import read_projects
 from common.features.stage5.trust import Trust
+from common.features.workflows.admission import admit_run
+from common.features.workflows.stage5 import Jobs as WorkflowJobs
 from common.features.workflows.store import StoredWorkflow
 from common.features.workflows.workflow import Workflow
-from common.service import stage5
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from dts_client.status import Submitted
@@ -34,7 +35,7 @@ SCHEDULED = re.compile(r"(.+)\.(\d{8}T\d{6}Z)(?:\.run)?(?:-\d{1,9})*")
 """The id of a scheduled run, or of a copy of one. Only the server chooses the ids of a job's runs."""
 
 
-class Resolver(stage5.Jobs):
+class Resolver(ScheduleJobs, WorkflowJobs):
     """Each call reads the jobs again."""
 
     def __init__(self, store: TaskStore) -> None:
@@ -71,7 +72,7 @@ class Resolver(stage5.Jobs):
     def _put(self, workflow_id: str, build: Callable[[RunRequest], Workflow], by: str) -> Submitted:
         for _ in range(JOB_CHANGES):
             resolved = build(RunRequest(workflow_id, by, self._store.now()))
-            submitted = self._store.put_workflow(workflow_id, admit(self._store, resolved, Way.RUN), by)
+            submitted = self._store.put_workflow(workflow_id, admit_run(self._store, resolved, Way.RUN), by)
             if submitted.answer is not Answer.STALE_STATE:
                 return submitted
         raise Unavailable("nothing was submitted, because a job of this workflow keeps changing; try again")

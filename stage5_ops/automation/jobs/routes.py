@@ -1,9 +1,9 @@
 """Jobs in the REST API: write and read them. The routes of their runs are in run_routes.py."""
 
 from common.domain.status import Answer
+from common.features.operations.declarations import role_of
+from common.features.queries.documents import with_warnings
 from common.features.schedules.schedule import LARGEST
-from common.service.documents import with_warnings
-from common.service.operations import role_of
 from stage4_api.api import problems
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import NOT_FOUND, Problem

@@ -12,16 +12,16 @@ from common.domain.errors import DtsError, InvalidJob, QueueFull, Rejected, Unav
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.features.admission.admit import admit
 from common.features.admission.work import Way
+from common.features.queries.documents import PlacementCheck, agent_documents
 from common.features.schedules.runs import PendingRun
 from common.features.stage5.stored_run import StoredRun
 from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
 from common.features.stage5.teams.scope import in_scope, scope
 from common.features.stage5.teams.store import Project, read_project_of, read_projects
+from common.features.workflows.admission import admit_run
 from common.features.workflows.workflow import Workflow
-from common.service.documents import PlacementCheck, agent_documents
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.agent_values import agent_problems
@@ -212,10 +212,12 @@ class JobStarter:
                 run = cause.machine.place(self._store, run, revision.job.workflow, lookup)
             if cause and cause.untrusted and revision.job.workflow and not revision.job.any_input:
                 run = with_untrusted_params(run, revision.job.workflow, cause.untrusted)
-            run = admit(self._store, with_time(run, *cause.scheduled) if cause and cause.scheduled else run, Way.RUN)
+            run = admit_run(
+                self._store, with_time(run, *cause.scheduled) if cause and cause.scheduled else run, Way.RUN
+            )
             stored = self._store.put_workflow(request.run_id, run, request.started_by)
         else:
-            run = admit(self._store, run, Way.RUN)
+            run = admit_run(self._store, run, Way.RUN)
             (stored,) = self._store.submit([run], request.started_by, self._ids)
         answer = stored.answer
         if answer is Answer.OK:

@@ -8,9 +8,9 @@ from functools import lru_cache
 from typing import Any
 
 from common.domain.status import Answer
+from common.features.operations.declarations import Document
 from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.names import Names
-from common.service.operations import Document
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.durations import parse_duration

@@ -2,7 +2,7 @@
 
 from flask import Response
 
-from common.service.operations import role_of
+from common.features.operations.declarations import role_of
 from stage5_ops.automation.late_runs.operations import StoreLateRuns
 from stage5_ops.console.page_request import PageRequest, PageRoute
 

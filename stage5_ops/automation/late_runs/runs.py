@@ -8,9 +8,9 @@ checked before the report arrives.
 from typing import Any
 
 from common.domain.status import FINAL, Status
+from common.features.queries.documents import NO_DECISION
 from common.features.stage5.stored_run import StoredRun
 from common.features.workflows.steps import step_name
-from common.service.documents import NO_DECISION
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.late_runs.model import LateRun, stamp

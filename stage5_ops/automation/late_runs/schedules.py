@@ -12,10 +12,10 @@ from common.domain.status import Answer
 from common.domain.task import TaskSpec
 from common.features.schedules.runs import PendingRun
 from common.features.schedules.schedule import Schedule
+from common.features.schedules.stage5 import with_calendar
 from common.features.schedules.timing import parse_time
 from common.features.stage5.fields import shortest
 from common.features.stage5.teams.names import Names
-from common.service.stage5 import with_calendar
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.errors import InvalidJob

@@ -13,7 +13,7 @@ from typing import Any
 
 from common.features.notifications.receivers import Notify, NotifyValue, check_notify, list_receivers
 from common.features.schedules.runs import TAG
-from common.features.stage5.jobs.job_run import Origin
+from common.features.stage5.jobs.origin import Origin
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
 from common.features.stage5.teams.store import read_projects
 from common.store.tasks import TaskStore

@@ -6,17 +6,17 @@ from urllib.parse import urlsplit
 
 from common.domain.errors import InvalidProject, Rejected
 from common.features.audit.recording import Audited, AuditRecorder
-from common.features.notifications.headers import check_not_hidden
+from common.features.notifications.fields import check_not_hidden
 from common.features.notifications.receivers import MAIL, SECRET, check_notify, secret_of
 from common.features.notifications.urls import hide_url
+from common.features.operations.codecs import TUPLE
+from common.features.operations.declarations import Document, From, Operations, changes, reads
 from common.features.schedules.timing import format_time
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, OF_PROJECT, project_of_name
 from common.features.stage5.teams.scope import callers_project, in_scope, scope
 from common.features.stage5.teams.store import Project, read_projects
 from common.features.upgrades.versions import features_used
 from common.process.tokens import Role
-from common.service.codecs import TUPLE
-from common.service.operations import Document, From, Operations, changes, reads
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.automation.notifications.audience import parse_receivers

@@ -3,7 +3,7 @@
 from flask import Response, request
 
 from common.domain.errors import Rejected
-from common.service.operations import role_of
+from common.features.operations.declarations import role_of
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.notifications.operations import StoreNotifications, receiver_for_test
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute

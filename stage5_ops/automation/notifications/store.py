@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from common.domain.status import Answer
 from common.features.notifications.receivers import SINCE_0_6, needs_0_3
 from common.features.queries.agents import scored_members
-from common.features.stage5.jobs.job_run import Origin
+from common.features.stage5.jobs.origin import Origin
 from common.features.stage5.stored_run import StoredRun
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.store.base import milliseconds

@@ -16,11 +16,12 @@ from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from common.features.notifications.options import detect_format
 from common.features.notifications.urls import receiver_urls
+from common.features.queries.overview import AGENT_LABEL
 from common.features.schedules.schedule import Schedule
-from common.features.stage5.teams.projects import DEFAULT_PROJECT, Ownership, project_of_name, resembles_project
+from common.features.stage5.teams.advice import resembles_project
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, Ownership, project_of_name
 from common.features.stage5.trust import Trust, kinds_refused
-from common.features.upgrades.versions import takes_guests
-from common.features.workflows.expansion import AGENT_LABEL
+from common.features.upgrades.agents import takes_guests
 from common.features.workflows.left_out import joined_agents
 from common.store.tasks import TaskStore
 from common.strategies.pool import fits, requirements_of

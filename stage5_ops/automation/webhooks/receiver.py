@@ -15,8 +15,8 @@ from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.features.audit.entry import REFUSED
 from common.features.audit.recording import AuditRecorder, audit_entry
+from common.features.operations.declarations import Document
 from common.process.failpoints import failpoint
-from common.service.operations import Document
 from common.store.tasks import TaskStore
 from common.text.phrases import id_of, in_sequence, phrase
 from dts_client.webhooks import GITEE

@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from common.domain.status import Answer
-from common.service.operations import Document
+from common.features.operations.declarations import Document
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.phrases import decode_phrases, encode_phrases, with_phrases

@@ -17,10 +17,10 @@ from common.domain.result import LARGEST_VALUE, Reason
 from common.domain.status import Status
 from common.domain.task import LARGEST_OUTPUT
 from common.domain.task_limits import LONGEST_WARNING, MOST_WARNINGS
-from common.features.stage5.flows.gaps import LONGEST_REPORT
 from common.features.stage5.trust import RUN
 from common.text.decoding import UNSAFE
 from stage5_ops.base.failing_services import FailingService
+from stage5_ops.base.gaps import LONGEST_REPORT
 
 PREFIX = "/agent/v1/"
 LONGEST_WAIT = 25.0

@@ -4,9 +4,9 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 
+from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.teams.projects import Ownership, OwnMachine
-from common.features.upgrades.versions import STORED_BY_AGENT, fields_lacking
-from common.features.workflows.expansion import AGENT_LABEL
+from common.features.upgrades.agents import STORED_BY_AGENT, fields_lacking
 from common.features.workflows.left_out import agent_of, expected_agents
 from common.store.tasks import TaskStore
 

@@ -3,7 +3,7 @@
 import hashlib
 from collections.abc import Iterator
 
-from common.service.operations import retry_once
+from common.features.operations.declarations import retry_once
 from stage5_ops.history.archive.objects import DamagedObject
 from stage5_ops.history.artifacts.documents import LocatedArtifact
 from stage5_ops.history.artifacts.operations import StoreArtifacts

@@ -2,7 +2,7 @@
 
 from flask import Response
 
-from common.service.operations import role_of
+from common.features.operations.declarations import role_of
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import CORRUPT_TASK, NOT_FOUND, STILL_UPLOADING, TOO_MANY_STREAMS, Problem
 from stage4_api.api.requests import RawLog

@@ -8,7 +8,7 @@ from flask import Response, request
 
 from common.domain.errors import DtsError
 from common.domain.tracing import as_caller
-from common.service.operations import role_of
+from common.features.operations.declarations import role_of
 from dts_client.bundle_changes import bundles_by_step, changed_files
 from dts_client.bundle_format import ID
 from stage4_api.api.problems import NOT_FOUND, Problem

@@ -6,7 +6,7 @@ from itertools import chain
 from flask import Response
 from pydantic import Field
 
-from common.service.operations import retry_once, role_of
+from common.features.operations.declarations import retry_once, role_of
 from dts_client.bundle_format import ID
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, INVALID_TASK, NOT_FOUND, TOO_MANY_STREAMS, Problem

@@ -6,8 +6,8 @@ from typing import Self
 
 from common.domain.errors import InvalidTask
 from common.domain.task import Task
-from common.service.documents import task_document, task_from_document
-from common.service.operations import Document
+from common.features.operations.declarations import Document
+from common.features.queries.documents import task_document, task_from_document
 from common.text.phrases import phrase
 from stage5_ops.history.archive.sql.search.search_text import MatchingLine
 

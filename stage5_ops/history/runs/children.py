@@ -4,11 +4,11 @@ from collections.abc import Sequence
 from typing import TypedDict
 
 from common.domain.status import Status
+from common.features.operations.declarations import Document
 from common.features.stage5.run_warnings import LEFT_OUT
 from common.features.workflows.operations import task_documents
 from common.features.workflows.steps import first_failure, steps_of
 from common.features.workflows.store import StoredWorkflow
-from common.service.operations import Document
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 

@@ -8,10 +8,10 @@ from typing import TypedDict
 
 from common.domain.errors import InvalidSchedule
 from common.domain.status import Status
+from common.features.schedules import stage5
 from common.features.schedules.store import StoredSchedule
 from common.features.schedules.timing import parse_time
 from common.features.stage5.teams.names import Names
-from common.service import stage5
 from common.store.tasks import TaskStore
 from common.text.name_patterns import matches
 from common.text.timestamps import to_ms_or_zero

@@ -7,6 +7,8 @@ from common.domain.ids import task_id_of
 from common.domain.query import Query
 from common.domain.responses import Page
 from common.domain.status import Status
+from common.features.operations import codecs
+from common.features.operations.declarations import Document, From, Operations, reads
 from common.features.stage5.teams.scope import scope
 from common.features.workflows.dependencies import WorkflowTaskState
 from common.features.workflows.operations import workflow_document
@@ -14,8 +16,6 @@ from common.features.workflows.samples import Sampler, many_items
 from common.features.workflows.steps import step_name
 from common.features.workflows.store import StoredWorkflow
 from common.process.tokens import Role
-from common.service import codecs
-from common.service.operations import Document, From, Operations, reads
 from stage5_ops.base.runs import Kind, RunRef
 from stage5_ops.history.runs.children import ChildSteps, read_child_steps
 from stage5_ops.history.runs.day import Day, DayReader

@@ -7,7 +7,8 @@ from typing import Any, Literal
 
 from common.domain.status import Status
 from common.features.queries.search import IndexEntry
-from common.features.stage5.run_warnings import decode_warnings, workflow_warnings
+from common.features.stage5.run_warnings import decode_warnings
+from common.features.workflows.dependencies import workflow_warnings
 from common.text.timestamps import to_ms_or_zero
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.base.store.tasks import StoredTask

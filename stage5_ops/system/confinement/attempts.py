@@ -11,8 +11,8 @@ from flask import request
 from common.domain.errors import NeedsAdmin, UnknownMethod
 from common.domain.status import Status
 from common.domain.task import Submission
+from common.features.operations.declarations import Document, Operation
 from common.features.workflows.workflow import Workflow
-from common.service.operations import Document, Operation
 from common.service.store_service import OPERATIONS
 from common.service.tasks import ServiceProxy, TaskService
 from dts_client.inheritance import ONLY_DESCENDANTS

@@ -8,9 +8,9 @@ from redis import Redis
 
 from common.features.audit.entry import REFUSED, AuditEntry, AuditQuery
 from common.features.audit.store import bound_ms
+from common.features.operations.declarations import Document, From
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
 from common.features.stage5.teams.store import read_projects
-from common.service.operations import Document, From
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from stage5_ops.access.login.identity import person_id

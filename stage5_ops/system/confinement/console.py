@@ -4,8 +4,8 @@ from contextlib import suppress
 
 from common.domain.errors import DtsError
 from common.domain.rights import Role
+from common.features.operations.declarations import From
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
-from common.service.operations import From
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest
 from stage5_ops.system.confinement.operations import StoreOwners

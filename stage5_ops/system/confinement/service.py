@@ -1,6 +1,6 @@
 """Internal. The one check: every call of a runner, or of somebody with a project, passes ConfinedService.
 
-The declaration of the operation says where its project comes from; see common.service.operations.From.
+The declaration of the operation says where its project comes from; see common.features.operations.declarations.From.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -10,9 +10,9 @@ from typing import Any
 
 from common.domain.rights import EVERYWHERE, Rights, Role
 from common.domain.tracing import called_by, caller
+from common.features.operations.declarations import From, Operation
 from common.features.stage5.teams.projects import project_of_name
 from common.features.stage5.teams.scope import callers_project
-from common.service.operations import From, Operation
 from common.service.tasks import ServiceProxy, TaskService
 from common.text.name_patterns import matches
 from stage5_ops.base import project_refusals as refusals

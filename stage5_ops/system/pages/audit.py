@@ -7,7 +7,7 @@ from flask import Response, request
 
 from common.domain.errors import InvalidTask
 from common.features.audit.entry import REFUSED, AuditQuery
-from common.service.operations import role_of
+from common.features.operations.declarations import role_of
 from common.service.store_service import StoreService, all_operations
 from stage4_api.api.problems import BAD_QUERY, Problem
 from stage5_ops.console.page_request import PageRequest, PageRoute

@@ -4,8 +4,8 @@ from collections.abc import Callable, Sequence
 
 from flask import Response, request
 
+from common.features.operations.declarations import role_of
 from common.features.queries.overview import HandledLetters
-from common.service.operations import role_of
 from common.service.store_service import StoreService
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 

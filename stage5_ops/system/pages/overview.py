@@ -7,8 +7,8 @@ from urllib.parse import urlencode
 from flask import Response, request
 
 from common.domain.errors import DtsError, Rejected
+from common.features.operations.declarations import Document, role_of
 from common.features.schedules.timing import format_time
-from common.service.operations import Document, role_of
 from stage4_api.api.problems import BAD_REQUEST, Problem
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.approvals.pages import SHOWN

@@ -10,7 +10,8 @@ from werkzeug.datastructures import MultiDict
 
 from common.domain.errors import CorruptTask, Unavailable, UnknownMethod
 from common.domain.ids import name_of
-from common.features.stage5.jobs.approval import decisions_in
+from common.features.operations.declarations import Document
+from common.features.queries.documents import task_document
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.workflows.steps import (
     PREVIEW,
@@ -22,14 +23,13 @@ from common.features.workflows.steps import (
     step_name,
     visible_tasks,
 )
-from common.service.documents import task_document
-from common.service.operations import Document
 from stage4_api.api.problems import Problem, task_not_found
 from stage4_api.api.requests import parse_path, parse_query
 from stage4_api.api.workflow_models import StepListing
 from stage4_api.api.workflows import read_steps
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.jobs.console.last_success import since_last_success
+from stage5_ops.base.approval_views import decisions_in
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest
 from stage5_ops.history.runs.cause import FailureCause, find_cause

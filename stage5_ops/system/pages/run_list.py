@@ -15,10 +15,10 @@ from common.domain.ids import name_of
 from common.domain.query import Query
 from common.domain.status import Status
 from common.domain.task import Task
+from common.features.operations.declarations import Document
+from common.features.queries.documents import task_document
 from common.features.queries.search import entry_of
 from common.features.stage5.run_warnings import ALLOWED_FAILURE
-from common.service.documents import task_document
-from common.service.operations import Document
 from common.service.tasks import TaskService
 from common.text.timestamps import to_seconds
 from stage5_ops.base.runs import Run, RunRef

@@ -8,13 +8,14 @@ from zoneinfo import available_timezones
 from flask import Response, request
 
 from common.domain.errors import DtsError, InvalidSchedule, NeedsAdmin, Rejected
-from common.features.admission.checks import warnings_about
+from common.features.admission.checks import as_warnings
+from common.features.operations.declarations import role_of
+from common.features.queries.documents import with_warnings
 from common.features.schedules.documents import preview_of
 from common.features.schedules.files import schedule_from_document
+from common.features.schedules.mistakes import mistakes_of_schedule
 from common.features.schedules.schedule import Schedule, Timetable, check_id
 from common.process.tokens import Role
-from common.service.documents import with_warnings
-from common.service.operations import role_of
 from common.service.store_service import StoreService
 from common.text.decoding import trimmed, with_unix_lines
 from common.text.phrases import phrase
@@ -84,7 +85,9 @@ def preview(visit: PageRequest) -> Response:
         found = preview_of(visit.context.service, timetable, int(visit.context.clock.time()))
     except InvalidSchedule as error:
         return visit.page("preview.html", wrong=str(error), found=None)
-    return visit.page("preview.html", wrong="", found=with_warnings(found, warnings_about(timetable)))
+    return visit.page(
+        "preview.html", wrong="", found=with_warnings(found, as_warnings(mistakes_of_schedule(timetable)))
+    )
 
 
 def _form(

@@ -7,9 +7,9 @@ from flask import Response, request
 from common.domain.errors import InvalidSchedule, Rejected
 from common.domain.responses import ChangeResult
 from common.domain.status import Answer
+from common.features.operations.declarations import role_of
 from common.features.schedules.schedule import to_utc
 from common.features.schedules.unfinished import schedule_stop_warnings
-from common.service.operations import role_of
 from common.service.store_service import StoreService
 from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem

@@ -6,10 +6,10 @@ from flask import Response, request
 
 from common.domain.errors import DtsError, InvalidTask, Unavailable
 from common.domain.status import Answer
-from common.features.admission.checks import warnings_about
+from common.features.admission.checks import as_warnings, mistakes_of_task
+from common.features.operations.declarations import role_of
+from common.features.queries.documents import task_document
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
-from common.service.documents import task_document
-from common.service.operations import role_of
 from common.service.store_service import StoreService
 from stage4_api.api.problems import REFUSED, task_not_found
 from stage4_api.api.requests import chosen_project, parse_path
@@ -55,7 +55,7 @@ def submit(visit: PageRequest) -> Response:
         refused = REFUSED["submit", submitted.answer]
         return _form(visit, given, request_id, {"": submitted.reason or refused.detail}, refused.kind.status)
     warning = visit.context.warning(submission) if submitted.answer is Answer.OK else None
-    notes = visit.warnings(warnings_about(submission))
+    notes = visit.warnings(as_warnings(mistakes_of_task(submission)))
     if warning:
         return visit.then(
             f"/tasks/{submitted.task_id}",

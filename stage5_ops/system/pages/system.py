@@ -7,8 +7,8 @@ from flask import Response, request
 
 from common.domain.errors import DtsError
 from common.domain.status import Status
+from common.features.operations.declarations import role_of
 from common.features.queries.overview import Agent, Destination, Minute
-from common.service.operations import role_of
 from common.service.store_service import StoreService
 from stage5_ops.console.caching_service import stale
 from stage5_ops.console.page_request import PageRequest, PageRoute

@@ -3,7 +3,7 @@
 from flask import Response, request
 
 from common.domain.status import Answer
-from common.service.operations import role_of
+from common.features.operations.declarations import role_of
 from common.service.store_service import StoreService
 from stage4_api.api import output, requests
 from stage4_api.api.problems import task_not_found

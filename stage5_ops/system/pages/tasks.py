@@ -13,7 +13,7 @@ from common.domain.errors import InvalidTask, Unavailable
 from common.domain.query import Query
 from common.domain.status import Answer, Status
 from common.domain.tracing import acting_as
-from common.service.operations import role_of
+from common.features.operations.declarations import role_of
 from common.service.store_service import StoreService
 from common.text.decoding import trimmed
 from dts_client.run_names import RunName

@@ -4,8 +4,8 @@ from flask import Response, request
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.status import Answer
-from common.features.stage5.jobs.approval import why_retry_waits
-from common.service.operations import role_of
+from common.features.operations.declarations import role_of
+from common.features.stage5.jobs.approval_reports import why_retry_waits
 from common.service.store_service import StoreService
 from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem

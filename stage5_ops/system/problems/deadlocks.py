@@ -8,8 +8,8 @@ from functools import cache
 
 from common.domain.batches import batches
 from common.domain.status import Status
+from common.features.operations.declarations import Operations, changes
 from common.features.stage5.teams.projects import stored_key
-from common.service.operations import Operations, changes
 from common.store.tasks import TaskStore
 from common.strategies.pool import Requirements, fits, requirements_of
 from stage5_ops.access.secrets.placement import SecretLabels

@@ -4,7 +4,7 @@ An API of 0.8.0 or older fails on a kind that it does not know. So each later ki
 an API still shows its summary and advice. Later APIs take the kind and the subject from the id.
 """
 
-from common.service.codecs import Codec
+from common.features.operations.codecs import Codec
 from stage5_ops.base.problems import ProblemKind, ProblemList, ProblemListDocument, split_id
 
 KINDS_OF_0_8 = frozenset({

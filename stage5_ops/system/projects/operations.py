@@ -13,10 +13,10 @@ from common.domain.tracing import caller
 from common.features.audit.recording import audit_entry
 from common.features.notifications.headers import hide_headers, restore_headers
 from common.features.notifications.urls import hide_urls
+from common.features.operations.codecs import CHANGED
+from common.features.operations.declarations import From, Operations, changes, reads
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import in_scope
-from common.service.codecs import CHANGED
-from common.service.operations import From, Operations, changes, reads
 from common.text.phrases import phrase
 from stage5_ops.access.members import forget_project
 from stage5_ops.agents.ownership.operations import MACHINE_CHANGED, Changed, audited_change, change_ownership

@@ -8,7 +8,7 @@ from common.domain.errors import InvalidProject
 from common.domain.rights import Role
 from common.features.notifications.receivers import list_receivers
 from common.features.notifications.urls import hide_url
-from common.service.operations import role_of
+from common.features.operations.declarations import role_of
 from common.service.tasks import TaskService
 from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem

@@ -9,8 +9,8 @@ from typing_extensions import TypedDict
 from common.domain.responses import ChangeResult
 from common.domain.rights import EVERYWHERE
 from common.domain.status import Answer
+from common.features.operations.declarations import Document
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, PROJECT_ID
-from common.service.operations import Document
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, PROJECT_REFUSED, Problem
 from stage4_api.api.requests import json_body

@@ -16,11 +16,11 @@ from common.domain.ids import name_of
 from common.domain.query import Query
 from common.domain.responses import Page
 from common.domain.task import Task
+from common.features.operations.declarations import Document, From, Operation
+from common.features.queries.documents import task_document
 from common.features.queries.search import matches_query
 from common.features.stage5.flows.budget import is_about_budget
 from common.features.stage5.jobs.job_run import JobRun
-from common.service.documents import task_document
-from common.service.operations import Document, From, Operation
 from common.service.tasks import ServiceProxy, TaskService
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.jobs.console.operations import JobYear, LastSuccess, StoreJobYear

@@ -10,6 +10,7 @@ from typing import Any, TypeVar, cast
 from common.domain.result import Reason, Result, exit_result, stopped_result
 from common.domain.status import Status
 from common.domain.task import UNPLACEABLE, Task, TaskSpec
+from common.features.operations.declarations import Document
 from common.features.stage5.flows.budget import is_about_budget
 from common.features.stage5.run_warnings import (
     ALLOWED_FAILURE,
@@ -26,7 +27,6 @@ from common.features.stage5.run_warnings import (
     Warnings,
     restored,
 )
-from common.service.operations import Document
 from common.text.phrases import Phrase, id_of, phrase
 from dts_client.status import RunWarning, warning_documents, warnings_of
 from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Started, started_document

@@ -22,7 +22,7 @@ GUARDS = (
         ("trust: a named job is protected", f"{JOBS}/protection.py", "and self._is_own(user, outer)", "and False"),
         (
             "trust: results are withheld",
-            "common/features/workflows/needed.py",
+            "common/features/outputs/needed.py",
             'if not gives(wanted, trusted == "1"):',
             "if False:",
         ),

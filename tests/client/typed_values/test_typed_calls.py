@@ -14,7 +14,8 @@ import pytest
 
 from common.domain.result import success
 from common.domain.task import TaskSpec
-from common.features.upgrades.versions import FIELDS, features_used, fields_lacking, fields_used
+from common.features.upgrades.agents import fields_lacking, fields_used
+from common.features.upgrades.versions import FIELDS, features_used
 from dts_client import Client, TaskFailed, param, submittable
 from dts_client.encoding import decode, encode
 from dts_client.fields import task_document

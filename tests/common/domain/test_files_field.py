@@ -9,7 +9,8 @@ from common.domain.task import Submission
 from common.features.schedules import runs as schedules
 from common.features.schedules.schedule import Schedule
 from common.features.stage5.fields import PROJECT
-from common.features.upgrades.versions import FIELDS, FILES, features_used, fields_lacking, fields_used, lacks_only_uv
+from common.features.upgrades.agents import fields_lacking, fields_used, lacks_only_uv
+from common.features.upgrades.versions import FIELDS, FILES, features_used
 from common.features.workflows.expansion import expand_tasks
 from common.features.workflows.workflow import Workflow
 from common.text.syntax.values import BadSyntax

@@ -12,9 +12,9 @@ from common.domain.query import Query
 from common.domain.responses import LogPage, Page
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
+from common.features.queries.documents import task_document
 from common.features.queries.reader import Progress
 from common.rpc.client import RpcClient
-from common.service.documents import task_document
 from common.service.store_service import StoreService
 from common.service.tasks import TaskService
 from common.store.start import Attempt

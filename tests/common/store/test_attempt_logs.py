@@ -7,7 +7,7 @@ from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.output import TaskOutput, as_text
 from common.domain.result import Reason, failure, success
 from common.domain.task import Task
-from common.features.queries.attempt_logs import full_output
+from common.features.outputs.attempt_logs import full_output
 from tests.support.task_driver import AGENT, TaskDriver
 
 

@@ -3,9 +3,9 @@
 import pytest
 
 from common.domain.errors import InvalidWorkflow
-from common.features.workflows.expansion import AGENT_LABEL
+from common.features.queries.documents import placement_warning
+from common.features.queries.overview import AGENT_LABEL
 from common.features.workflows.workflow import Workflow
-from common.service.documents import placement_warning
 from tests.common.workflows.conftest import WorkflowHarness
 from tests.support.task_driver import AGENT, EPOCH
 

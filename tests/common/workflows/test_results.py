@@ -14,7 +14,7 @@ from common.domain.task import Task
 from common.executors import needs
 from common.executors.context import ExecutorContext
 from common.executors.shell import ShellExecutor
-from common.features.workflows.needed import PAGE, NeededResults
+from common.features.outputs.needed import PAGE, NeededResults
 from stage1_mvp.agent.runner import execute
 from stage1_mvp.agent.running_tasks import CancelToken
 from tests.common.workflows.conftest import WorkflowHarness

@@ -2,7 +2,7 @@
 
 from flask import Response, request
 
-from common.service.operations import role_of
+from common.features.operations.declarations import role_of
 from dts_bookmarks.operations import Bookmarks
 from stage5_ops.console.page_request import PageRequest, PageRoute
 

@@ -4,8 +4,8 @@ from dataclasses import replace
 from typing import Any
 
 from common.features.audit.entry import AuditEntry, AuditQuery
+from common.features.operations.codecs import AUDIT_ENTRY
 from common.features.upgrades.versions import STAGE_5_FEATURES
-from common.service.codecs import AUDIT_ENTRY
 from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds
 from stage5_ops.system.confinement.audit import page_of_projects

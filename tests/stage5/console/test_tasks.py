@@ -12,7 +12,7 @@ import pytest
 from common.domain.query import Query
 from common.domain.result import Reason, failure, success
 from common.domain.task import Submission
-from common.service.documents import task_document
+from common.features.queries.documents import task_document
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 from tests.support.servers import USUAL, RedisServer
 from tests.tools.cli.test_lost_answers import LOST, fail

@@ -15,11 +15,11 @@ from common.domain.query import Query
 from common.domain.result import Reason, failure
 from common.domain.status import Status
 from common.domain.task import Submission, Task
+from common.features.queries.documents import CLAIMED_BY_AGENT, NO_DECISION, placement_warning
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.workflow import Workflow
 from common.process.catalogue import LANGUAGES
 from common.rpc.protocol import decode_response, encode_error, encode_response
-from common.service.documents import CLAIMED_BY_AGENT, NO_DECISION, placement_warning
 from common.store.assign import Deferral
 from common.strategies.lookup import load_strategies
 from common.text.phrases import Phrase, phrase, values_of

@@ -8,7 +8,7 @@ import pytest
 from click.testing import Result
 
 from common.domain.errors import Unanswered
-from common.service.requests.schedules import ApiSchedules
+from common.features.schedules.requests import ApiSchedules
 from common.store.leases import Leases
 from dts_tools.cli.commands import schedule_storing
 from dts_tools.output.exit_codes import ExitCode

@@ -5,8 +5,9 @@ from functools import cached_property
 from typing import Literal
 
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, InProject, project_of_name
+from common.features.stage5.teams.scope import in_scope
 from common.features.stage5.teams.store import Project, read_projects
-from common.store.tasks import TaskStore
+from common.store.base import BaseReader
 from common.transports.redis.client import redis_errors
 
 SCANNED = 5000
@@ -16,7 +17,7 @@ SCANNED = 5000
 class Names:
     """The names in a scope, which is None for the whole server. Use it for one call. Raises Unavailable."""
 
-    def __init__(self, store: TaskStore, scope: frozenset[str] | None = None) -> None:
+    def __init__(self, store: BaseReader, scope: frozenset[str] | None = None) -> None:
         self._store, self._scope = store, scope
 
     def project(self, name: str) -> str:
@@ -57,3 +58,8 @@ class Names:
     def projects(self) -> dict[str, Project]:
         """All projects, by their ids."""
         return read_projects(self._store.redis, self._store.keys)
+
+
+def visible_projects(store: BaseReader) -> list[str]:
+    """Return the ids of the projects that a warning may name to the caller."""
+    return list(filter(in_scope, read_projects(store.redis, store.keys)))

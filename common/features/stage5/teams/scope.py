@@ -1,8 +1,12 @@
 """What an operation with `project=From.SCOPE` asks about the current call. Internal."""
 
+from collections.abc import Collection
+
+from common.domain.errors import NeedsProject
 from common.domain.rights import Role
 from common.domain.tracing import caller
-from common.features.stage5.teams.projects import DEFAULT_PROJECT, only_project
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.text.phrases import phrase
 
 
 def scope() -> frozenset[str] | None:
@@ -28,3 +32,11 @@ def is_admin_of(project: str) -> bool:
     """Return whether the caller is an admin of a project. With "", it asks for an admin of the server."""
     who = caller.get()
     return who.rights.allows(Role.ADMIN, project) if who.rights else who.trusted
+
+
+def only_project(projects: Collection[str]) -> str:
+    """Return the only one of a caller's projects. Raises NeedsProject if there are several."""
+    if len(projects) != 1:
+        english = "you have several projects ({}); choose one with --project, or with the parameter `project`"
+        raise NeedsProject(phrase("project.choose", english, ", ".join(sorted(projects))))
+    return min(projects)

@@ -1,6 +1,6 @@
 """Internal. SessionDirectory: the sessions that one caller may list and end. Routes and pages both use it."""
 
-from common.service.operations import retry_once
+from common.features.operations.declarations import retry_once
 from common.service.tasks import TaskService
 from stage4_api.api.problems import BAD_QUERY, FORBIDDEN, Problem
 from stage5_ops.access.login.access import current_login

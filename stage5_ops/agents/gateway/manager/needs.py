@@ -2,7 +2,7 @@
 
 from common.domain.needed import NeededResult
 from common.domain.output import as_text
-from common.features.workflows.needed import NeededResults
+from common.features.outputs.needed import NeededResults
 from common.store.tasks import TaskStore
 from stage5_ops.agents.enrollment.identity_store import Identity
 from stage5_ops.base.agent_api import protocol

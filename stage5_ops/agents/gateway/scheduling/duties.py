@@ -4,7 +4,7 @@ from functools import partial
 
 from common.domain.messages import Heartbeat
 from common.domain.term import Term
-from common.features.upgrades.versions import STORED_BY_AGENT
+from common.features.upgrades.agents import STORED_BY_AGENT
 from common.process.service import Service
 from common.startup.resources import Resources
 from common.store.tasks import TaskStore

@@ -4,8 +4,8 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.jobs.parameter_values import as_text
-from common.features.workflows.expansion import AGENT_LABEL
 from stage5_ops.automation.jobs.console.definition import duration_text
 from stage5_ops.automation.jobs.console.new_job import DEFAULTS, TICKED, TYPES, JobForm
 from stage5_ops.automation.jobs.documents import JobDocument

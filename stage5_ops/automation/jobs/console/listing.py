@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Literal, TypedDict
 
+from common.features.operations.declarations import Document, From, Operations, reads
 from common.features.schedules.documents import command_of, run_document
 from common.features.schedules.operations import listed_schedules, matching_schedules, visible_schedules
 from common.features.schedules.results import last_known_state, run_id_of
@@ -13,7 +14,6 @@ from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.projects import InProject
 from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
-from common.service.operations import Document, From, Operations, reads
 from stage5_ops.automation.jobs.documents import BriefJobDocument
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.store import JobStore, StoredJob

@@ -9,9 +9,8 @@ from zoneinfo import available_timezones
 
 from common.domain.errors import DtsError
 from common.features.notifications.receivers import Event
-from common.features.queries.overview import Agent
+from common.features.queries.overview import AGENT_LABEL, Agent
 from common.features.stage5.jobs.parameter_values import typed_value
-from common.features.workflows.expansion import AGENT_LABEL
 from common.text.decoding import with_unix_lines
 from common.text.phrases import id_of, values_of
 from common.text.yaml_files import yaml_text

@@ -10,10 +10,10 @@ from typing_extensions import TypedDict
 
 from common.domain.errors import Unavailable
 from common.domain.status import Status
+from common.features.operations.declarations import From, Operations, reads
 from common.features.schedules.schedule import load_zone
 from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
-from common.service.operations import From, Operations, reads
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.console.listing import StoreJobListing
 from stage5_ops.automation.jobs.console.usual import COMPARED, duration_of, times_usual, usual_duration

@@ -1,7 +1,7 @@
 """The addresses of the pages of jobs. Internal."""
 
+from common.features.operations.declarations import role_of
 from common.features.stage5.jobs.revisions import commit_text
-from common.service.operations import role_of
 from stage5_ops.automation.jobs.console import editor
 from stage5_ops.automation.jobs.console.definition import show_definition
 from stage5_ops.automation.jobs.console.job import run_job, show_job

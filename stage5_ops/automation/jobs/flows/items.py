@@ -7,7 +7,6 @@ from collections.abc import Sequence
 
 from common.domain.errors import InvalidWorkflow, Rejected
 from common.domain.status import Answer, Status
-from common.features.stage5.flows.gaps import decode_gaps, gaps_of_parts
 from common.features.stage5.flows.references import BadValue
 from common.process.failpoints import failpoint
 from common.store.tasks import TaskStore
@@ -20,6 +19,7 @@ from stage5_ops.automation.jobs.flows.steps import End, Step, Wait
 from stage5_ops.automation.jobs.flows.store import ItemProgress, StepStore
 from stage5_ops.automation.jobs.flows.usage import drop_value
 from stage5_ops.automation.jobs.flows.values import Values
+from stage5_ops.base.gaps import decode_gaps, gaps_of_parts
 from stage5_ops.base.store.tasks import StoredTask
 
 

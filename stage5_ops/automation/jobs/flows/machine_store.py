@@ -9,9 +9,10 @@ from common.domain.ids import task_id_of
 from common.domain.status import Answer
 from common.domain.task import Submission, Task
 from common.domain.tracing import caller
+from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.flows.steps import StepPlan
 from common.features.stage5.trust import FROM_TRUSTED
-from common.features.workflows.expansion import AGENT_LABEL, MACHINE, Agent
+from common.features.workflows.expansion import MACHINE, Agent
 from common.features.workflows.store import StoredWorkflow
 from common.store.codec import encode_submission
 from common.store.reasons import within_quota

@@ -9,6 +9,7 @@ from common.domain.task import Task
 from common.features.admission.admit import admit
 from common.features.admission.work import Way
 from common.features.audit.recording import Audited
+from common.features.operations.declarations import Document, From, Operations, changes
 from common.features.upgrades.versions import RELEASES
 from common.features.workflows.dependencies import workflow_status
 from common.features.workflows.expansion import Agent
@@ -16,7 +17,6 @@ from common.features.workflows.left_out import agent_of
 from common.features.workflows.operations import PATH
 from common.features.workflows.store import StoredWorkflow
 from common.process.tokens import Role
-from common.service.operations import Document, From, Operations, changes
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.flows.machine_store import MachineTasks
 from stage5_ops.automation.jobs.newer_runs import newer_runs

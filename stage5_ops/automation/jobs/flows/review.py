@@ -6,11 +6,11 @@ from itertools import accumulate
 from common.domain.errors import InvalidWorkflow
 from common.features.stage5.flows.phases import VALUES
 from common.features.stage5.flows.references import BadValue, Reference, reference_in
-from common.features.stage5.jobs.approval import LONGEST, shortened
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
 from stage5_ops.automation.jobs.flows.store import StepStore
 from stage5_ops.automation.jobs.flows.values import Values
+from stage5_ops.base.approval_views import LONGEST, shortened
 
 
 def review_step(store: TaskStore, task_id: str) -> dict[str, object]:

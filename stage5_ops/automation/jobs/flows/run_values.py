@@ -9,12 +9,12 @@ from common.domain.errors import InvalidWorkflow, Unavailable
 from common.domain.ids import task_id_of
 from common.domain.result import LARGEST_RETURN
 from common.domain.task_limits import CALL
-from common.features.stage5.flows.gaps import Gaps, gaps_of_parts
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from dts_client.encoding import has_marks
 from stage5_ops.automation.jobs.flows.sources import Source, gaps_of_task
+from stage5_ops.base.gaps import Gaps, gaps_of_parts
 
 AT_ONCE = 20
 Sources = dict[str, str | list[str]]

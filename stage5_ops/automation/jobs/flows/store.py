@@ -8,7 +8,6 @@ from common.domain.batches import batches
 from common.domain.result import Reason
 from common.domain.status import Answer, Status
 from common.features.stage5.flows.budget import within_budget
-from common.features.stage5.flows.gaps import encode_gaps
 from common.features.stage5.flows.phases import OPEN, VALUES
 from common.store.reasons import quota_reason
 from common.store.scripts import Scripts
@@ -19,6 +18,7 @@ from common.transports.redis.client import redis_errors
 from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.jobs.flows.keys import DUE, TAKEN
 from stage5_ops.automation.jobs.flows.steps import End, Resolved, Step, Wait
+from stage5_ops.base.gaps import encode_gaps
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
 AT_ONCE = 1000

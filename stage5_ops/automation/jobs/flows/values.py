@@ -9,7 +9,6 @@ from common.domain.ids import name_of, task_id_of
 from common.domain.result import Reason
 from common.domain.status import FINAL, Status
 from common.domain.task_limits import CALL
-from common.features.stage5.flows.gaps import SKIPPED
 from common.features.stage5.flows.references import BadValue, Condition, Reference, reference_in
 from common.features.stage5.trust import FROM_TRUSTED, NOTHING, gives
 from common.features.workflows.store import StoredWorkflow
@@ -25,6 +24,7 @@ from stage5_ops.automation.jobs.flows.steps import End, Step
 from stage5_ops.automation.jobs.flows.store import returned_size
 from stage5_ops.automation.jobs.flows.usage import references_of
 from stage5_ops.automation.jobs.references.step_types import check_has_step
+from stage5_ops.base.gaps import SKIPPED
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 

@@ -11,7 +11,7 @@ from urllib.parse import parse_qsl, urlencode, urlsplit
 from common.clock import Clock
 from common.domain.errors import BadSetting, DtsError
 from common.domain.tracing import as_caller
-from common.features.notifications.headers import HIDDEN_URL
+from common.features.notifications.fields import HIDDEN_URL
 from common.features.notifications.options import KNOWN, detect_format, notify_from_options
 from common.features.notifications.receivers import (
     HIDDEN,

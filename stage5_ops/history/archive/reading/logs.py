@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 
 from common.domain.responses import LogPage
-from common.features.queries.attempt_logs import STATE, read_page
+from common.features.outputs.attempt_logs import STATE, read_page
 from common.transports.redis.fields import text_field
 from stage5_ops.history.archive.reading.source import ArchiveSource, key_of, lost_row
 from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedTask
@@ -50,7 +50,7 @@ class LogReads:
 
 
 class ArchivedLog:
-    """The log of one attempt in the archive, as common.features.queries.attempt_logs.Log."""
+    """The log of one attempt in the archive, as common.features.outputs.attempt_logs.Log."""
 
     def __init__(
         self, source: ArchiveSource, row: ArchivedTask, attempt: int, fields: Mapping[str, str], history: Sequence[str]

@@ -4,9 +4,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from common.features.queries.overview import AGENT_LABEL
 from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
-from common.features.workflows.expansion import AGENT_LABEL
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from stage5_ops.agents.enrollment.identity_store import Identities, Identity

@@ -5,8 +5,9 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache, partial
 
-from common.features.stage5.teams.projects import Ownership, open_offer
-from common.features.workflows.expansion import AGENT_LABEL
+from common.features.queries.overview import AGENT_LABEL
+from common.features.stage5.teams.advice import open_offer
+from common.features.stage5.teams.projects import Ownership
 from common.strategies.pool import Requirements, fits, fits_if_accepted
 from common.text.phrases import phrase
 from stage2_zk.scheduler.placement import rejection_reason

@@ -6,10 +6,10 @@ from enum import Enum, auto
 from functools import cached_property
 
 from common.contracts import Candidate
+from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.teams.projects import Ownership
 from common.features.stage5.trust import kinds_refused
-from common.features.upgrades.versions import fields_lacking, takes_guests
-from common.features.workflows.expansion import AGENT_LABEL
+from common.features.upgrades.agents import fields_lacking, takes_guests
 from common.store.tasks import TaskStore
 from common.strategies.pool import Requirements, fits
 from common.text.formatting import json_object

@@ -5,7 +5,7 @@ from dataclasses import replace
 from functools import cache
 
 from common.domain.errors import Rejected
-from common.features.admission.admit import scheduled_run
+from common.features.schedules.admission import scheduled_run
 from common.features.schedules.store import StoredSchedule
 from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore

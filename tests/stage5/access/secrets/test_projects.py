@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from common.domain.errors import Rejected
-from common.features.workflows.expansion import AGENT_LABEL
+from common.features.queries.overview import AGENT_LABEL
 from common.store.leases import Leases
 from stage5_ops.access.secrets import store
 from stage5_ops.access.secrets.operations import StoreSecrets

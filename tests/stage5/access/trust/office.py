@@ -14,8 +14,8 @@ from common.domain.ids import IdGenerator
 from common.domain.result import Reason, failure
 from common.domain.status import Answer
 from common.domain.term import Term
+from common.features.outputs.needed import NeededResults
 from common.features.schedules.timing import format_time
-from common.features.workflows.needed import NeededResults
 from common.process.settings import Settings
 from common.startup.resources import Resources
 from dts_tools.lab.until import until

@@ -110,7 +110,7 @@ STARTS = re.compile(
 )
 """The methods of the store that make tasks pending, and the helpers around them that several ways could share."""
 CALLERS = {
-    "common/features/admission/admit.py store_workflow": "workflow",
+    "common/features/workflows/admission.py store_workflow": "workflow",
     "common/features/schedules/operations.py _request_runs": "schedule_run backfill",
     "common/features/schedules/operations.py backfill_schedule": "backfill",
     "common/features/schedules/operations.py run_schedule": "schedule_run",

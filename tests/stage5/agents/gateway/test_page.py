@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from common.features.upgrades.versions import GUESTS, STORED_BY_AGENT, fields_lacking
+from common.features.upgrades.agents import STORED_BY_AGENT, fields_lacking
+from common.features.upgrades.versions import GUESTS
 from stage5_ops.agents.gateway.api.limits import LANES
 from stage5_ops.base.agent_api.calls import CALLS
 from stage5_ops.base.agent_api.protocol import ERRORS, JOIN, Call

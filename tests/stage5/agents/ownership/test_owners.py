@@ -10,10 +10,10 @@ from common.clock import SystemClock
 from common.domain.errors import InvalidWorkflow, NeedsAdmin, NeedsProject, Rejected
 from common.domain.task import TaskSpec
 from common.domain.term import Term
+from common.features.queries.documents import PlacementCheck
 from common.features.stage5.teams.projects import Ownership
 from common.features.upgrades.versions import STAGE_5_FEATURES
 from common.features.workflows.workflow import Workflow
-from common.service.documents import PlacementCheck
 from common.store.assign import Deferral
 from common.store.leases import Leases
 from stage2_zk.scheduler.scans.pinned import PinnedTaskScan

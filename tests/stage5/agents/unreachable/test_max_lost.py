@@ -5,7 +5,8 @@ import pytest
 from common.domain.result import Reason, failure, success
 from common.domain.task import Task
 from common.features.stage5.fields import WAIT
-from common.features.upgrades.versions import FIELDS, MAX_LOST, fields_lacking
+from common.features.upgrades.agents import fields_lacking
+from common.features.upgrades.versions import FIELDS, MAX_LOST
 from common.store.assign import Assignment
 from tests.stage2.conftest import EPOCH
 from tests.stage5.agents.unreachable.test_history import violated

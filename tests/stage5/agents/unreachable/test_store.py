@@ -7,7 +7,7 @@ import pytest
 from common.domain.attempt import Attempt
 from common.domain.result import Reason, failure, success
 from common.domain.status import Answer
-from common.service.documents import latest_decision, task_document
+from common.features.queries.documents import latest_decision, task_document
 from common.store import BATCH
 from common.store.assign import Assignment
 from dts_tools.doctor.task_data import TaskInspector

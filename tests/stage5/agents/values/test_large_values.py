@@ -10,9 +10,10 @@ from redis import Redis
 from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.errors import Unavailable
 from common.domain.result import success
+from common.features.outputs.needed import NeededResults
 from common.features.stage5.fields import PARAM_FILES
-from common.features.upgrades.versions import FIELDS, RETURNS, fields_lacking, fields_used
-from common.features.workflows.needed import NeededResults
+from common.features.upgrades.agents import fields_lacking, fields_used
+from common.features.upgrades.versions import FIELDS, RETURNS
 from common.store.codec import BRIEF, decode_brief
 from stage5_ops.agents.joined.report import GatewayReport
 from stage5_ops.agents.values.report import ValuesReport

@@ -17,8 +17,9 @@ from redis import Redis
 from common.clock import SystemClock
 from common.domain.errors import BadText, Rejected
 from common.domain.task import Submission
-from common.features.admission.checks import mistakes_of
+from common.features.admission.checks import mistakes_of_task
 from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
+from common.features.workflows.mistakes import mistakes_of_workflow
 from common.features.workflows.workflow import Workflow
 from common.process.settings import Settings
 from common.service.client import Client as FullClient
@@ -226,15 +227,17 @@ def test_the_examples_and_the_manual_get_no_warning() -> None:
     commands = re.findall(
         r"dts (?:submit|schedule add) (?![^\n]*(?:CALL|PYTHON))[^\n`]*?'([^'\n]+)'(?: --\w+)?$", pages, re.MULTILINE
     )
-    checked = [(command, list(mistakes_of(Submission.of(content=command)))) for command in commands]
+    checked = [(command, list(mistakes_of_task(Submission.of(content=command)))) for command in commands]
     for text in texts:
         definitions = read_files([AppliedFile(name="a.yaml", text=text)])[0].values()
         checked += [(text, definition.mistakes()) for definition in definitions if definition.model]
         # The other blocks are workflows, steps, tasks, or nothing that dts runs.
-        for read in (Workflow.of, lambda steps: Workflow.of({"tasks": steps}), lambda task: Submission.of(**task)):
+        for check in (
+            lambda whole: mistakes_of_workflow(Workflow.of(whole)),
+            lambda steps: mistakes_of_workflow(Workflow.of({"tasks": steps})),
+            lambda task: mistakes_of_task(Submission.of(**task)),
+        ):
             with suppress(Rejected, TypeError):
-                checked += [
-                    (text, list(mistakes_of(read(part)))) for part in parse_typed_documents(text, "it", BadText)
-                ]
+                checked += [(text, list(check(part))) for part in parse_typed_documents(text, "it", BadText)]
     assert len(checked) > 40
     assert [(text, mistakes) for text, mistakes in checked if mistakes] == []

@@ -9,8 +9,8 @@ from common.domain.status import Answer
 from common.features.schedules.decision import initial_decision
 from common.features.schedules.files import schedule_from_document
 from common.features.schedules.schedule import Schedule
+from common.features.schedules.stage5 import with_calendar
 from common.features.upgrades.versions import CALENDAR, FEATURES, STAGE_5_FEATURES
-from common.service.stage5 import with_calendar
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.common.schedules.conftest import ScheduleHarness

@@ -6,8 +6,8 @@ from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.result import Reason, failure, success
 from common.domain.task import Submission
-from common.features.admission.admit import admit
 from common.features.stage5.trust import Submitter, Trust
+from common.features.workflows.admission import admit_run
 from common.features.workflows.workflow import Workflow
 from common.text.phrases import id_of
 from tests.stage5.automation.jobs.flows.stepped import ANN, Flows, workflow
@@ -26,7 +26,7 @@ class Families(Flows):
         return [id_of(found.reason) or found.answer for found in self.store.submit(tasks, ANN, IDS)]
 
     def add_flow(self, parent: str, workflow_id: str, steps: dict[str, dict[str, Any]]) -> str:
-        admitted = admit(self.store, Workflow.of(workflow(steps)).with_trust(self.trust(parent)))
+        admitted = admit_run(self.store, Workflow.of(workflow(steps)).with_trust(self.trust(parent)))
         found = self.store.put_workflow(workflow_id, admitted, ANN)
         return id_of(found.reason) or found.answer
 

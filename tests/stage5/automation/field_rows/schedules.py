@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable
 
-from common.features.admission.checks import mistakes_of
 from common.features.admission.mistake import Mistake
+from common.features.schedules.mistakes import mistakes_of_schedule
 from common.features.schedules.schedule import Schedule
 from tests.stage5.automation.field_rows.table import Counts, Fields, Refused, Table, Warned, fields_of
 
@@ -22,7 +22,7 @@ def step(**fields: object) -> Fields:
 
 
 def check_schedule(fields: Fields) -> Iterable[Mistake]:
-    return mistakes_of(Schedule.of({"cron": None if "every" in fields else "@daily", **task(), **fields}))
+    return mistakes_of_schedule(Schedule.of({"cron": None if "every" in fields else "@daily", **task(), **fields}))
 
 
 SCHEDULE: list[Warned | Counts] = [

@@ -3,9 +3,9 @@
 from collections.abc import Iterable
 
 from common.domain.task import TaskSpec
-from common.features.admission.checks import mistakes_of
 from common.features.admission.mistake import Mistake
 from common.features.stage5.flows.references import Condition
+from common.features.workflows.mistakes import mistakes_of_workflow
 from common.features.workflows.rollouts import Reached
 from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from tests.stage5.automation.field_rows.table import Counts, Fields, Refused, Table, Warned, fields_of
@@ -25,7 +25,7 @@ OTHER_STEPS = {
 
 
 def check_workflow(fields: Fields) -> Iterable[Mistake]:
-    return mistakes_of(Workflow.of({"tasks": OTHER_STEPS, **fields}))
+    return mistakes_of_workflow(Workflow.of({"tasks": OTHER_STEPS, **fields}))
 
 
 def check_step(fields: Fields) -> Iterable[Mistake]:

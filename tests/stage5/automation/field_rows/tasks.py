@@ -3,9 +3,9 @@
 from collections.abc import Iterable
 
 from common.domain.task import Submission
-from common.features.admission.checks import task_mistakes
 from common.features.admission.mistake import Mistake
 from common.features.notifications.receivers import Notify
+from common.features.workflows.mistakes import task_mistakes
 from tests.stage5.automation.field_rows.table import Counts, Fields, Refused, Table, Warned, fields_of
 
 CALL = {"type": "CALL", "content": "shop:charge"}

@@ -16,9 +16,9 @@ from common.domain.query import Query
 from common.domain.status import Status
 from common.domain.task import Submission
 from common.features.audit.entry import AuditQuery
+from common.features.operations.declarations import From, Operation
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.workflow import Workflow
-from common.service.operations import From, Operation
 from common.service.store_service import all_operations
 from stage5_ops.access.secrets.models import SecretChange
 from stage5_ops.automation.jobs.model import Job

@@ -7,8 +7,8 @@ import pytest
 from common.domain.errors import NeedsAdmin
 from common.domain.rights import Grant, Rights, Role
 from common.domain.task import Submission
+from common.features.operations.declarations import From, operation_of, reads
 from common.features.schedules.schedule import Schedule
-from common.service.operations import From, operation_of, reads
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.system.confinement.service import ConfinedService
 from tests.stage5.projects import member

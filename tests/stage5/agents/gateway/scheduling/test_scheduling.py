@@ -4,8 +4,8 @@ import pytest
 from redis import Redis
 
 from common.domain.messages import Cancel
+from common.features.queries.documents import agent_documents
 from common.features.stage5.trust import KINDS
-from common.service.documents import agent_documents
 from stage2_zk.scheduler.scans.crash_loops import BOOTS
 from stage5_ops.agents.gateway.scheduling import inventory
 from stage5_ops.agents.presence.store import SILENT, STALLED

@@ -9,8 +9,8 @@ from redis import Redis
 from common.domain.result import Reason, Result, failure, success
 from common.domain.status import Answer
 from common.domain.task import Task
-from common.features.admission.admit import admit, store_workflow
 from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
+from common.features.workflows.admission import admit_run, store_workflow
 from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from dts_tools.doctor.history.checker import CheckSettings
@@ -54,7 +54,7 @@ class Flows:
         backend.agent()
 
     def submit(self, tasks: dict[str, dict[str, Any]], id: str = "w") -> str:  # noqa: A002
-        admitted = admit(self.store, Workflow.of(workflow(tasks)))
+        admitted = admit_run(self.store, Workflow.of(workflow(tasks)))
         assert store_workflow(self.store, id, admitted, ANN).answer is Answer.OK
         return id
 

@@ -6,8 +6,9 @@ from typing import Any
 
 import pytest
 
-from common.features.upgrades.versions import ENCODED, FEATURES, STAGE_5_FEATURES, fields_used
-from common.features.workflows.needed import NeededResults
+from common.features.outputs.needed import NeededResults
+from common.features.upgrades.agents import fields_used
+from common.features.upgrades.versions import ENCODED, FEATURES, STAGE_5_FEATURES
 from dts_client.encoding import decode, encode
 from stage5_ops.automation.jobs.flows.followers import Followers
 from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG

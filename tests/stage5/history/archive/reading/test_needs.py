@@ -6,7 +6,7 @@ import pytest
 
 from common.domain.status import Answer
 from common.executors.needs import NeedsWriter
-from common.features.workflows.needed import NeededResults
+from common.features.outputs.needed import NeededResults
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.needs import NeedsRestorer
 from stage5_ops.history.archive.reading.store import ArchivedStore

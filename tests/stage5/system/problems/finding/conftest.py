@@ -7,12 +7,12 @@ from redis import Redis
 
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
-from common.features.admission.admit import scheduled_run
+from common.features.schedules.admission import scheduled_run
 from common.features.schedules.decision import Decision
 from common.features.schedules.runs import PendingRun
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.store import ScheduleChange
-from common.features.upgrades.versions import fields_lacking
+from common.features.upgrades.agents import fields_lacking
 from common.process.settings import Settings
 from common.service.store_service import StoreService
 from common.store.keys import Keys

@@ -11,7 +11,8 @@ from common.domain.ids import IdGenerator
 from common.domain.rights import Role
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.features.upgrades.versions import GUESTS, fields_lacking
+from common.features.upgrades.agents import fields_lacking
+from common.features.upgrades.versions import GUESTS
 from common.service.store_service import StoreService
 from common.store.assign import Assignment
 from stage5_ops.access.tokens.store import Bounds, TokenStore

@@ -9,11 +9,11 @@ from typing import Any, TypeAlias
 
 from pydantic_core import from_json
 
+from common.features.stage5.secret_values import MASKED
+
 Gaps: TypeAlias = "str | dict[str, Gaps]"
 """Why a whole value is a gap, or the gaps of its parts by their keys and positions. Empty if it has none."""
 MASK = "***"
-MASKED = "masked"
-"""Each MASK in this part has replaced a secret. The rest of the part can be used."""
 SKIPPED, FAILED, CANCELLED = MISSING = "skipped", "failed", "cancelled"
 """How the task has ended that should have returned this part."""
 LONGEST_REPORT = 8192

@@ -13,15 +13,17 @@ from dataclasses import dataclass, field
 from enum import StrEnum, auto
 from functools import wraps
 from inspect import Signature, getdoc, signature
-from typing import Any, ClassVar, Self, TypedDict, TypeVar, Unpack, cast
+from typing import TYPE_CHECKING, Any, ClassVar, Self, TypedDict, TypeVar, Unpack, cast
 
 from pydantic.alias_generators import to_camel
 
 from common.domain.errors import Unanswered, Unavailable
 from common.features.audit.recording import Audited, AuditRecorder, audit_entry
+from common.features.operations.codecs import VALUE, Codec
 from common.process.tokens import Role
-from common.service.codecs import VALUE, Codec
-from common.store.tasks import TaskStore
+
+if TYPE_CHECKING:
+    from common.store.tasks import TaskStore
 
 T = TypeVar("T")
 Method = TypeVar("Method", bound=Callable[..., Any])
@@ -65,7 +67,7 @@ class Operations:
         super().__init_subclass__(**options)
         cls._operation_names = tuple(operations_of(cls))
 
-    def __init__(self, store: TaskStore, recorder: AuditRecorder | None = None) -> None:
+    def __init__(self, store: "TaskStore", recorder: AuditRecorder | None = None) -> None:
         """Without `recorder`, changes are not audited."""
         self._store, self._recorder = store, recorder
 

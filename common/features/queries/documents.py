@@ -18,21 +18,16 @@ from common.domain.result import Reason, Result
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from common.features.notifications.headers import hide_headers
-from common.features.queries.overview import Agent
+from common.features.queries.overview import AGENT_LABEL, Agent
 from common.features.stage5.family import Family
-from common.features.stage5.jobs.approval import approval_decision, expired_text
+from common.features.stage5.jobs.approval_reports import approval_decision, expired_text
 from common.features.stage5.jobs.job_run import JobRun, MayBeRun
-from common.features.stage5.teams.projects import DEFAULT_PROJECT, no_machine
+from common.features.stage5.teams.advice import no_machine
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import in_scope
 from common.features.stage5.trust import REFUSE, RUN, TRUSTED, UNTRUSTED, callers_trust
-from common.features.upgrades.versions import (
-    SANDBOX,
-    STORED_BY_AGENT,
-    fields_lacking,
-    fields_used,
-    lacks_only_uv,
-    version_of,
-)
+from common.features.upgrades.agents import STORED_BY_AGENT, fields_lacking, fields_used, lacks_only_uv, version_of
+from common.features.upgrades.versions import SANDBOX
 from common.text.formatting import json_object
 from common.text.phrases import id_of, phrase, values_of, with_phrases
 from common.text.timestamps import to_seconds_or_none
@@ -331,7 +326,5 @@ def _has_labels(task: TaskSpec, agent: Agent) -> bool:
     labels = agent.get("labels")
     if labels is None:
         return True
-    from common.features.workflows.expansion import AGENT_LABEL
-
     known = {**labels, AGENT_LABEL: agent["agent"]}
     return all(known.get(name) == value for name, value in task.labels.items())

@@ -15,10 +15,8 @@ from common.domain.responses import ChangeResult, LogPage, Page
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
 from common.features.audit.entry import AuditEntry, AuditQuery
+from common.features.queries.documents import task_document, task_from_document
 from common.features.queries.reader import Progress
-from common.features.schedules.schedule import Schedule
-from common.features.workflows.workflow import Workflow
-from common.service.documents import task_document, task_from_document
 from dts_client.status import Submitted
 
 
@@ -42,11 +40,6 @@ def _submission(payload: object) -> Submission:
     if not isinstance(payload, dict):
         raise Rejected(f"a submission is an object, not {type(payload).__name__}")
     return Submission.of(**payload)
-
-
-def _schedule(schedule: Schedule) -> dict[str, Any]:
-    paused = {"paused": schedule.paused} if "paused" in schedule.model_fields_set else {}
-    return schedule.document() | paused
 
 
 def _query(query: Query) -> dict[str, Any]:
@@ -98,9 +91,6 @@ CHANGED = Codec(
 BYTES = Codec(lambda data: b64encode(data).decode(), b64decode)
 TUPLE = Codec(read=tuple)
 QUERY = Codec(_query, _query_of)
-SCHEDULE = Codec(_schedule, Schedule.of)
-SCHEDULES = many(Codec(lambda pair: [pair[0], _schedule(pair[1])], lambda pair: (pair[0], Schedule.of(pair[1]))))
-WORKFLOW = Codec(lambda one: one.as_request() | ({"project": one.project} if one.project else {}), Workflow.of)
 AUDIT_QUERY = Codec(asdict, lambda payload: AuditQuery(**payload))
 # Older task-managers would refuse `projects`, and newer ones look them up.
 AUDIT_ENTRY = Codec(

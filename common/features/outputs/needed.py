@@ -11,8 +11,8 @@ from common.domain.needed import NeededResult
 from common.domain.result import LARGEST_VALUE, Reason
 from common.domain.status import Status
 from common.domain.task import Task
-from common.features.queries.attempt_logs import LogReader
-from common.features.stage5.flows.gaps import MASKED
+from common.features.outputs.attempt_logs import LogReader
+from common.features.stage5.secret_values import MASKED
 from common.features.stage5.trust import gives
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors

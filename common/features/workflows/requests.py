@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from common.domain.errors import InvalidWorkflow, QueueFull
 from common.domain.status import Answer, Status
-from common.service.requests.calls import check_calls
+from common.features.workflows.call_arguments import check_calls
 from dts_client.http import Document, Refused
 from dts_client.resources import read_page
 from dts_client.status import Submitted

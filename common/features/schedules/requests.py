@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from common.domain.errors import InvalidSchedule
 from common.domain.responses import ChangeResult
 from common.domain.status import Answer
-from common.service.requests.calls import check_calls
+from common.features.workflows.call_arguments import check_calls
 from dts_client.fields import schedule_document
 from dts_client.http import Document, Refused
 from dts_client.mistakes import warn_of_mistakes

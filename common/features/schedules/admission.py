@@ -1,0 +1,53 @@
+"""Passes schedules and their runs through the admission (common.features.admission.admit). Internal."""
+
+from collections.abc import Iterable
+
+from common.domain.errors import InvalidSchedule, InvalidTask, InvalidWorkflow
+from common.domain.task import Submission
+from common.features.admission.admit import admit
+from common.features.admission.checks import refuse_certain
+from common.features.admission.mistake import Mistake
+from common.features.admission.work import Way, Work
+from common.features.schedules import stage5
+from common.features.schedules.mistakes import mistakes_of_schedule
+from common.features.schedules.runs import PendingRun, build_run
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.store import DueSchedule
+from common.features.stage5.teams.store import read_project_of
+from common.features.upgrades.versions import JOBS
+from common.features.workflows.admission import admit_run
+from common.features.workflows.workflow import Workflow
+from common.store.tasks import TaskStore
+
+
+def admit_schedule(store: TaskStore, schedule_id: str, schedule: Schedule) -> None:
+    """Call `admit` for a schedule that is about to be stored."""
+
+    def stored() -> Iterable[Mistake]:
+        (record,) = store.schedules([schedule_id])
+        return mistakes_of_schedule(record.schedule) if record else ()
+
+    refuse_certain(mistakes_of_schedule(schedule), InvalidSchedule, stored)
+    project = read_project_of(store.redis, store.keys, schedule_id)
+    workflow, features = schedule.workflow, [JOBS] if schedule.jobs else []
+    tasks = list(workflow.tasks.values()) if workflow else [schedule.task] if schedule.task else []
+    around = (schedule, workflow) if workflow else (schedule,)
+    admit(store, Work(Way.DEFINE, InvalidSchedule, tasks, around, schedule.job or "", features, project=project))
+
+
+def scheduled_run(
+    store: TaskStore, schedule: Schedule, due: DueSchedule, turn: PendingRun, way: Way = Way.TIME, *, project: str = ""
+) -> Submission | Workflow:
+    """Return the admitted task or workflow for one time of a schedule. Raises Rejected if it can't be started.
+
+    A caller that knows the schedule's `project` saves a round trip.
+    """
+    if schedule.jobs:
+        run = stage5.JOBS.target(store).scheduled_run(schedule, due.schedule_id, turn, due.trust)
+    else:
+        run = build_run(schedule, due.schedule_id, turn).with_trust(due.trust)
+    run = run.in_project(project or read_project_of(store.redis, store.keys, due.schedule_id))
+    try:
+        return admit_run(store, run, way)
+    except (InvalidTask, InvalidWorkflow) as error:
+        raise InvalidSchedule(*error.args) from None

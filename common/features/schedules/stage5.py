@@ -1,0 +1,56 @@
+"""What schedules ask of stage 5: jobs and calendars. A learner can skip it. Internal."""
+
+from collections.abc import Callable, Collection, Mapping
+from functools import cache
+from typing import Any, Literal, Protocol, TypeVar
+
+from redis import Redis
+
+from common.domain.task import Submission
+from common.features.schedules.runs import PendingRun
+from common.features.schedules.schedule import Schedule, Timetable
+from common.features.schedules.timing import WorkingDays
+from common.features.stage5.trust import Trust
+from common.features.workflows.workflow import Workflow
+from common.process.plugins import Hook
+from common.store.keys import Keys
+from common.store.tasks import TaskStore
+
+T = TypeVar("T", bound=Timetable)
+CalendarLookup = Callable[[str], WorkingDays]
+"""Returns the calendar with a name. Raises InvalidSchedule if it is missing or damaged, and Unavailable."""
+
+
+class Jobs(Protocol):
+    """Handles schedules that name jobs, with their newest revisions. All methods raise Unavailable."""
+
+    def accept_schedule(self, schedule_id: str, schedule: Schedule) -> None:
+        """Call it before the schedule is stored. Raises InvalidSchedule if it does not fit its jobs."""
+
+    def scheduled_run(
+        self, schedule: Schedule, schedule_id: str, turn: PendingRun, trust: Trust
+    ) -> Submission | Workflow:
+        """Return the task or workflow of one run. `trust` is that of the schedule. Raises InvalidSchedule."""
+
+
+class CalendarOperations(Protocol):
+    """The operation of stage 5 that a preview calls on a service."""
+
+    def calendar_preview(self, fields: Mapping[str, Any], after: int, count: int) -> dict[str, Any]:
+        """Return when a schedule with these fields would run, and which days its calendar skips."""
+
+
+JOBS = Hook[Callable[[TaskStore], Jobs]]("jobs")
+_READ_CALENDAR = Hook[Callable[[Redis, Keys, str], WorkingDays]]("read_calendar")
+STUCK_IDS = Hook[Callable[[TaskStore, Literal["jobs", "schedules"]], Collection[str]]]("stuck_ids")
+"""Returns the jobs or schedules whose runs can't go on, according to the last scan for problems."""
+
+
+def stored_calendars(redis: Redis, keys: Keys) -> CalendarLookup:
+    """Return a lookup that reads each calendar once."""
+    return cache(lambda name: _READ_CALENDAR.target(redis, keys, name))
+
+
+def with_calendar(store: TaskStore, timetable: T) -> T:
+    """Return the timetable with its calendar loaded, if it has one. Raises InvalidSchedule and Unavailable."""
+    return timetable.loaded(stored_calendars(store.redis, store.keys)) if timetable.calendar else timetable

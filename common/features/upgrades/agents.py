@@ -1,0 +1,62 @@
+"""Compares the fields that a task uses with those that an agent lists in its lease. Internal."""
+
+from collections.abc import Mapping
+from operator import itemgetter
+
+from pydantic.alias_generators import to_camel
+
+from common.domain.task import DEFAULTS, TaskSpec
+from common.features.stage5.fields import PROJECT, WAIT
+from common.features.stage5.trust import REFUSE
+from common.features.task_hooks import DECLARED, STAGE_5_FIELDS, stage_5_fields_used
+from common.features.upgrades.versions import DEPENDENCIES, GUESTS, LATER_FIELDS, MAX_LOST
+
+_ADDED = [name for name, since in LATER_FIELDS.items() if since.read_by in ("all", "agents")]
+"""The fields of all stages that an older agent may lack."""
+_SINCE_0_2 = [name for name in _ADDED if DECLARED[name].version == "0.2.0"]
+STORED_BY_AGENT = frozenset({"limits", "notify"})
+"""Fields that take effect when the result is stored. An agent that reports to a task-manager does not need them."""
+_added = itemgetter(*_ADDED)
+_UNUSED = _added(DEFAULTS)
+_NOT_EVERYWHERE = frozenset((*map(to_camel, _ADDED), *STAGE_5_FIELDS))
+
+
+def fields_used(spec: TaskSpec) -> frozenset[str]:
+    """Return the fields of this task that some agents don't understand."""
+    values, of_stage_5 = _added(spec.__dict__), frozenset(stage_5_fields_used(spec))
+    if values == _UNUSED:
+        return of_stage_5
+    return of_stage_5.union(to_camel(name) for name in _ADDED if spec.__dict__[name] != DEFAULTS[name])
+
+
+def fields_lacking(lease: Mapping[str, str]) -> frozenset[str]:
+    """Return the fields that the agent with this lease does not understand."""
+    if "fields" in lease:
+        known = set(lease["fields"].split(","))
+    else:
+        known = set(map(to_camel, _SINCE_0_2)) if version_of(lease) == "0.2.0" else set()
+    if WAIT in known or "joined" in lease:
+        # All agents of stage 5 use the start gate and leave their results to a task-manager, which is all it needs.
+        known.add(MAX_LOST)
+    return _NOT_EVERYWHERE - known
+
+
+def takes_guests(lease: Mapping[str, str]) -> bool:
+    """Return whether the agent with this lease can run the tasks of a project to which it is lent."""
+    return "joined" in lease and GUESTS in lease.get("fields", "").split(",") and lease.get("untrusted") != REFUSE
+
+
+def lacks_only_uv(lacking: frozenset[str]) -> bool:
+    """Return whether an agent would have these fields if it had uv."""
+    return lacking - {PROJECT} == {DEPENDENCIES}
+
+
+def version_of(lease: Mapping[str, str]) -> str | None:
+    """Return the version of the agent with this lease; None if it is unknown.
+
+    Version 0.2.0 reports itself as 0.1.0, or as 0 if it is not installed. Version 0.1.0 reports none.
+    """
+    version = lease.get("version")
+    if "fields" not in lease and "types" in lease:
+        return {None: "0.1.0", "0.1.0": "0.2.0", "0": "0.2.0"}.get(version, version)
+    return version
