@@ -84,7 +84,7 @@ lint: $(DEV)    ## .. the rules of pyproject.toml
 types: $(DEV)   ## .. mypy, strict
 	$(BIN)/mypy
 
-layers: $(DEV)  ## .. does every import point downwards?
+layers: $(DEV)  ## .. does every import point downwards, as .importlinter says?
 	$(BIN)/lint-imports
 
 unused: $(DEV)  ## .. is every dependency declared and used?

@@ -1,18 +1,19 @@
 """BasicStore: the store of stage 1. Internal."""
 
-from typing import Self
+from typing import TypeVar
 
 from common.features.audit.retention import AuditRetention
 from common.features.upgrades.store import Features
 from common.store.core import CoreStore
 
+Store = TypeVar("Store", bound="BasicStore")
+
 
 class BasicStore(CoreStore, AuditRetention, Features):
     """A CoreStore that also trims the audit log, and refuses the features that a process lacks."""
 
-    @classmethod
-    def extending(cls, store: "BasicStore") -> Self:
-        """Return `store` if it is of this class; otherwise one that is, with the same client and limits."""
-        if isinstance(store, cls):
-            return store
-        return cls(store.redis, store.keys, store._limits, store._jitter, store._observer)  # noqa: SLF001
+    def extended(self, wanted: type[Store]) -> Store:
+        """Return this store if it is of the wanted class; otherwise one that is, with the same client and limits."""
+        if isinstance(self, wanted):
+            return self
+        return wanted(self._redis, self.keys, self._limits, self._jitter, self._observer)

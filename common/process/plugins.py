@@ -1,4 +1,4 @@
-"""Finds plug-ins: packages that bring a whole feature, named by entry points in the group `dts.plugins`.
+"""Finds plug-ins: packages that bring a whole feature. Those of others are entry points in the group `dts.plugins`.
 
 Each part of a plug-in has a fixed name, and is optional. A process loads only the parts that it uses; agents and
 schedulers load none. CONTRIBUTING.md lists the parts.
@@ -13,6 +13,41 @@ from typing import Any, Generic, TypeVar
 from common.domain.errors import BadSetting
 
 GROUP = "dts.plugins"
+BUILT_IN = (
+    "stage5_ops.automation.apply",
+    "stage5_ops.automation.approvals",
+    "stage5_ops.history.archive",
+    "stage5_ops.history.artifacts",
+    "stage5_ops.hosting.backup",
+    "stage5_ops.history.bundles",
+    "stage5_ops.automation.calendars",
+    "stage5_ops.system.confinement",
+    "stage5_ops.automation.descendants",
+    "stage5_ops.agents.enrollment",
+    "stage5_ops.automation.jobs.flows",
+    "stage5_ops.agents.gateway",
+    "stage5_ops.automation.jobs.cli",
+    "stage5_ops.automation.jobs.console",
+    "stage5_ops.automation.jobs",
+    "stage5_ops.agents.joined",
+    "stage5_ops.automation.late_runs",
+    "stage5_ops.history.log_search",
+    "stage5_ops.access.login",
+    "stage5_ops.automation.notifications",
+    "stage5_ops.agents.ownership",
+    "stage5_ops.agents.presence",
+    "stage5_ops.system.problems",
+    "stage5_ops.system.projects",
+    "stage5_ops.system.runners",
+    "stage5_ops.history.runs",
+    "stage5_ops.access.secrets",
+    "stage5_ops.hosting.server",
+    "stage5_ops.hosting.systemd",
+    "stage5_ops.access.tokens",
+    "stage5_ops.agents.unreachable",
+    "stage5_ops.automation.webhooks",
+)
+"""The plug-ins of dts itself, in the order in which they are loaded."""
 T = TypeVar("T")
 
 
@@ -28,8 +63,10 @@ def installed_entry_points() -> Any:
 @cache
 def plugin_packages() -> tuple[str, ...]:
     """Return the import names of all installed plug-ins, by top-level package and name. Imports none of them."""
-    entries = sorted(installed_entry_points().select(group=GROUP), key=lambda e: (e.value.partition(".")[0], e.name))
-    return tuple(dict.fromkeys(entry.value for entry in entries))
+    entries = sorted(installed_entry_points().select(group=GROUP), key=lambda entry: entry.name)
+    # An editable installation of an earlier version still lists the plug-ins that dts had then.
+    others = dict.fromkeys(entry.value for entry in entries if not entry.value.startswith("stage5_ops."))
+    return tuple(sorted((*BUILT_IN, *others), key=lambda package: package.partition(".")[0]))
 
 
 @cache
@@ -50,9 +87,10 @@ def plugin_modules(part: str) -> list[ModuleType]:
 
 
 class Hook(Generic[T]):
-    """Internal. An object of stage 5 that lower layers use. The group `dts.hooks` in pyproject.toml lists them all.
+    """Internal. An object of stage 5 that lower layers use, named as "module:object".
 
     It can't be passed in, because earlier stages and commands work on the data of stage 5, too.
+    tests/house/test_hooks.py lists all hooks, so that mypy checks their types.
     """
 
     def __init__(self, name: str) -> None:
@@ -60,8 +98,7 @@ class Hook(Generic[T]):
 
     @cached_property
     def target(self) -> T:
-        """The object, which is imported on first use. Raises BadSetting."""
-        for entry in installed_entry_points().select(group="dts.hooks", name=self._name):
-            target: T = entry.load()
-            return target
-        raise BadSetting(f"the part {self._name!r} of stage 5 is not installed; install dts again")
+        """The object, which is imported on first use."""
+        module, _, name = self._name.partition(":")
+        target: T = getattr(import_module(module), name)
+        return target

@@ -42,17 +42,25 @@ class Stage5Operations(Protocol):
         """Return a warning for each of these receivers that the task-managers will refuse."""
 
 
-EXPIRING_CALENDARS = Hook[Callable[[TaskStore], list[ExpiringCalendar]]]("expiring_calendars")
-UNREACHABLE_AGENTS = Hook[Callable[[Redis, Keys], list[UnreachableAgent]]]("unreachable_agents")
-PROJECT_OVERVIEW = Hook[Callable[..., Overview]]("project_overview")
-SLOT_HOLDERS = Hook[Callable[[TaskStore, str], str]]("slot_holders")
+EXPIRING_CALENDARS = Hook[Callable[[TaskStore], list[ExpiringCalendar]]](
+    "stage5_ops.automation.calendars.working_days:expiring_calendars"
+)
+UNREACHABLE_AGENTS = Hook[Callable[[Redis, Keys], list[UnreachableAgent]]](
+    "stage5_ops.agents.unreachable.store:unreachable_agents"
+)
+PROJECT_OVERVIEW = Hook[Callable[..., Overview]]("stage5_ops.system.problems.project_view:project_overview")
+SLOT_HOLDERS = Hook[Callable[[TaskStore, str], str]]("stage5_ops.system.problems.finding.holders:slot_holders")
 """Returns which runs fill the agents that a task waits for, or ''."""
-BUNDLES = Hook[Any]("bundles")
+BUNDLES = Hook[Any]("stage5_ops.history.bundles.operations:Bundles")
 """The operations on bundles, for commands that work without an API."""
-AUDIT_PAGE = Hook[Callable[[TaskStore, Collection[str], AuditQuery, int, str], tuple[list[Any], str]]]("audit_page")
+AUDIT_PAGE = Hook[Callable[[TaskStore, Collection[str], AuditQuery, int, str], tuple[list[Any], str]]](
+    "stage5_ops.system.confinement.audit:page_of_projects"
+)
 """Returns a page of the audit log for some projects."""
 _Warn = Callable[[str], object]
-COMMAND_STORE = Hook[Callable[[TaskStore, Settings, _Warn], AbstractContextManager[TaskStore]]]("command_store")
+COMMAND_STORE = Hook[Callable[[TaskStore, Settings, _Warn], AbstractContextManager[TaskStore]]](
+    "stage5_ops.history.archive.command_store:command_store"
+)
 
 
 def operations(service: object) -> Stage5Operations:

@@ -1,1 +1,1 @@
-"""The `dts` command. Each command is a click command named by an entry point in the group `dts.commands`."""
+"""The `dts` command. Each command is a click command that commands/__init__.py or an entry point names."""

@@ -38,7 +38,7 @@ class Sandbox(Protocol):
         ...
 
 
-_SANDBOX: Hook[Callable[[Settings], Sandbox]] = Hook("tool_sandbox")
+_SANDBOX: Hook[Callable[[Settings], Sandbox]] = Hook("stage5_ops.agents.sandbox.tools:ToolSandbox")
 
 
 class SandboxedChecks:

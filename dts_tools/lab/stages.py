@@ -1,10 +1,11 @@
-"""Describes the processes of each stage on one machine. Stages are found by entry points in `dts.stages`."""
+"""Describes the processes of each stage on one machine. Other packages add stages by entry points in `dts.stages`."""
 
 import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import wraps
+from importlib import import_module
 from importlib.metadata import entry_points
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from common.process.settings import Settings
 
 GROUP = "dts.stages"
+BUILT_IN = {"1": "stage1_mvp", "2": "stage2_zk", "3": "stage3_kafka", "4": "stage4_api", "5": "stage5_ops"}
 DOORS = ("api",)
 """Roles that clients reach by HTTP."""
 
@@ -150,7 +152,8 @@ SERVERS_ONLY = StageSpec(0, "only a Redis server", lambda _: (REDIS,))
 
 def load_stages() -> dict[str, StageSpec]:
     """Return the installed stages by number (as text), lowest first."""
-    found = {entry.name: entry.load() for entry in entry_points(group=GROUP)}
+    found = {number: import_module(f"{package}.stage").STAGE for number, package in BUILT_IN.items()}
+    found |= {entry.name: entry.load() for entry in entry_points(group=GROUP)}
     return dict(sorted(found.items()))
 
 

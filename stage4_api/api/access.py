@@ -284,9 +284,11 @@ class AccessControl:
 
 
 _Refused = Callable[[str, str], object]
-_STORED_TOKENS = Hook[Callable[[TaskService, Clock], StoredTokens]]("stored_tokens")
-_LOGINS = Hook[Callable[[Path, TaskService, Settings, Clock, _Refused], Logins]]("logins")
-_RUNNER_RULES = Hook[Callable[[TaskService], _Rules]]("runner_rules")
+_STORED_TOKENS = Hook[Callable[[TaskService, Clock], StoredTokens]]("stage5_ops.access.tokens.access:TokenCache")
+_LOGINS = Hook[Callable[[Path, TaskService, Settings, Clock, _Refused], Logins]](
+    "stage5_ops.access.login.access:create_logins"
+)
+_RUNNER_RULES = Hook[Callable[[TaskService], _Rules]]("stage5_ops.system.confinement.access:Rules")
 
 
 def create_access_control(service: TaskService, settings: Settings, clock: Clock, refused: _Refused) -> AccessControl:

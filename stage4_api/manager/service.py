@@ -11,8 +11,8 @@ from typing import Any
 from common.clock import Clock
 from common.contracts import Registry
 from common.domain.errors import BadSetting
-from common.features.operations.declarations import CallSpec, Operation, Parameters
 from common.features.operations.codecs import LOG, Codec
+from common.features.operations.declarations import CallSpec, Operation, Parameters
 from common.process.failpoints import failpoint
 from common.process.settings import Settings
 from common.rpc.client import Providers, RpcClient

@@ -40,7 +40,7 @@ class Admission(stage5.Admission):
 
     def __init__(self, store: BasicStore) -> None:
         # Somebody may push a task of stage 5 to the agent of stage 1.
-        self._store = TaskStore.extending(store)
+        self._store = store.extended(TaskStore)
 
     def check(self, work: Work) -> None:
         # First, because the other checks read the jobs that the work names.

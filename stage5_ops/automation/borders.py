@@ -11,9 +11,9 @@ from common.domain.task import Submission
 from common.features.admission.work import Way, Work
 from common.features.schedules.schedule import Timetable
 from common.features.stage5.jobs.job_run import MayBeRun
-from common.features.stage5.stored_run import StoredRun
 from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.stored_run import StoredRun
 from common.features.workflows.store import StoredWorkflow
 from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore

@@ -1,5 +1,6 @@
-"""The entry points `dts.hooks` are strings. mypy reads this file, and so compares each object with its `Hook`."""
+"""Hooks name their objects by strings. mypy reads this file, and so compares each object with its `Hook`."""
 
+from pkgutil import resolve_name
 from typing import TypeVar
 
 from common.features.admission import admit
@@ -7,7 +8,7 @@ from common.features.audit import store as audit
 from common.features.operations.declarations import operations_of
 from common.features.schedules import stage5 as schedules
 from common.features.workflows import stage5 as workflows
-from common.process.plugins import Hook, installed_entry_points
+from common.process.plugins import Hook
 from common.service import stage5
 from dts_tools.course import sandboxed
 from dts_tools.doctor.history import archived
@@ -32,6 +33,7 @@ from stage5_ops.system.problems.finding.holders import slot_holders
 from stage5_ops.system.problems.project_view import project_overview
 from stage5_ops.system.problems.store import stuck_ids
 from stage5_ops.system.projects.operations import StoreProjects
+from tests.support.hooks import hook_targets
 
 T = TypeVar("T")
 
@@ -63,7 +65,7 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(archived._OPEN_RECORDS, open_records),
         _loaded(sandboxed._SANDBOX, ToolSandbox),
     }
-    assert checked == {entry.load() for entry in installed_entry_points().select(group="dts.hooks")}
+    assert checked == set(map(resolve_name, hook_targets()))
 
 
 class _Plugins(

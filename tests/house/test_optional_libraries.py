@@ -17,12 +17,13 @@ import sys
 import stage1_mvp.__main__, stage2_zk.__main__, stage3_kafka.__main__, stage4_api.__main__, stage5_ops.__main__
 import stage4_api.api.process, stage5_ops.system.pages.blueprint, stage5_ops.agents.joined.run
 import stage5_ops.hosting.server.server
-from common.process.plugins import installed_entry_points, plugin_modules
+from common.process.plugins import Hook, plugin_modules
+from tests.support.hooks import hook_targets
 for part in ("keys", "operations", "routes", "pages", "services", "commands", "doctor"):
     plugin_modules(part)
-for hook in installed_entry_points().select(group="dts.hooks"):
-    if not hook.module.startswith("stage5_ops.history.archive"):
-        hook.load()
+for hook in hook_targets():
+    if not hook.startswith("stage5_ops.history.archive"):
+        Hook(hook).target
 print(*sorted({"sqlalchemy", "alembic", "psycopg", "obstore"} & sys.modules.keys()))
 """
 

@@ -33,7 +33,10 @@ def install(folder: Path, package: str = "dts_bookmarks") -> dict[str, str]:
     metadata.mkdir()
     (metadata / "METADATA").write_text("Metadata-Version: 2.1\nName: example\nVersion: 1.0\n")
     (metadata / "entry_points.txt").write_text(f"[dts.plugins]\nexample = {package}\n")
-    return {"PYTHONPATH": f"{folder}{os.pathsep}{Path(__file__).parent}", "DTS_HOME": str(folder / "home")}
+    return {
+        "PYTHONPATH": os.pathsep.join(map(str, (folder, Path(__file__).parent, ROOT))),
+        "DTS_HOME": str(folder / "home"),
+    }
 
 
 def run(environ: Mapping[str, str], *argv: str) -> "subprocess.CompletedProcess[str]":
@@ -135,3 +138,8 @@ def test_the_store_and_its_keys_still_have_the_methods_for_notifications(redis_a
     assert store.notification("n1")["state"] == "waiting"
     assert store.redis.zrange(keys.notifications, 0, -1) == ["n1"]
     assert keys.notification("n1") == "team:notification:n1"
+
+
+def test_an_entry_point_that_an_earlier_version_of_dts_left_behind_is_ignored(tmp_path: Path) -> None:
+    program = "from common.process.plugins import *; print(plugin_packages() == BUILT_IN)"
+    assert run(install(tmp_path, "stage5_ops.gone"), sys.executable, "-c", program).stdout == "True\n"

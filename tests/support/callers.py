@@ -9,6 +9,7 @@ from common.domain.tracing import caller
 OF_SERVERS = (
     "stage4_api.",
     "stage5_ops.",
+    "common.features.",
     "common.process.service",
     "common.registries.",
     "common.rpc.",

@@ -27,7 +27,7 @@ class Stage5Admission(Protocol):
         """Raise Rejected unless the caller may have it run. Raises Unavailable."""
 
 
-_STAGE_5 = Hook[Callable[[BasicStore], Stage5Admission]]("admission")
+_STAGE_5 = Hook[Callable[[BasicStore], Stage5Admission]]("stage5_ops.automation.admission:Admission")
 
 
 def admit(store: BasicStore, given: Sequence[Submission] | Submission | Work, way: Way = Way.SUBMIT) -> None:

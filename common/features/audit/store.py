@@ -21,7 +21,9 @@ PROJECT_BATCH = 100
 """The same for a project, whose entries are read by their ids."""
 MAX_SCANNED = 20_000
 """How many entries one call of `audit_page` reads at most."""
-_WITH_PROJECTS = Hook[Callable[[Redis, Keys, Sequence[AuditEntry]], list[AuditEntry]]]("audit_projects")
+_WITH_PROJECTS = Hook[Callable[[Redis, Keys, Sequence[AuditEntry]], list[AuditEntry]]](
+    "stage5_ops.system.confinement.audit:with_projects"
+)
 
 
 class AuditOperations(AuditRetention):

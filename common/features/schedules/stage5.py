@@ -40,9 +40,13 @@ class CalendarOperations(Protocol):
         """Return when a schedule with these fields would run, and which days its calendar skips."""
 
 
-JOBS = Hook[Callable[[TaskStore], Jobs]]("jobs")
-_READ_CALENDAR = Hook[Callable[[Redis, Keys, str], WorkingDays]]("read_calendar")
-STUCK_IDS = Hook[Callable[[TaskStore, Literal["jobs", "schedules"]], Collection[str]]]("stuck_ids")
+JOBS = Hook[Callable[[TaskStore], Jobs]]("stage5_ops.automation.jobs.resolver:Resolver")
+_READ_CALENDAR = Hook[Callable[[Redis, Keys, str], WorkingDays]](
+    "stage5_ops.automation.calendars.working_days:read_calendar"
+)
+STUCK_IDS = Hook[Callable[[TaskStore, Literal["jobs", "schedules"]], Collection[str]]](
+    "stage5_ops.system.problems.store:stuck_ids"
+)
 """Returns the jobs or schedules whose runs can't go on, according to the last scan for problems."""
 
 

@@ -32,5 +32,5 @@ class Jobs(Protocol):
         """Store a new run like one that has used jobs. Raises InvalidWorkflow."""
 
 
-ADMISSION = Hook[Callable[["TaskStore"], Admission]]("admission")
-JOBS = Hook[Callable[["TaskStore"], Jobs]]("jobs")
+ADMISSION = Hook[Callable[["TaskStore"], Admission]]("stage5_ops.automation.admission:Admission")
+JOBS = Hook[Callable[["TaskStore"], Jobs]]("stage5_ops.automation.jobs.resolver:Resolver")

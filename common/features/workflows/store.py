@@ -21,9 +21,9 @@ from common.features.stage5.jobs.approval import WAITING, decode_approval
 from common.features.stage5.jobs.approval_reports import decode_decisions, expired_text
 from common.features.stage5.jobs.job_run import JobRun, decode_job, encode_job
 from common.features.stage5.run_warnings import Warnings, task_warnings
-from common.features.stage5.stored_run import StoredRun
 from common.features.stage5.teams.indexes import RunScope, with_scope
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_fields
+from common.features.stage5.teams.stored_run import StoredRun
 from common.features.stage5.trust import ROLLOUT, Trust, callers_trust, trust_of
 from common.features.store_hooks import NOTIFIES
 from common.features.workflows.dependencies import WorkflowTaskState, workflow_status, workflow_warnings

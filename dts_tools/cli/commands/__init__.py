@@ -38,6 +38,8 @@ COMMANDS = {
     "completion": "dts_tools.cli.commands.completion:completion",
     "help": "dts_tools.cli.root:help_command",
     "docs": "dts_tools.cli.commands.docs:docs",
+    "monitor": "stage5_ops.monitoring.command:monitor",
+    "simulate": "simulation.command:simulate",
     # Plug-ins have these, but finding one there would load the commands of all.
     "run": "stage5_ops.automation.jobs.cli.run:run",
     "job": "stage5_ops.automation.jobs.cli.job:job",

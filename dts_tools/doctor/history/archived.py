@@ -48,7 +48,7 @@ class ArchiveRecords(Protocol):
 
 
 _OPEN_RECORDS = Hook[Callable[[Redis, Keys, "Settings"], AbstractContextManager[ArchiveRecords | None]]](
-    "archive_records"
+    "stage5_ops.history.archive.history_records:open_records"
 )
 
 

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from common.domain.task import Task
 from common.features.stage5.family import Family
 from common.features.stage5.jobs.origin import Origin
-from common.features.stage5.stored_run import StoredRun
+from common.features.stage5.teams.stored_run import StoredRun
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.descendants.keys import CANCELS

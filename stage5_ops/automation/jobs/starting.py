@@ -15,11 +15,11 @@ from common.domain.task import Submission
 from common.features.admission.work import Way
 from common.features.queries.documents import PlacementCheck, agent_documents
 from common.features.schedules.runs import PendingRun
-from common.features.stage5.stored_run import StoredRun
 from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
 from common.features.stage5.teams.scope import in_scope, scope
 from common.features.stage5.teams.store import Project, read_project_of, read_projects
+from common.features.stage5.teams.stored_run import StoredRun
 from common.features.workflows.admission import admit_run
 from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore

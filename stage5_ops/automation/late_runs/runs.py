@@ -9,7 +9,7 @@ from typing import Any
 
 from common.domain.status import FINAL, Status
 from common.features.queries.documents import NO_DECISION
-from common.features.stage5.stored_run import StoredRun
+from common.features.stage5.teams.stored_run import StoredRun
 from common.features.workflows.steps import step_name
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from common.domain.errors import CorruptTask, InvalidSchedule
 from common.domain.status import Answer
-from common.features.stage5.stored_run import StoredRun
+from common.features.stage5.teams.stored_run import StoredRun
 from common.features.upgrades.versions import LATE_AFTER
 from common.process.failpoints import failpoint
 from common.process.service import UNTIL_WOKEN, Service

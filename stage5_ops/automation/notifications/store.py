@@ -11,8 +11,8 @@ from common.domain.status import Answer
 from common.features.notifications.receivers import SINCE_0_6, needs_0_3
 from common.features.queries.agents import scored_members
 from common.features.stage5.jobs.origin import Origin
-from common.features.stage5.stored_run import StoredRun
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.stored_run import StoredRun
 from common.store.base import milliseconds
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore

@@ -12,7 +12,7 @@ from redis import ResponseError
 
 from common.features.queries.reader import Progress, decode_progress
 from common.features.stage5.flows.phases import UNRESOLVED
-from common.features.stage5.stored_run import StoredRun
+from common.features.stage5.teams.stored_run import StoredRun
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from common.transports.redis.fields import (

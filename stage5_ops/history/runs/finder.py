@@ -11,9 +11,9 @@ from common.domain.ids import task_id_of
 from common.domain.query import Query
 from common.domain.responses import Page
 from common.features.queries.search import IndexEntry, TaskFinder
-from common.features.stage5.stored_run import StoredRun
 from common.features.stage5.teams.indexes import RunScope, scope_of, with_scope
 from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.stored_run import StoredRun
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
 from common.text.name_patterns import matches

@@ -12,8 +12,8 @@ from common.domain.ids import task_id_of
 from common.domain.status import Status
 from common.features.stage5.jobs.approval import WAITING
 from common.features.stage5.jobs.approval_reports import has_open_request
-from common.features.stage5.stored_run import StoredRun
 from common.features.stage5.teams.indexes import Projects
+from common.features.stage5.teams.stored_run import StoredRun
 from common.features.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase

@@ -10,7 +10,7 @@ from redis import Redis
 
 from common.domain.query import Query
 from common.domain.task import Task
-from common.features.stage5.stored_run import StoredRun
+from common.features.stage5.teams.stored_run import StoredRun
 from common.store.keys import Keys
 from common.store.scripts import STAGE5_SCRIPTS, Scripts
 

@@ -6,7 +6,7 @@ They are not stored in `env`, so a copy of the task does not inherit them, and r
 from collections.abc import Sequence
 
 from common.features.stage5.jobs.job_run import GRANTED_VARIABLES
-from common.features.stage5.stored_run import StoredRun
+from common.features.stage5.teams.stored_run import StoredRun
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
 from common.domain.errors import Unavailable, Unready
-from common.features.stage5.stored_run import StoredRun
+from common.features.stage5.teams.stored_run import StoredRun
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_ms_or_zero
 from stage5_ops.history.archive.objects import StoredOutput, read_output

@@ -6,8 +6,8 @@ from contextlib import suppress
 
 from common.domain.errors import CorruptTask
 from common.domain.ids import first_id_at
-from common.features.stage5.stored_run import StoredRun
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.teams.stored_run import StoredRun
 from common.features.upgrades.versions import PROJECTS
 from common.store.tasks import TaskStore
 from stage5_ops.history.archive.reading.source import ArchiveSource, ArchiveUnavailable

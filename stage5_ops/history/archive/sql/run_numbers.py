@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import sqlalchemy as sa
 
-from common.features.stage5.stored_run import StoredRun
+from common.features.stage5.teams.stored_run import StoredRun
 from stage5_ops.base.runs import KINDS, Kind, RunRef
 from stage5_ops.history.archive.sql.rows import MAX_INDEXED, Row
 from stage5_ops.history.archive.sql.schema import task_tags, tasks

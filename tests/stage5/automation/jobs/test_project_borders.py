@@ -20,9 +20,11 @@ from common.domain.errors import (
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission
+from common.features.basic_store import BasicStore
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.workflow import Workflow
 from common.messaging.redis.list import RedisListQueue
+from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds
 from dts_client.status import Submitted
 from stage1_mvp.agent.intake import Intake, decode, encode
@@ -121,12 +123,13 @@ def test_a_workflow_of_an_admin_of_the_server_gets_the_project_of_its_jobs(teams
         submit_flow(teams.service, "w", {"job": "billing-job"}, project="default")
 
 
-def test_a_pushed_message_can_name_its_project(teams: Teams) -> None:
+@pytest.mark.parametrize("store_class", [BasicStore, TaskStore])
+def test_a_pushed_message_can_name_its_project(teams: Teams, store_class: type[BasicStore]) -> None:
     redis, keys, ids = teams.redis, teams.keys, IdGenerator(SystemClock())
     queue = RedisListQueue(redis, keys, keys.tasks_queue, "leader", ids=ids, encode=encode, decode=decode)
     for fields in ({"project": "nobody"}, {"taskId": "shop-x"}, {"project": "billing"}):
         redis.lpush(keys.tasks_queue, json.dumps({"content": "true", **fields}))
-    Intake(queue, teams.store, "s1", ids).step()
+    Intake(queue, store_class(redis, keys), "s1", ids).step()
     assert teams.projects() == {"billing"}
     dead = str(redis.lrange(keys.dead_letters(keys.tasks_queue), 0, -1))
     assert "there is no project nobody" in dead
