@@ -285,6 +285,7 @@ MOVED = {
     "common.schedule_service": "common.features.schedules.operations",
     "common.schedules": "common.features.schedules",
     "common.schedules.cron_text": "common.features.schedules.cron_syntax",
+    "common.schedules.crontab": "dts_tools.crontab.parsing",
     "common.service.admission": "common.features.admission.admit",
     "common.service.audit": "common.features.audit.recording",
     "common.service.client.schedules": "common.features.schedules.requests",

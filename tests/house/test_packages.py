@@ -66,10 +66,10 @@ def built(folder: Path, kind: str) -> Path:
 
 
 def packed(wheel: Path) -> set[str]:
-    """Return the names in a wheel without its metadata, after checking that no file contains the secret."""
+    """Return the names in a wheel without metadata and stubs, after checking that no file contains the secret."""
     with zipfile.ZipFile(wheel) as archive:
         assert [name for name in archive.namelist() if SECRET in archive.read(name)] == []
-        return {name for name in archive.namelist() if ".dist-info/" not in name}
+        return {name for name in archive.namelist() if ".dist-info/" not in name and "-stubs/" not in name}
 
 
 def unpacked(sdist: Path, folder: Path) -> Path:
