@@ -1,7 +1,8 @@
 """Old names of modules, classes and functions, which keep working.
 
 `import common.transports.redis_client` gives the module `common.transports.redis.client`. A class or function that has
-another name now is found by the old one, too. dts itself uses no old name.
+another name now is found by the old one, too. dts itself uses no old name, so the tables are loaded only when a module
+or a name is not found. For type checkers, hatch_build.py makes stubs from them.
 """
 
 from __future__ import annotations
@@ -9,21 +10,34 @@ from __future__ import annotations
 import sys
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+from types import ModuleType
 
 from common.moved.members import MEMBERS
-from common.moved.modules import MOVED
-from common.moved.names import RENAMED
 
 # The small parent process of an agent loads this: `typing` would be a tenth of its memory.
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
-    from types import CodeType, ModuleType
+    from types import CodeType
     from typing import Any, TypeVar
+
+    from common.moved.modules import MOVED
+    from common.moved.names import RENAMED
 
     T = TypeVar("T", bound=type)
 
 __all__ = ["MOVED", "RENAMED", "keep_old_names", "moved_members", "names_of", "new_name"]
+
+_PACKAGES = (
+    "common.",
+    "dts_tools.",
+    "simulation.",
+    "stage1_mvp.",
+    "stage2_zk.",
+    "stage3_kafka.",
+    "stage4_api.",
+    "stage5_ops.",
+)
 
 
 class _Loader:
@@ -57,40 +71,62 @@ def _spec_of(name: str) -> ModuleSpec | None:
 class _RenamedLoader(SourceFileLoader):
     """Loads a module in which classes or functions are also found by their old names."""
 
-    def exec_module(self, module: ModuleType) -> None:
-        super().exec_module(module)
-        module.__getattr__ = names_of(self.name, RENAMED[self.name])  # type: ignore[method-assign]
+    def create_module(self, spec: ModuleSpec) -> ModuleType:
+        def look(name: str) -> object:
+            if _is_probe(name, spec.submodule_search_locations):
+                raise AttributeError(f"module {spec.name!r} has no attribute {name!r}")
+            from common.moved.names import RENAMED
+
+            return names_of(spec.name, RENAMED.get(spec.name, {}))(name)
+
+        module = ModuleType(spec.name)
+        module.__getattr__ = look  # type: ignore[method-assign]
+        return module
 
 
 class _Finder:
-    """Finds old names before the import system does, so that no module is loaded twice."""
+    """Finds the modules of dts before the import system does, so that none is loaded twice."""
 
     @staticmethod
     def find_spec(name: str, path: Sequence[str] | None = None, target: object = None) -> ModuleSpec | None:  # noqa: ARG004
-        if (new := new_name(name)) and (found := _spec_of(new)):
+        if not name.startswith(_PACKAGES):
+            return None
+        package = name.rpartition(".")[0]
+        in_old_package = getattr(sys.modules.get(package), "__name__", package) != package
+        if not in_old_package and (spec := _file_spec(name, path)):
+            if type(spec.loader) is SourceFileLoader:
+                spec.loader = _RenamedLoader(name, spec.loader.path)
+            return spec
+        if (new := new_name(name) or _renamed_in_moved_package(name)) and (found := _spec_of(new)):
             is_package = found.submodule_search_locations is not None
             return ModuleSpec(name, _Loader(new), origin=found.origin, is_package=is_package)  # type: ignore[arg-type]
-        spec = PathFinder.find_spec(name, path) if name in RENAMED else None
-        if spec and spec.origin:
-            spec.loader = _RenamedLoader(name, spec.origin)
-        return spec
+        return None
 
 
-class _SubmoduleFinder:
-    """Finds a renamed module in a package that has moved, after the import system has not found it.
+def _file_spec(name: str, folders: Sequence[str] | None) -> ModuleSpec | None:
+    """Find a module that has a file. After `git pull`, the folder of a moved package may remain for its __pycache__."""
+    spec = PathFinder.find_spec(name, folders)
+    return spec if spec and spec.origin else None
+
+
+def _is_probe(name: str, folders: Sequence[str] | None) -> bool:
+    """Return whether Python itself asks for this attribute, as `from package import module` does before the import."""
+    return name.startswith("__") or bool(folders and _file_spec(name, folders))
+
+
+def _renamed_in_moved_package(name: str) -> str:
+    """Return the new name of a module that is asked for by its old name in its new package, or ''.
 
     For `from common.lab.cluster import nursery`, Python looks for `dts_tools.lab.cluster.nursery`.
     """
+    from common.moved.modules import MOVED
 
-    @staticmethod
-    def find_spec(name: str, path: Sequence[str] | None = None, target: object = None) -> ModuleSpec | None:  # noqa: ARG004
-        package, _, last = name.rpartition(".")
-        if package.startswith(("common.", "dts_tools.", "stage")):
-            ending = f".{last}"
-            for old, new in MOVED.items():
-                if old.endswith(ending) and new_name(old.rpartition(".")[0]) == package:
-                    return ModuleSpec(name, _Loader(new))  # type: ignore[arg-type]
-        return None
+    package, _, last = name.rpartition(".")
+    ending = f".{last}"
+    for old, new in MOVED.items():
+        if old.endswith(ending) and new_name(old.removesuffix(ending)) == package:
+            return new
+    return ""
 
 
 class _MovedMember:
@@ -116,6 +152,8 @@ def moved_members(old: T) -> T:
 
 def new_name(module: str) -> str:
     """Return the name that a module has now; '' if it has not moved."""
+    from common.moved.modules import MOVED
+
     if module in MOVED:
         return MOVED[module]
     package, _, last = module.rpartition(".")
@@ -128,19 +166,23 @@ def keep_old_names() -> None:
     """Let `import` find moved modules by their old names, once for each process."""
     if _Finder not in sys.meta_path:
         sys.meta_path.insert(0, _Finder)
-        sys.meta_path.append(_SubmoduleFinder)
 
 
-def names_of(module: str, renamed: dict[str, str] | None = None) -> Callable[[str], object]:
+def names_of(
+    module: str, renamed: dict[str, str] | None = None, *, folders: Sequence[str] = ()
+) -> Callable[[str], object]:
     """Return a `__getattr__` that looks names up in `module`: all of them, or only those that were `renamed`.
 
-    A package that took the name of a module uses it to offer the names of that module.
+    A package that took the name of a module uses it to offer the names of that module. `folders` is its `__path__`.
     """
 
     def look(name: str) -> object:
-        if name.startswith("__") or (renamed is not None and name not in renamed):
+        if _is_probe(name, folders) or (renamed is not None and name not in renamed):
             raise AttributeError(f"module {module!r} has no attribute {name!r}")
         place, _, new = (renamed[name] if renamed else name).rpartition(":")
         return getattr(import_module(place or module), new)
 
     return look
+
+
+__getattr__ = names_of(__name__, {"MOVED": "common.moved.modules:MOVED", "RENAMED": "common.moved.names:RENAMED"})

@@ -2,4 +2,4 @@
 
 from common.moved import names_of
 
-__getattr__ = names_of("stage1_mvp.agent.runner")
+__getattr__ = names_of("stage1_mvp.agent.runner", folders=__path__)

@@ -2,4 +2,4 @@
 
 from common.moved import names_of
 
-__getattr__ = names_of("stage2_zk.scheduler.scheduler")
+__getattr__ = names_of("stage2_zk.scheduler.scheduler", folders=__path__)

@@ -2,4 +2,4 @@
 
 from common.moved import names_of
 
-__getattr__ = names_of("stage3_kafka.manager.manager")
+__getattr__ = names_of("stage3_kafka.manager.manager", folders=__path__)

@@ -1,5 +1,6 @@
 """Released names still work: also after a move, and with their arguments in the same order."""
 
+import re
 import subprocess
 import sys
 from importlib import import_module
@@ -9,8 +10,9 @@ from typing import Any
 
 import pytest
 
-from common.moved import MOVED, RENAMED
+from common.moved import MOVED, RENAMED, new_name
 from dts_client import RunWarning, Task
+from tests.support.doc_pages import ROOT
 from tests.upgrade.signatures import ARGUMENTS, SCHEMAS, positional, read, schemas
 
 
@@ -92,3 +94,34 @@ def test_a_moved_program_starts_by_its_old_name(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "stage5_ops.joined_agent", str(tmp_path), "0"]
     done = subprocess.run(command, input="{}", capture_output=True, text=True, check=False)
     assert "no agent has joined" in done.stderr
+
+
+def test_dts_itself_imports_nothing_by_an_old_name() -> None:
+    """mypy would accept that, because of the stubs."""
+    statement = re.compile(r"^ *(?:from ([\w.]+) )?import (\([^)]*\)|.*)", re.MULTILINE)
+    old = [
+        f"{path.relative_to(ROOT)}: {module} {name}"
+        for package in ("common", "dts_*", "simulation", "stage*")
+        for path in ROOT.glob(f"{package}/**/*.py")
+        for module, names in statement.findall(re.sub(r'(?s)""".*?"""', "", path.read_text()))
+        for name in re.findall(r"[\w.]+", re.sub(r"#.*| as \w+", "", names))
+        if new_name(f"{module}.{name}".lstrip(".")) or name in RENAMED.get(module, ())
+    ]
+    assert old == []
+
+
+def test_a_package_is_found_although_its_old_folder_was_left_behind(tmp_path: Path) -> None:
+    (tmp_path / "syntax/__pycache__").mkdir(parents=True)
+    program = f"""
+import common.domain
+common.domain.__path__.append({str(tmp_path)!r})
+from common.domain.syntax import values
+print(values.__name__)
+"""
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "common.text.syntax.values\n"
+
+
+def test_the_agent_loads_no_table_of_old_names() -> None:
+    program = "import sys, stage1_mvp.__main__; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", program], text=True).split()
+    assert {"common.moved.modules", "common.moved.names"}.isdisjoint(loaded)

@@ -2,4 +2,4 @@
 
 from common.moved import names_of
 
-__getattr__ = names_of("common.registries.zookeeper.registry")
+__getattr__ = names_of("common.registries.zookeeper.registry", folders=__path__)

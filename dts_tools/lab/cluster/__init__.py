@@ -2,4 +2,4 @@
 
 from common.moved import names_of
 
-__getattr__ = names_of("dts_tools.lab.cluster.cluster")
+__getattr__ = names_of("dts_tools.lab.cluster.cluster", folders=__path__)
