@@ -6,14 +6,16 @@ every wait has a time limit. The docstrings here are not repeated in the impleme
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
-from common.domain.messages import Heartbeat, LogUpdate, Order, StatusUpdate
 from common.domain.result import Result
 from common.domain.task import Task
 from common.domain.term import Term
 from common.features.task_hooks import Ownership
+
+if TYPE_CHECKING:
+    from common.domain.messages import Heartbeat, LogUpdate, Order, StatusUpdate
 
 T = TypeVar("T")
 
@@ -127,7 +129,7 @@ class Dispatches(Protocol):
     Thread-safe.
     """
 
-    def publish(self, orders: Sequence[Order]) -> None:
+    def publish(self, orders: "Sequence[Order]") -> None:
         """Send orders; returns when they are stored. Raises Unavailable, or Unanswered if some may have been stored."""
         ...
 
@@ -291,7 +293,7 @@ class Orders(Dispatches, Protocol):
 class Beats(Protocol):
     """Reads the heartbeats of all agents and keeps the newest of each."""
 
-    def look(self, timeout: float) -> Mapping[str, tuple[Heartbeat, float]]:
+    def look(self, timeout: float) -> "Mapping[str, tuple[Heartbeat, float]]":
         """Return each agent's newest heartbeat and its age in seconds. Waits up to `timeout` seconds for newer ones."""
         ...
 
@@ -323,19 +325,19 @@ class Bus(Protocol):
         """Return the sender of orders, for the leading scheduler."""
         ...
 
-    def inbox(self, agent: str) -> Inlet[Order]:
+    def inbox(self, agent: str) -> "Inlet[Order]":
         """Return an agent's queue of orders. It delivers only orders sent after it was opened."""
         ...
 
-    def status(self, manager: str = "") -> Queue[StatusUpdate]:
+    def status(self, manager: str = "") -> "Queue[StatusUpdate]":
         """Return the queue of status updates, which task-managers share. Agents only `put`, and need no name."""
         ...
 
-    def logs(self, manager: str = "") -> Queue[LogUpdate]:
+    def logs(self, manager: str = "") -> "Queue[LogUpdate]":
         """Return the queue of task output for task-managers. It is separate, so that output never delays `status`."""
         ...
 
-    def beat(self, beat: Heartbeat) -> None:
+    def beat(self, beat: "Heartbeat") -> None:
         """Publish one heartbeat. Raises Unavailable; safe to use from many threads."""
         ...
 

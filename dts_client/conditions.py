@@ -8,9 +8,6 @@ LONGEST = 60
 """The most characters of a value that a message shows."""
 _BOOLEANS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 _TYPES = {str: "text", bool: "boolean", int: "number", float: "number", list: "list", dict: "object"}
-FAILURE_WITHOUT_NEEDS = (
-    "when: `failure` goes with `needs`: name the tasks whose failure starts this one, for a step with .after(other)"
-)
 MISMATCH = "onlyIf: the value is {} ({}), but `equals` is {} ({}); give both the same type"
 NOT_MISMATCH = "onlyIf: the value is {} ({}), but `notEquals` is {} ({}); give both the same type"
 WRONG_SHAPE = "{}, because a value of the type {} can't have the part {}; correct `at`"

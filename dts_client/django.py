@@ -25,9 +25,10 @@ from django.utils import timezone
 from django.utils.module_loading import import_string
 
 from dts_client.arguments import encode_argument, encode_arguments
-from dts_client.encoding import decode, map_encoded, plain
+from dts_client.encoding import decode, map_encoded
 from dts_client.errors import InvalidTask
 from dts_client.hints import Hint
+from dts_client.marks import plain
 from dts_client.mistakes import warn
 from dts_client.objects import EncodingError
 from dts_client.options import Options, check_options, check_shared, keep_running_code, merged

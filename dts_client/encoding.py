@@ -14,8 +14,8 @@ from importlib import import_module
 
 from .conversions import restored
 from .hints import Hint, is_named_tuple
+from .marks import COLLECTIONS, FORMS, MARK, UNSET, has_marks, kind_of, plain, plain_mark
 from .objects import (
-    UNSET,
     EncodingError,
     class_entry,
     fields_of,
@@ -26,14 +26,13 @@ from .objects import (
     rebuild_instance,
     rebuild_member,
 )
-from .outcomes import target_of, to_json
+from .outcomes import target_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
     from typing import Any
 
-MARK = "$dts"
 _KIND_OF_CLASS = {
     **{f"datetime.{kind}": kind for kind in ("datetime", "date", "time", "timedelta")},
     **{f"builtins.{kind}": kind for kind in ("bytes", "tuple", "set", "frozenset")},
@@ -41,51 +40,6 @@ _KIND_OF_CLASS = {
     "freezegun.FakeDatetime": "datetime", "freezegun.FakeDate": "date",
 }  # fmt: skip
 """By package and name, so that only the modules that a value needs are imported."""
-_COLLECTIONS = {"tuple": tuple, "set": set, "frozenset": frozenset}
-_FORMS: dict[str, type] = {
-    **dict.fromkeys(("uuid", "decimal", "datetime", "date", "time", "bytes", "path", "address"), str),
-    **dict.fromkeys(("timedelta", "enum", "dict", *_COLLECTIONS), list),
-    "object": dict,
-}
-"""All kinds, and the type of the `value` of each."""
-
-
-def kind_of(value: Any) -> str:
-    """Return the kind of a mark, or '' for any other JSON."""
-    kind = value.get(MARK) if isinstance(value, dict) and value.keys() == {MARK, "value"} else None
-    return kind if isinstance(kind, str) and kind in _FORMS else ""
-
-
-def has_marks(value: Any) -> bool:
-    """Return whether this JSON has a mark at any depth."""
-    # Most values have none, and searching their text is much faster than visiting each part.
-    parts = [value] if isinstance(value, (list, dict)) and MARK in repr(value) else []
-    while parts:
-        if kind_of(part := parts.pop()):
-            return True
-        if isinstance(part, (list, dict)):
-            parts += part.values() if isinstance(part, dict) else part
-    return False
-
-
-def plain(value: Any) -> Any:
-    """Return this JSON without marks, for commands and people. A malformed mark stays as it is.
-
-    Objects become dicts, enums their values, sets lists, durations seconds, bytes base64, and the other kinds text.
-    """
-    if kind := kind_of(value):
-        try:
-            return _plain_mark(kind, plain(value["value"]))
-        except (TypeError, ValueError, AttributeError, LookupError, OverflowError):
-            return value
-    if isinstance(value, dict):
-        return {key: plain(item) for key, item in value.items()}
-    return [plain(item) for item in value] if isinstance(value, list) else value
-
-
-def plain_returned(task_type: str | None, text: str) -> str:
-    """Return the JSON text of a task's returned value without marks. Only the values of functions have any."""
-    return to_json(plain(import_module("json").loads(text))) if task_type == "CALL" and MARK in text else text
 
 
 def readable(task: Mapping[str, Any]) -> dict[str, Any]:
@@ -96,21 +50,6 @@ def readable(task: Mapping[str, Any]) -> dict[str, Any]:
     if task.get("type") == "CALL" and task.get("returned"):
         shown["returned"] = plain(task["returned"])
     return shown
-
-
-def _plain_mark(kind: str, inner: Any) -> Any:
-    if kind == "dict":
-        by_text = {key if isinstance(key, str) else to_json(key): item for key, item in inner}
-        # With the keys 1 and "1", one item would be lost.
-        return by_text if len(by_text) == len(inner) else inner
-    if kind == "object":
-        return {name: item for name, item in inner.items() if name != UNSET}
-    if kind == "timedelta":
-        days, seconds, micro = map(int, inner)
-        return ((days * 86_400 + seconds) * 10**6 + micro) / 10**6 if micro else days * 86_400 + seconds
-    if kind == "enum":
-        return inner[1]
-    return inner.partition("[")[0] if kind in ("datetime", "time") else inner
 
 
 def encode(value: Any, where: str = "value") -> Any:
@@ -178,7 +117,7 @@ class Encoder:
         return {MARK: "dict", "value": pairs} if kind_of(by_text := dict(pairs)) else by_text
 
     def _standard(self, kind: str, value: Any, where: str) -> Any:
-        if kind in _COLLECTIONS:
+        if kind in COLLECTIONS:
             items = self._any(list(value), where, True)
             # Equal sets must give equal requests in every process.
             return items if kind == "tuple" else sorted(items, key=repr)
@@ -292,7 +231,7 @@ def decode(value: Any, annotation: Any = None, where: str = "value") -> Any:
         return value
     if not (kind := kind_of(value)):
         return {key: decode(item, hint and hint.entry(key), f"{where}[{key!r:.50}]") for key, item in value.items()}
-    if not isinstance(value["value"], _FORMS[kind]):
+    if not isinstance(value["value"], FORMS[kind]):
         raise EncodingError(where, f"the encoded {kind} is not valid")
     try:
         return _decode_mark(kind, value["value"], hint, where)
@@ -305,17 +244,17 @@ def decode(value: Any, annotation: Any = None, where: str = "value") -> Any:
 
 
 def _decode_mark(kind: str, inner: Any, hint: Hint | None, where: str) -> Any:
-    if kind in _COLLECTIONS:
+    if kind in COLLECTIONS:
         items = decode(inner, hint, where)
         if kind == "tuple" and hint and any(map(is_named_tuple, hint.classes())):
             return restored(tuple(items), hint)
         # Objects that have become dicts can't be in a set.
-        return items if not hint and dict in map(type, items) and kind != "tuple" else _COLLECTIONS[kind](items)
+        return items if not hint and dict in map(type, items) and kind != "tuple" else COLLECTIONS[kind](items)
     if kind == "dict":
         pairs = [(decode(key, hint and hint.key(), f"{where}, a key"), item) for key, item in inner]
         return {key: decode(item, hint and hint.entry(key), f"{where}[{key!r:.50}]") for key, item in pairs}
     if kind == "object":
-        return rebuild_instance(hint, inner, decode, where) if hint else decode(_plain_mark(kind, inner), None, where)
+        return rebuild_instance(hint, inner, decode, where) if hint else decode(plain_mark(kind, inner), None, where)
     if kind == "enum":
         value = decode(inner[1], None, where)
         return rebuild_member(hint, inner[0], value, where) if hint else value

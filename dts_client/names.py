@@ -1,6 +1,5 @@
 """The names by which agents find Python functions."""
 
-import builtins
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
@@ -9,6 +8,7 @@ from typing import Any
 
 from dts_client.errors import InvalidTask
 from dts_client.outcomes import class_name
+from dts_client.task_rules import is_exception_name
 
 _AT_THE_TOP = "define it at the top level of a module that they have, too"
 
@@ -75,14 +75,6 @@ def exception_names(task: Mapping[str, Any], where: str) -> list[str]:
         if "retries" not in task:
             raise InvalidTask(f"{where}: has no effect without retries. Add retries=3, for example")
     return [kind if isinstance(kind, str) else class_name(kind) for kind in listed]
-
-
-def is_exception_name(name: str) -> bool:
-    """Return whether it is the name of a built-in exception, or has the form `module.Class`. Internal."""
-    if "." in name:
-        return all(part.isidentifier() for part in name.split("."))
-    kind = getattr(builtins, name, None)
-    return isinstance(kind, type) and issubclass(kind, BaseException)
 
 
 def options_of(function: object) -> Mapping[str, Any]:

@@ -11,6 +11,7 @@ import sys
 from contextlib import suppress
 
 from .hints import Hint, field_hints, is_pydantic
+from .marks import UNSET
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -19,8 +20,6 @@ if TYPE_CHECKING:
 
     from .hints import Option
 
-UNSET = "$unset"
-"""Lists the fields of a pydantic model that were not set, for `exclude_unset`."""
 CLASS = "$class:"
 """Begins a further entry of UNSET, with the name of a result's class. Older versions would refuse another key."""
 _CHANGED = "If the class has changed, keep it compatible with the values that were sent before"

@@ -7,7 +7,9 @@ needs only the standard library of CPython 3.9.
 from __future__ import annotations
 
 import sys
-from _json import encode_basestring, encode_basestring_ascii, make_encoder
+
+from .marks import to_json as to_json  # noqa: PLC0414, TID252
+from .task_rules import WITH_RETURNS  # noqa: TID252
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -16,11 +18,6 @@ if TYPE_CHECKING:
 
 DEEPEST = 100
 """How many lists and dicts a returned value may have inside each other."""
-LARGEST_VALUE = 65_536
-"""The largest value that a function may return, in bytes of JSON."""
-WITH_RETURNS = 4 * 1_048_576
-"""The same for a task with `returns`."""
-NOT_RETRIED = "The task is not retried, because that would repeat the function's work"
 CANT_GET = "can't get"
 """Follows the function's name in the error about an argument that can't be rebuilt."""
 FROM_TEXT = {
@@ -256,17 +253,6 @@ def _is_instance(error: BaseException, name: str) -> bool:
     module, _, last = name.rpartition(".")
     named = getattr(sys.modules.get(module or "builtins"), "__dict__", {}).get(last)
     return any(kind is named or name in (class_name(kind), kind.__name__) for kind in type(error).__mro__)
-
-
-def to_json(value: Any, *, ascii_only: bool = False) -> str:
-    """Do what json.dumps does. The module json would take a megabyte."""
-    # Most functions return nothing or a number. The encoder would write to many pages of memory.
-    if value is None:
-        return "null"
-    if type(value) is int:
-        return repr(value)
-    quoted = encode_basestring_ascii if ascii_only else encode_basestring
-    return "".join(make_encoder(None, repr, quoted, None, ":", ",", False, False, False)(value, 0))
 
 
 def returned_json(value: Any, most: int) -> str:

@@ -7,8 +7,9 @@ on its way to a function, so that the output of a command is never decoded.
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from dts_client.encoding import encode, has_marks
+from dts_client.encoding import encode
 from dts_client.list_params import argument_of
+from dts_client.marks import has_marks
 
 
 def escaped(value: Any) -> Any:

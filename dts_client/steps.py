@@ -13,11 +13,12 @@ from itertools import count, islice
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, Unpack, cast
 
 from dts_client.arguments import MAX_ITEMS, Placeholder, encode_argument, encode_arguments
-from dts_client.encoding import MARK, encode, has_marks
+from dts_client.encoding import encode
 from dts_client.errors import InvalidTask
 from dts_client.fields import Composed, task_document
 from dts_client.hints import Hint, is_named_tuple, is_pydantic
 from dts_client.list_params import MAX_PARAMS, argument_of
+from dts_client.marks import MARK, has_marks
 from dts_client.mistakes import warn
 from dts_client.names import call_of, called_function, options_of
 from dts_client.options import StepOptions, check_options, merged

@@ -8,7 +8,7 @@ from typing import Any
 
 from common.domain.status import Status
 from common.domain.task_limits import LONGEST_WARNING, MOST_WARNINGS
-from dts_client import outcomes
+from dts_client import task_rules
 from dts_client.status import Raised, RunWarning
 
 
@@ -38,9 +38,9 @@ class Reason(StrEnum):
     """The tasks that it needs did not end as its `when` asks for."""
 
 
-LARGEST_VALUE = outcomes.LARGEST_VALUE
+LARGEST_VALUE = task_rules.LARGEST_VALUE
 """The largest value that a function may return, in bytes of JSON."""
-LARGEST_RETURN = outcomes.WITH_RETURNS
+LARGEST_RETURN = task_rules.WITH_RETURNS
 """The same for a task with `returns`."""
 
 CHARGED = frozenset({Reason.EXIT_CODE, Reason.SIGNAL, Reason.TIMEOUT, Reason.SPAWN_ERROR, Reason.EXECUTOR_ERROR})

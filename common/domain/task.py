@@ -13,8 +13,8 @@ from pydantic_core import ErrorDetails
 
 from common.domain.errors import BadText, InvalidTask
 from common.domain.parsing.coercion import coerce, first_valid, parse_json
-from common.domain.parsing.documents import similar_fields
 from common.domain.parsing.names import ONLY_JOBS, WORKFLOW_FIELDS, RequestId, TaskId, error_message
+from common.domain.parsing.validation import similar_fields
 from common.domain.result import Result
 from common.domain.status import Status
 from common.domain.task_fields import (

@@ -9,8 +9,7 @@ from common.domain.parsing.names import LabelName, LabelValue, StrategyName, Tag
 from common.domain.task_fields import MAX_ARGUMENTS, BadItem, BaseFields, Since, in_field, sorted_by_key
 from common.domain.task_limits import CALL
 from common.text.phrases import phrase
-from dts_client.conditions import FAILURE_WITHOUT_NEEDS
-from dts_client.names import is_exception_name
+from dts_client.task_rules import FAILURE_WITHOUT_NEEDS, is_exception_name
 
 
 class PlacementFields(BaseFields):

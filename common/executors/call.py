@@ -18,7 +18,7 @@ from common.executors.spawn import Command
 from common.executors.task_files import NO_ENVIRONMENT, environment_python, hides_loaded_module, import_roots
 from common.executors.warm.interpreter import CLIENT_FILES, PROGRAM, ForkedProcess, InterpreterGone
 from common.executors.warm.interpreters import InterpreterManager
-from common.executors.warm.loading import SAFE
+from common.executors.warm.protocol import SAFE
 from common.executors.warm.requests import interpreter_spec, needs_new_python, private_file, request_for
 from common.executors.warm.scripts import OPTIONS
 

@@ -9,9 +9,9 @@ from pydantic_core import from_json
 from common.domain.result import LARGEST_RETURN, LARGEST_VALUE, Reason, Result, exit_result
 from common.domain.status import Status
 from common.domain.task import TaskSpec
-from common.executors.warm.running import NOT_REPORTED
-from dts_client.outcomes import NOT_RETRIED
+from common.executors.warm.protocol import NOT_REPORTED
 from dts_client.status import exception_of
+from dts_client.task_rules import NOT_RETRIED
 
 
 def largest_value(spec: TaskSpec) -> int:

@@ -10,8 +10,8 @@ from common.domain.result import Reason, Result, signal_name
 from common.domain.task import Task, TaskSpec
 from common.executors.commands import CommandRunner, inherited_environment
 from common.executors.context import ExecutorContext
-from common.features.admission.shell_mistakes import background_warning
 from common.text.decoding import interpreter_of, normalize_script
+from common.text.syntax.shell import background_warning
 
 _HINTS = {
     126: "the shell found a command that it could not execute: is it a program with the x permission, on a file system "
@@ -42,7 +42,7 @@ class ShellExecutor:
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         result = self._run(task, cancelled, output)
         # Helpers that a program leaves behind, like gpg-agent, are no reason for a warning.
-        if result.background_ended and (why := background_warning(task.spec)):
+        if result.background_ended and task.spec.type == "SHELL" and (why := background_warning(task.spec.content)):
             return result.warn("background-killed", f"a process was killed before it had finished: {why}")
         return result
 

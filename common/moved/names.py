@@ -4,6 +4,12 @@ Those whose arguments or methods have changed, too, are in the `compatibility` m
 """
 
 RENAMED = {
+    "common.contracts": {
+        "Heartbeat": "common.domain.messages:Heartbeat",
+        "LogUpdate": "common.domain.messages:LogUpdate",
+        "Order": "common.domain.messages:Order",
+        "StatusUpdate": "common.domain.messages:StatusUpdate",
+    },
     "common.domain.attempt": {
         "Finished": "FinishedAttempt",
         "attempt_of": "decode_attempt",
@@ -426,10 +432,14 @@ RENAMED = {
         "decoded": "decode_text",
         "decoded_by_mark": "decode_by_bom",
         "encoding_of": "detect_encoding",
-        "name_of": "task_name_from_file",
+        "name_of": "common.text.script_files:task_name_from_file",
         "runnable": "normalize_script",
-        "type_of": "script_type",
+        "type_of": "common.text.script_files:script_type",
         "without_login": "strip_credentials",
+        "LONGEST_NAME": "common.text.script_files:LONGEST_NAME",
+        "read_script": "common.text.script_files:read_script",
+        "script_type": "common.text.script_files:script_type",
+        "task_name_from_file": "common.text.script_files:task_name_from_file",
     },
     "common.text.durations": {"duration_of": "parse_duration"},
     "common.text.syntax.json_reader": {

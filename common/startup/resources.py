@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 from common.clock import SystemClock
 from common.contracts import Bus, Queue, Registry
 from common.domain.ids import IdGenerator
-from common.domain.messages import StatusUpdate
 from common.process.service import Service, ServiceHealth
 from common.process.settings import Settings
 from common.store.keys import Keys
@@ -17,6 +16,7 @@ from common.store.keys import Keys
 if TYPE_CHECKING:
     from redis import Redis
 
+    from common.domain.messages import StatusUpdate
     from common.store.base import ScriptObserver
     from common.store.tasks import TaskStore
 
@@ -80,7 +80,7 @@ class Resources:
         return self.opened(create_bus(self.settings, self._client, self.ids, self.member))
 
     @cached_property
-    def status_updates(self) -> Queue[StatusUpdate]:
+    def status_updates(self) -> "Queue[StatusUpdate]":
         """The bus's queue of status updates, only for sending."""
         return self.bus.status()
 

@@ -12,11 +12,9 @@ import shlex
 import tokenize
 from io import BufferedReader
 from itertools import takewhile
-from pathlib import PurePath
 from typing import IO, Any
 
 from common.text.errors import BadText
-from dts_client.errors import InvalidTask
 
 MARKS = (
     # UTF-32 first: its little-endian mark begins with that of UTF-16.
@@ -33,35 +31,9 @@ INVISIBLE = "\ufeff\u200b\u200e\u200f\u2060"
 UNSAFE = re.compile("[\x00-\x1f\x7f-\x9f\u061c\u2028\u2029\u202a-\u202e\u2066-\u2069\ufeff\ud800-\udfff]")
 """Characters to show as escapes: controls, marks that reorder or break lines, bytes that were not UTF-8."""
 LOGIN = re.compile(r"(://|^)\S*@", re.DOTALL)
-LONGEST_NAME = 200
-"""The longest name of a task, in characters."""
-_PYTHON = frozenset({".py", ".pyw"})
-_OTHERS = {
-    **dict.fromkeys((".js", ".cjs", ".mjs"), "node"),
-    **dict.fromkeys((".pl", ".pm"), "perl"),
-    ".rb": "ruby",
-    ".php": "php",
-    ".lua": "lua",
-    ".r": "Rscript",
-    ".tcl": "tclsh",
-    ".jl": "julia",
-    ".ts": "deno",
-    ".bash": "bash",
-    ".zsh": "zsh",
-    ".ksh": "ksh",
-    ".fish": "fish",
-    ".csh": "csh",
-    ".ps1": "pwsh",
-    **dict.fromkeys((".bat", ".cmd", ".vbs", ".exe"), ""),
-    ".java": "-S java --source 17",
-    **dict.fromkeys((".jar", ".go", ".c", ".cpp", ".rs", ".sql", ".ipynb", ".json", ".yaml", ".yml"), ""),
-}
-"""File name suffixes that `sh` can't run, with their interpreter; empty if a first line can't name it."""
 _LINE_END = re.compile(r"[^\r\n]*(\r\n|\r|\n)")
 _BEFORE_FIRST = re.compile(rf"\A[\s{INVISIBLE}]+(?=#!)")
 """Blanks and invisible marks before `#!`; of them only line ends are kept, so that errors name the right lines."""
-_GUESSES = ("gb2312", "cp1252", "latin-1")
-"""Encodings to try for scripts that are not UTF-8. A wrong guess only affects display; latin-1 decodes any byte."""
 
 
 def detect_encoding(data: bytes) -> str:
@@ -180,31 +152,6 @@ def normalize_script(text: str) -> str:
     return with_unix_lines(text) if found[1] == "\r\n" else text.replace("\r", "\n")
 
 
-def read_script(data: bytes) -> tuple[str, str]:
-    """Return the text of a script, and its encoding unless that is UTF-8 or shown by a byte-order mark.
-
-    Encoding the text again gives the same bytes. A script may name its encoding (`# coding: gbk`). Raises BadText if
-    the byte-order mark is wrong, or if it is a binary file.
-    """
-    if detect_encoding(data) != "utf-8":
-        return decode_text(data, "the script"), ""
-    if b"\0" in data:
-        raise BadText(
-            "it has NUL bytes, so it is not a script. To run a program, copy it to the agents' machines and submit its "
-            "path"
-        )
-    if data.isascii():
-        return data.decode(), ""
-    for encoding in (coding_of(data) or "utf-8", "utf-8", *_GUESSES):
-        try:
-            text = data.decode(encoding)
-            if text.encode(encoding) == data:
-                return text, "" if encoding == "utf-8" else encoding
-        except (UnicodeError, LookupError):
-            continue
-    raise AssertionError("latin-1 decodes every byte")
-
-
 def coding_of(script: bytes) -> str:
     """Return the encoding named in a script's first two lines, by Python's rules; empty for UTF-8 or none."""
     try:
@@ -221,28 +168,6 @@ def python_bytes(text: str) -> bytes:
         return text.encode(coding_of(data) or "utf-8")
     except (UnicodeError, LookupError):
         return data
-
-
-def script_type(file_name: str, text: str) -> str:
-    """Return the task type for a script file. Raises InvalidTask if its interpreter is unknown."""
-    suffix = PurePath(file_name).suffix.lower()
-    if suffix in _PYTHON:
-        return "PYTHON"
-    if suffix in _OTHERS and not interpreter_of(normalize_script(text)):
-        program = _OTHERS[suffix]
-        example = f". Such a line is #!/usr/bin/env {program}" if program else ""
-        raise InvalidTask(f"no type for {suffix}; give the script a first line, or use --type{example}")
-    return "SHELL"
-
-
-def task_name_from_file(file_name: str) -> str:
-    """Return a task name from a file name: invisible characters are replaced, and long names are cut."""
-    name, _ = read_script(PurePath(file_name).name.encode(errors="surrogateescape"))
-    name = "".join(letter if letter.isprintable() else "_" for letter in name)
-    if len(name) <= LONGEST_NAME:
-        return name
-    suffix = PurePath(name).suffix[:20]
-    return f"{name[: LONGEST_NAME - len(suffix) - 1]}…{suffix}"
 
 
 def _quote_is_open(line: str) -> bool:

@@ -16,18 +16,9 @@ from types import CoroutineType
 from typing import Any
 
 from dts_client.http import Document
-from dts_client.outcomes import (
-    LARGEST_VALUE,
-    NOT_RETRIED,
-    WITH_RETURNS,
-    Refused,
-    arguments,
-    brief,
-    raised,
-    returned,
-    trim_traceback,
-)
+from dts_client.outcomes import Refused, arguments, brief, raised, returned, trim_traceback
 from dts_client.status import Status
+from dts_client.task_rules import LARGEST_VALUE, NOT_RETRIED, WITH_RETURNS
 from dts_client.testing.records import Record
 from dts_client.testing.variables import prepare_attempt
 

@@ -6,10 +6,10 @@ from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 from typing import Any
 
-from dts_client.conditions import FAILURE_WITHOUT_NEEDS
 from dts_client.errors import InvalidTask
 from dts_client.http import Document, Refused
 from dts_client.status import Status
+from dts_client.task_rules import FAILURE_WITHOUT_NEEDS
 
 DEFAULTS: Document = {
     "name": "task",

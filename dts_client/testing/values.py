@@ -6,12 +6,13 @@ from typing import Any
 
 from dts_client.arguments import MAX_ITEMS
 from dts_client.conditions import MISMATCH, NOT_MISMATCH, WRONG_SHAPE, can_have, differs, matches, quoted, type_name
-from dts_client.encoding import plain
 from dts_client.http import Document
 from dts_client.list_params import is_element, joined
-from dts_client.outcomes import WITH_RETURNS, to_json
+from dts_client.marks import plain
+from dts_client.outcomes import to_json
 from dts_client.status import Status
 from dts_client.step_marks import encoded_with, escaped, escaped_constants
+from dts_client.task_rules import WITH_RETURNS
 from dts_client.testing.records import Record, references_of, sources_of
 
 

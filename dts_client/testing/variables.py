@@ -5,9 +5,10 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
-from dts_client.encoding import plain
-from dts_client.outcomes import LARGEST_VALUE, to_json
+from dts_client.marks import plain
+from dts_client.outcomes import to_json
 from dts_client.status import Status
+from dts_client.task_rules import LARGEST_VALUE
 from dts_client.testing.records import Record
 
 

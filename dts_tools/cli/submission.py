@@ -9,8 +9,8 @@ import click
 
 from common.domain.errors import BadText
 from common.domain.task_limits import CALL, MAX_CONTENT
-from common.text.decoding import LONGEST_NAME, read_script, script_type, task_name_from_file
 from common.text.durations import parse_duration
+from common.text.script_files import LONGEST_NAME, read_script, script_type, task_name_from_file
 from common.text.syntax.values import BadSyntax, DuplicateKey
 from dts_tools.cli.notify_options import notify_from
 from dts_tools.output.console import print_note

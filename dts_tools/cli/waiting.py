@@ -10,7 +10,7 @@ from common.domain.result import Reason
 from common.domain.status import Status
 from common.domain.task_limits import LARGEST_OUTPUT
 from common.text.timestamps import seconds_between
-from dts_client.encoding import plain_returned
+from dts_client.marks import plain_returned
 from dts_client.status import Submitted
 from dts_tools.cli.api_task import AnyTask, json_of
 from dts_tools.cli.connection import TaskConnection

@@ -6,8 +6,8 @@ Internal: use dts_tools.crontab.parsing. Messages never quote a command, because
 import re
 from collections.abc import Iterator
 
-from common.features.admission.shell_mistakes import unquoted
 from common.features.schedules.summary import CRON_SCRIPT
+from common.text.syntax.shell import unquoted
 
 SH = ("/bin/sh", "sh")
 _INPUT = "DTS_INPUT"

@@ -1,7 +1,6 @@
 """Reads documents that people write, like schedules and workflows. Error messages name each wrong field."""
 
 from collections.abc import Callable, Mapping
-from difflib import SequenceMatcher, get_close_matches
 from typing import Any, TypeVar
 
 from pydantic import BaseModel, ValidationError
@@ -10,13 +9,13 @@ from pydantic_core import ErrorDetails, to_json
 from common.domain.errors import BadText, Rejected
 from common.domain.parsing.coercion import coerce, first_valid, parse_json
 from common.domain.parsing.names import ONLY_JOBS, WORKFLOW_FIELDS, error_message
-from common.domain.parsing.validation import DOCUMENT_CONFIG, BadField, checking
+from common.domain.parsing.validation import DOCUMENT_CONFIG, BadField, checking, similar_fields
 from common.text.decoding import json_document
 from common.text.phrases import Phrase, in_sequence, phrase
 from common.text.syntax.values import TOO_DEEP, BadSyntax, DuplicateKey, line_of
-from dts_client.options import SIMILAR, bare_name, fields_for
+from dts_client.field_names import fields_for
 
-__all__ = ["DOCUMENT_CONFIG", "BadField", "DocumentReader", "checking"]
+__all__ = ["DOCUMENT_CONFIG", "BadField", "DocumentReader", "checking", "similar_fields"]
 
 T = TypeVar("T")
 M = TypeVar("M", bound=BaseModel)
@@ -134,12 +133,3 @@ class DocumentReader:
             if field in of_tasks:
                 return phrase("document.of-task", "; write {} inside the task that needs it", repr(field))
         return ""
-
-
-def similar_fields(name: str, known: list[str]) -> list[str]:
-    """Return the fields that may be meant, best first. In a tie, the earlier one wins: `retries` before `returns`."""
-    if ours := fields_for(name):
-        return [field for field in ours if field in known]
-    same = [field for field in known if bare_name(field) == bare_name(name)]
-    near = same or get_close_matches(name, known, cutoff=SIMILAR)
-    return sorted(near, key=lambda field: (-SequenceMatcher(None, field, name).ratio(), known.index(field)))

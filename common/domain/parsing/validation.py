@@ -2,9 +2,12 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from difflib import SequenceMatcher, get_close_matches
 
 from pydantic import ConfigDict
 from pydantic.alias_generators import to_camel
+
+from dts_client.field_names import SIMILAR, bare_name, fields_for
 
 DOCUMENT_CONFIG = ConfigDict(
     strict=True,
@@ -33,3 +36,12 @@ def checking(*path: str) -> Iterator[None]:
         yield
     except ValueError as error:
         raise BadField((*path, *getattr(error, "path", ())), str(error)) from None
+
+
+def similar_fields(name: str, known: list[str]) -> list[str]:
+    """Return the fields that may be meant, best first. In a tie, the earlier one wins: `retries` before `returns`."""
+    if ours := fields_for(name):
+        return [field for field in ours if field in known]
+    same = [field for field in known if bare_name(field) == bare_name(name)]
+    near = same or get_close_matches(name, known, cutoff=SIMILAR)
+    return sorted(near, key=lambda field: (-SequenceMatcher(None, field, name).ratio(), known.index(field)))

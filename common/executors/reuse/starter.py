@@ -19,7 +19,7 @@ from common.executors.reuse.places import WorkerPlaces
 from common.executors.reuse.worker import Worker
 from common.executors.task_files import environment_python, import_roots
 from common.executors.warm.interpreter import InterpreterSpec, program_for
-from common.executors.warm.program import ROOM
+from common.executors.warm.protocol import ROOM
 from common.executors.warm.requests import needs_new_python
 from common.features.stage5.jobs.job_run import RUN_VARIABLES
 

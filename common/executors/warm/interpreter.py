@@ -19,7 +19,7 @@ from common.executors.user import TaskUser
 PROGRAM = str(Path(__file__).with_name("start.py"))
 CLIENT_FILES = [
     Path(__file__).parents[3] / "dts_client" / f"{name}.py"
-    for name in ("outcomes", "encoding", "conversions", "hints", "objects")
+    for name in ("outcomes", "task_rules", "marks", "encoding", "conversions", "hints", "objects")
 ]
 """The only modules outside of this folder that PROGRAM loads."""
 ANSWER_WITHIN = 30.0

@@ -15,6 +15,7 @@ import stat
 import sys
 import time
 
+from .protocol import SAFE as SAFE  # noqa: PLC0414
 from .values import brief
 
 TYPE_CHECKING = False
@@ -22,15 +23,6 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
     from typing import Any
 
-SAFE = (
-    "argparse", "asyncio", "base64", "contextlib", "csv", "dataclasses", "datetime", "decimal", "enum", "functools",
-    "hashlib", "http.client", "inspect", "json", "logging", "pathlib", "random", "re", "shutil", "signal", "socket",
-    "sqlite3", "ssl", "subprocess", "tempfile", "traceback", "typing", "urllib.parse", "uuid",
-)  # fmt: skip
-"""Modules of the standard library that are loaded for later calls once a call has used them.
-
-Importing them reads no variable and opens nothing. `reset_state` renews the little state that they have.
-"""
 VARIABLES: dict[bytes, bytes] = vars(os.environ)["_data"]
 """What os.environ shows. Its own methods would write to many more pages of memory."""
 _OF_AN_ATTEMPT = {b"TASK_ID", b"TASK_ATTEMPT", b"TASK_NAME", b"TASK_NEEDS", b"TRACEPARENT", b"DTS_AGENT"}

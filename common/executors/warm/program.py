@@ -31,6 +31,7 @@ import time
 
 from .call_logging import info_logging
 from .loading import VARIABLES, Imports, import_in_call, reset_state
+from .protocol import ROOM as ROOM  # noqa: PLC0414
 from .running import run_call, run_script
 from .values import to_json
 
@@ -39,8 +40,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
     from typing import Any, NoReturn
 
-ROOM = "DTS_ROOM"
-"""A long variable in this process' first environment. In a call's process, the task's mark replaces it."""
 _ONCE = "once"
 _PYTHONPATH = [os.path.abspath(path) for path in VARIABLES.get(b"PYTHONPATH", b"").split(b":") if path]
 """That of the agent."""

@@ -12,7 +12,7 @@ from common.executors.commands import inherited_environment
 from common.executors.context import ExecutorContext
 from common.executors.spawn import Command
 from common.executors.warm.interpreter import InterpreterSpec
-from common.executors.warm.program import ROOM
+from common.executors.warm.protocol import ROOM
 
 _LONGEST_MARK = 512
 _LINKED = {"LD_BIND_NOW": "1"}

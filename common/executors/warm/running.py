@@ -14,6 +14,7 @@ from importlib.machinery import SourceFileLoader
 from .call_logging import info_logging
 from .ending import code_of, end_call, end_script, print_error
 from .loading import safe_modules_in_use
+from .protocol import NOT_REPORTED as NOT_REPORTED  # noqa: PLC0414
 from .stopping import stop_handler
 from .values import Refused, arguments, brief, raised, returned, to_json
 
@@ -21,10 +22,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, NoReturn
-
-NOT_REPORTED = 120
-"""The exit code of a call whose function has returned, but can't hand over its value. Python ends with the same code if
-it can't write its output at the end."""
 
 
 def run_call(request: dict[str, Any], call: int, failed: dict[str, BaseException]) -> NoReturn:

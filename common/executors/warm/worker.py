@@ -27,7 +27,8 @@ from .call_logging import flush_records, info_logging
 from .ending import end_call
 from .loading import import_in_call
 from .program import set_variables
-from .running import NOT_REPORTED, find_function, outcome_of
+from .protocol import NOT_REPORTED
+from .running import find_function, outcome_of
 from .values import to_json
 from .worker_checks import LoadedCode, MemoryGrowth, PrivateDirectory, has_children, other_threads
 from .worker_loop import SharedLoop

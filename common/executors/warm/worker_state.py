@@ -9,7 +9,8 @@ import os
 import sys
 
 from .loading import VARIABLES
-from .program import ROOM, find_room, set_variables
+from .program import find_room, set_variables
+from .protocol import ROOM
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

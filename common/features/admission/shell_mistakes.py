@@ -5,41 +5,17 @@ Messages never quote a command or a variable's value, because it may contain a p
 
 import re
 from collections.abc import Iterator
-from functools import lru_cache
 
 from common.domain.task import TaskSpec
 from common.features.admission.mistake import Mistake, Path
 from common.text.decoding import interpreter_of
 from common.text.phrases import phrase
+from common.text.syntax.shell import CHECKED, expanded, script_mistakes, shell_and_script
 
-_CHECKED = 10_000
-"""How many characters of a script or variable are searched, so that long ones don't slow down a submit."""
-_SHELL = re.compile(r"(?:\S*/)?(?:env )?((?:ba|da|a|z|k)?sh)(?: .*)?")
-_QUOTED = re.compile(
-    r"""\\.|'[^']*+'|"(?:\\.|\$\([^()]*+\)|[^"\\])*+"|`[^`]*+`|(?<!\S)#[^\n]*|\$?\(\((?:[^()]|\([^()]*+\))*+\)\)""",
-    re.DOTALL,
-)
-_END_OF_CODE = re.compile(r"""(?<!<)<<(?!<)|['"]""")
-"""A here-document, or a quote that does not end in the checked part."""
 _READS_ARGUMENTS = re.compile(r"\$\{?[1-9@*#]|\b(?:getopts|shift|BASH_ARGV|argv|for \w++\s*+;?\s*+do)\b")
 _MAY_READ_ARGUMENTS = re.compile(r"(?:^|[\n;&|({]|\b(?:then|else|do))[ \t]*+(?:\.|source|eval)\s|\$\{!|/cmdline")
-_BACKGROUND = re.compile(r"(?<![&<>|;])&(?![&>])")
-_RANDOM = re.compile(r"\$(?:\{|\(\([^()]{0,40}\b)?RANDOM\b(?!:)")
-_DAEMON = re.compile(r"\b(?:setsid(?! -+w)|daemonize|start-stop-daemon|screen +-\w*d|tmux +new)")
-_TYPOGRAPHIC = re.compile("[\xa0\u200b\u2060\ufeff]|(?<!\\S)[\u2013\u2014\u2018\u201c\u201e](?=\\S)")
-_ONLY_IN_BASH = (
-    ("[[", re.compile(r"(?<![^\s;&|(])\[\[\s"), "[ … ]"),
-    ("==", re.compile(r"(?<!\S)\[ (?:! )?\S++ == "), "="),
-    ("source", re.compile(r"(?:^|[\n;&|({]|\b(?:then|else|do))[ \t]*+source "), ". ./FILE"),
-    ("|&", re.compile(r"\|&"), "2>&1 |"),
-    (">& FILE", re.compile(r"(?<!\d)>& ?[A-Za-z./]"), "> FILE 2>&1"),
-    ("<<<", re.compile("<<<"), "echo TEXT |"),
-    ("{1..9}", re.compile(r"\{\d++\.\.\d++\}"), "$(seq 1 9)"),
-    ("{a,b}", re.compile(r"(?<!\$)\{[\w./-]*+,[\w.,/-]*+\}"), "a b"),
-)
-"""Each has its name, its pattern, and the spelling for all shells."""
 _WORTH_CHECKING = re.compile(r"[&\[{<\x80-\uffff]|RANDOM|source|setsid|daemon|screen|tmux")
-"""Everything that `_in_script` finds contains one of these. Most commands don't, which keeps a batch fast."""
+"""Everything that `script_mistakes` finds contains one of these. Most commands don't, which keeps a batch fast."""
 _EXPANSION = re.compile(
     r"(?<![^:])~(?=/)|(?<![^\s:=/])\$(?!ORIGIN|LIB\b)[A-Z][A-Z0-9_]++(?![^\s:/@.])"
     r"|\$\{(?!ORIGIN)[A-Z][A-Z0-9_]*+(?:\}|:-)|\$\((?=[a-z]++[ )])"
@@ -52,94 +28,28 @@ def shell_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
         if not name.endswith(("PS4", "_COMMAND", "_CMD")) and (written := unexpanded(value)):
             english = '~ and $ stay plain text here. Write the full value, or in a shell command: export {}="$HOME/…"'
             yield Mistake((*path, "env", name), written, phrase("shell.env", english, name))
-    if isinstance(task.content, str) and not (task.args or _WORTH_CHECKING.search(task.content, 0, _CHECKED)):
+    if isinstance(task.content, str) and not (task.args or _WORTH_CHECKING.search(task.content, 0, CHECKED)):
         return
-    shell, script = _shell_and_script(task)
-    if not shell:
+    shell, script = shell_and_script(task.content)
+    if task.type != "SHELL" or not shell:
         return
-    if task.args and isinstance(task.content, str) and len(script) <= _CHECKED:
+    if task.args and isinstance(task.content, str) and len(script) <= CHECKED:
         yield from _unread_arguments((*path, "args"), script)
-    for written, why in _in_script(shell, script[: _CHECKED + 1]):
+    for written, why in script_mistakes(shell, script[: CHECKED + 1]):
         yield Mistake((*path, "content"), written, why)
-
-
-def background_warning(task: TaskSpec) -> str:
-    """Return why the task's command leaves processes behind, or '' if its text does not show that."""
-    return next((mistake.why for mistake in shell_mistakes((), task) if mistake.written in ("&", "&>")), "")
 
 
 def unexpanded(value: str) -> str:
     """Return the part of a variable's value that seems to be written for a shell, like ~ or $PATH; otherwise ''."""
-    found = ("$" in value or "~" in value) and _EXPANSION.search(value[:_CHECKED])
+    found = ("$" in value or "~" in value) and _EXPANSION.search(value[:CHECKED])
     return found[0] if found else ""
 
 
-def unquoted(script: str) -> str:
-    """Replace quoted text, escaped characters, arithmetic and comments by `_`, which leaves the shell's syntax."""
-    return _QUOTED.sub("_", script)
-
-
-def _shell_and_script(task: TaskSpec) -> tuple[str, str]:
-    """Return the name of the shell that runs the task, and the text that it reads. The name is '' without a shell."""
-    content = task.content
-    if task.type != "SHELL" or not content:
-        return "", ""
-    if isinstance(content, str):
-        script = content.removeprefix("\ufeff")
-        program = " ".join(interpreter_of(script[:_CHECKED])) or "sh"
-    else:
-        program, script = (content[0], content[2]) if len(content) > 2 and content[1] == "-c" else ("", "")
-    return (found[1], script) if (found := _SHELL.fullmatch(program)) else ("", "")
-
-
-def _expanded(script: str) -> str:
-    """Return the parts in which the shell expands variables."""
-    # The $1 in awk '{print $1}' is no argument. In a here-document, quotes are plain characters.
-    return script if "<<" in script else _QUOTED.sub(lambda part: "" if part[0][0] in "'#\\" else part[0], script)
-
-
 def _unread_arguments(path: Path, script: str) -> Iterator[Mistake]:
-    if not _READS_ARGUMENTS.search(_expanded(script)):
+    if not _READS_ARGUMENTS.search(expanded(script)):
         unsure = interpreter_of(script) or _READS_ARGUMENTS.search(script) or _MAY_READ_ARGUMENTS.search(script)
         english = (
             "the shell gets them as $1, $2 …, and the command does not use those. "
             'Write "$@" where they belong, or `content` as a list: [PROGRAM, ARGUMENT]'
         )
         yield Mistake(path, "args", phrase("shell.args", english), certain=not unsure)
-
-
-@lru_cache(maxsize=64)
-def _in_script(shell: str, script: str) -> tuple[tuple[str, str], ...]:
-    """Return the text and the reason of each mistake. It is cached, because the tasks of a batch share a script."""
-    code, found = _END_OF_CODE.split(unquoted(script), 1)[0], []
-    ended = phrase("shell.ended", "dts ends all processes of a task when its command ends")
-    if shell in ("sh", "dash") and "BASH" not in script:
-        if "&>" in code:
-            english = "where /bin/sh is dash, as on Debian, `&>` starts the command in the background, and {}. Write {}"
-            portable = "`>> FILE 2>&1`" if "&>>" in code else "`> FILE 2>&1`"
-            found.append(("&>", phrase("shell.redirect", english, ended, portable)))
-        english = (
-            "`{}` does not work where /bin/sh is dash, as on Debian. "
-            "Write `{}`, or #!/bin/bash as the first line (in a crontab: SHELL=/bin/bash)"
-        )
-        found += [
-            (name, phrase("shell.bash", english, name, portable))
-            for name, pattern, portable in _ONLY_IN_BASH
-            if name[0] in code and pattern.search(code)
-        ]
-        if _RANDOM.search(_expanded(script)) and "RANDOM=" not in script and "<<" not in script:
-            found.append(("RANDOM", phrase("shell.bash", english, "$RANDOM", "$(shuf -i 0-32767 -n 1)")))
-    if len(script) <= _CHECKED and not re.search(r"(?<![\w/-])(?:wait|p?kill|killall)(?![\w.-])", script):
-        if _BACKGROUND.search(code):
-            english = (
-                "`&` starts a process in the background, but {}. "
-                "Remove it, quote it if it is text, or end with `wait $!` or `kill $!`"
-            )
-            found.append(("&", phrase("shell.background", english, ended)))
-        elif daemon := _DAEMON.search(code):
-            english = "it seems to start a daemon, but {}. Start it with `systemd-run`"
-            found.append((daemon[0], phrase("shell.daemon", english, ended)))
-    if not code.isascii() and (character := _TYPOGRAPHIC.search(code)):
-        english = "the command has typographic quotes, dashes or blanks, which a shell takes for letters. Retype them"
-        found.append((character[0], phrase("shell.typographic", english)))
-    return tuple(found)

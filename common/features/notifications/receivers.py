@@ -7,8 +7,8 @@ from urllib.parse import SplitResult, parse_qs, urlsplit
 
 from pydantic import BaseModel, Field, PlainValidator, ValidationError, WithJsonSchema, field_validator, model_validator
 
-from common.domain.parsing.documents import DOCUMENT_CONFIG
 from common.domain.parsing.names import error_message
+from common.domain.parsing.validation import DOCUMENT_CONFIG
 from common.text.decoding import UNSAFE
 
 _CHATS_OF_0_2 = ("slack", "teams", "dingtalk", "feishu")

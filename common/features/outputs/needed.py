@@ -16,7 +16,7 @@ from common.features.stage5.secret_values import MASKED
 from common.features.stage5.trust import gives
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
-from dts_client.encoding import plain_returned
+from dts_client.marks import plain_returned
 
 PAGE = 1_048_576
 """How many bytes of output to read with one command, so that Redis serves other clients in between."""

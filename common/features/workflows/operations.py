@@ -31,7 +31,7 @@ from common.features.workflows.workflow import Workflow, check_id
 from common.process.tokens import Role
 from common.text.formatting import compact_json
 from common.text.phrases import Phrase, id_of
-from dts_client.encoding import MARK, plain
+from dts_client.marks import MARK, plain
 from dts_client.status import Submitted, warning_documents
 
 if TYPE_CHECKING:

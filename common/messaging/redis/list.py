@@ -10,18 +10,20 @@ import logging
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Generic, TypeVar
+from typing import TYPE_CHECKING, Generic, TypeVar
 
 from redis import Redis
 
 from common.contracts import Message
 from common.domain.errors import BadMessage, CorruptTask
 from common.domain.ids import IdGenerator
-from common.domain.messages import Order
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.transports.redis.blocking import BlockingCommands
 from common.transports.redis.client import LONGEST_BLOCK, redis_errors
+
+if TYPE_CHECKING:
+    from common.domain.messages import Order
 
 T = TypeVar("T")
 log = logging.getLogger("dts.queue")
@@ -211,7 +213,7 @@ class RedisDispatches:
     def __init__(self, redis: Redis, keys: Keys) -> None:
         self._redis, self._keys = redis, keys
 
-    def publish(self, orders: Sequence[Order]) -> None:
+    def publish(self, orders: "Sequence[Order]") -> None:
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for order in orders:
                 pipe.lpush(self._keys.agent_queue(order.agent), order.encode())

@@ -8,9 +8,8 @@ from redis import DriverInfo, RedisError, __version__
 from redis.backoff import ExponentialBackoff
 
 from common.domain.errors import BadSetting
-from common.transports.redis import sentinel as redis_sentinel
 from common.transports.redis.errors import redis_errors
-from common.transports.redis.failover import failover_connection
+from common.transports.redis.failover import TLS_OPTIONS, failover_connection
 from common.transports.redis.internals import FirstErrorRetry
 from common.transports.redis.replication import ReplicatedClient, split_replicas_option
 from common.transports.redis.safety import check_server_safety
@@ -73,10 +72,12 @@ def _client(url: str, options: dict[str, Any]) -> ReplicatedClient:
     scheme = urlsplit(url).scheme
     # redis-py knows schemes only in lower case.
     url = f"{scheme}:{url.partition(':')[2]}"
-    if scheme in redis_sentinel.SCHEMES:
-        client = ReplicatedClient.from_pool(redis_sentinel.sentinel_pool(url, options))
+    if scheme in ("redis+sentinel", "rediss+sentinel"):
+        from common.transports.redis.sentinel import sentinel_pool
+
+        client = ReplicatedClient.from_pool(sentinel_pool(url, options))
     elif scheme in ("redis", "rediss", "unix"):
-        options = options | redis_sentinel.TLS_OPTIONS if scheme == "rediss" else options
+        options = options | TLS_OPTIONS if scheme == "rediss" else options
         client = ReplicatedClient.from_url(url, connection_class=failover_connection(scheme), **options)
     else:
         raise ValueError(

@@ -1,12 +1,19 @@
 """Connections to an address whose primary can change: a virtual IP, a DNS name or a managed service."""
 
+import ssl
 from typing import Any
 
-from redis import Connection, UnixDomainSocketConnection, exceptions
+from redis import Connection
+from redis import ConnectionPool
+from redis import UnixDomainSocketConnection
+from redis import exceptions
 from redis.connection import AbstractConnection
 
 from common.transports.redis.errors import find_error_rule
 from common.transports.redis.internals import TlsConnection
+
+TLS_OPTIONS = {"ssl_exclude_verify_flags": [ssl.VERIFY_X509_STRICT]}
+"""For all TLS connections to Redis; see `dts_client.tls.default_context`."""
 
 
 class ReconnectOnFailover(AbstractConnection):
@@ -36,6 +43,10 @@ class ReconnectOnFailover(AbstractConnection):
             self._stale = False
             self.disconnect()  # type: ignore[no-untyped-call]
         super().send_packed_command(*args, **options)  # type: ignore[no-untyped-call]
+
+
+class SentinelPool(ConnectionPool):
+    """A pool whose primary is chosen by Sentinels. sentinel.py implements it. Internal."""
 
 
 class _Plain(ReconnectOnFailover, Connection):

@@ -8,8 +8,8 @@ from redis import Redis, exceptions
 
 from common.domain.errors import UnsafeServer
 from common.transports.redis.errors import ERROR_TABLE, find_error_rule, redis_errors
+from common.transports.redis.failover import SentinelPool
 from common.transports.redis.replication import AS_PRIMARY_SAYS
-from common.transports.redis.sentinel import MasterPool
 
 Info = Mapping[str, Any]
 
@@ -108,7 +108,7 @@ def _replicas(client: Redis, info: Info) -> Iterator[Risk]:
     if getattr(client, "copies", 0) == AS_PRIMARY_SAYS:
         # These servers allow no failover until the primary needs a replica.
         return
-    sentinels = isinstance(client.connection_pool, MasterPool)
+    sentinels = isinstance(client.connection_pool, SentinelPool)
     # INFO has this field only if both settings are on. Without them, a replaced master would still accept writes.
     if sentinels and "min_slaves_good_slaves" not in info:
         yield Risk(

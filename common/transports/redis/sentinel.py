@@ -13,14 +13,18 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from redis import ConnectionPool, Redis, exceptions
+from redis import Redis
+from redis import exceptions
 from redis.backoff import NoBackoff
 from redis.connection import parse_url
 from redis.retry import Retry
 
 from common.transports.redis.errors import ANNOUNCED
 from common.transports.redis.failover import ReconnectOnFailover
-from common.transports.redis.internals import OpenSocketHook, TlsConnection
+from common.transports.redis.failover import SentinelPool
+from common.transports.redis.failover import TLS_OPTIONS as TLS_OPTIONS
+from common.transports.redis.internals import OpenSocketHook
+from common.transports.redis.internals import TlsConnection
 
 SCHEMES = ("redis+sentinel", "rediss+sentinel")
 PORT = 26379
@@ -36,8 +40,6 @@ _NAME_MISMATCHES = (62, 64)
 """OpenSSL's codes for a certificate that is for another host name, and for another IP address."""
 
 Address = tuple[str, int]
-TLS_OPTIONS = {"ssl_exclude_verify_flags": [ssl.VERIFY_X509_STRICT]}
-"""For all TLS connections to Redis; see `dts_client.tls.default_context`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -213,7 +215,7 @@ def _cause(words: str, service: str) -> str:
     return words
 
 
-class MasterPool(ConnectionPool):
+class MasterPool(SentinelPool):
     """A pool of connections to the current master. Idle connections to an old one are closed."""
 
     def __init__(self, master: MasterLocator, *, tls: bool, **options: Any) -> None:

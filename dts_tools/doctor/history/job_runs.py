@@ -17,7 +17,7 @@ from common.features.stage5.trust import SHARED
 from common.features.workflows.expansion import MACHINE, SHARD, SHARDS
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
-from dts_client.encoding import plain
+from dts_client.marks import plain
 from dts_tools.doctor.history.invariants import I22, Violation
 from dts_tools.doctor.history.reader import BATCH
 from dts_tools.doctor.history.references import ITEM, as_text, is_reference, with_elements

@@ -16,7 +16,7 @@ from common.features.stage5.flows.steps import StepPlan
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
 from common.features.stage5.trust import SHARED
 from common.text.timestamps import to_seconds, to_seconds_or_zero
-from dts_client.encoding import plain
+from dts_client.marks import plain
 from dts_tools.doctor.history.invariants import I33, I34, Violation
 from dts_tools.doctor.history.records import TaskRecords
 from dts_tools.doctor.history.references import NOTHING, as_text, pointed_at, shows_mask, with_elements

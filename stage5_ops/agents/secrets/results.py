@@ -11,7 +11,8 @@ from typing import Any
 from common.domain.result import Result
 from common.features.stage5.secret_values import MASKED
 from common.text.formatting import compact_json
-from dts_client.encoding import MARK, decode, kind_of
+from dts_client.encoding import decode
+from dts_client.marks import MARK, kind_of
 from dts_client.status import Raised
 from stage5_ops.agents.secrets.patterns import Patterns, Span
 from stage5_ops.base.gaps import MASK, encode_gaps, masked_gaps

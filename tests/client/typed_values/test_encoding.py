@@ -34,9 +34,10 @@ import pytest
 from pydantic import BaseModel, Field, HttpUrl, RootModel, SecretStr
 
 from dts_client.arguments import encode_arguments
-from dts_client.encoding import decode, encode, plain
+from dts_client.encoding import decode, encode
 from dts_client.errors import InvalidTask
 from dts_client.fields import task_document
+from dts_client.marks import plain
 from dts_client.outcomes import Refused, arguments
 from tests.client.typed_values.orders import Order, Point, RushOrder, State
 

@@ -14,7 +14,7 @@ from common.domain.status import Status
 from common.executors.call import CallExecutor
 from common.executors.context import ExecutorContext
 from common.executors.python_script import PythonScriptExecutor
-from common.executors.warm.loading import SAFE
+from common.executors.warm.protocol import SAFE
 from dts_tools.lab.until import until
 from tests.common.executors.conftest import Attempt, task_of
 

@@ -12,7 +12,7 @@ from common.domain.task_limits import CALL
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
-from dts_client.encoding import has_marks
+from dts_client.marks import has_marks
 from stage5_ops.automation.jobs.flows.sources import Source, gaps_of_task
 from stage5_ops.base.gaps import Gaps, gaps_of_parts
 

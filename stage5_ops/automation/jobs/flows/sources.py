@@ -10,7 +10,7 @@ from common.domain.status import Status
 from common.features.stage5.flows.references import BadValue, Reference, children_at, unescaped
 from common.features.stage5.secret_values import MASKED
 from common.text.phrases import phrase
-from dts_client.encoding import has_marks, kind_of, plain
+from dts_client.marks import has_marks, kind_of, plain
 from dts_client.step_marks import escaped
 from stage5_ops.base.gaps import CANCELLED, FAILED, MISSING, SKIPPED, Gaps, decode_gaps, gaps_of_parts, has_mask
 

@@ -12,7 +12,7 @@ from common.domain.task import CALL, Task
 from common.features.stage5.flows.references import Reference
 from common.features.stage5.flows.steps import StepPlan
 from common.store.codec import decode_task
-from dts_client.encoding import MARK
+from dts_client.marks import MARK
 from dts_client.step_marks import escaped_constants
 from stage5_ops.base.gaps import Gaps
 from stage5_ops.base.store.tasks import StoredTask

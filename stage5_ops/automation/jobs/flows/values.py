@@ -15,8 +15,8 @@ from common.features.workflows.store import StoredWorkflow
 from common.store.codec import decode_error
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
-from dts_client.encoding import has_marks
 from dts_client.list_params import is_element, joined
+from dts_client.marks import has_marks
 from stage5_ops.automation.jobs.flows.delivery import check_size, read_values
 from stage5_ops.automation.jobs.flows.sharing import SMALL, Sharing
 from stage5_ops.automation.jobs.flows.sources import Skipped, Source, ended_by_items, gaps_of_task, resolve, value_for

@@ -10,7 +10,7 @@ import pytest
 from common.domain.errors import InvalidTask
 from common.domain.result import LARGEST_RETURN
 from common.domain.task import Submission
-from dts_client.outcomes import WITH_RETURNS
+from dts_client.task_rules import WITH_RETURNS
 from stage5_ops.agents.values.return_file import read_return
 
 
