@@ -28,6 +28,7 @@ from dts_client.errors import (
     Untrusted,
 )
 from dts_client.interception import NO_SERVER, hooks
+from dts_client.json_types import Document as Document  # noqa: PLC0414
 from dts_client.login import Login, attempt_login, uses_attempt_token
 from dts_client.pool import Pool, Request, Response, without_login
 from dts_client.tls import trusting
@@ -44,8 +45,6 @@ FAILOVER_WITHIN, FAILOVER_TRIES = 20.0, 25
 """With several APIs, a request is repeated for so many seconds, and at most so often, if they have lost their store."""
 RESTART_WITHIN = 60.0
 """A request with the token of an attempt is repeated for so many seconds, to outlast a restart of its server."""
-
-Document = dict[str, Any]
 
 
 class Refused(Rejected):

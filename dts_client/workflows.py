@@ -3,6 +3,7 @@
 import threading
 import uuid
 from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
 
 from dts_client.clock import Clock
 from dts_client.errors import Unanswered
@@ -106,7 +107,7 @@ class Workflows:
         return warn_of_mistakes(self._http.ask("POST", PATH, body))
 
 
-def last_to_end(steps: Sequence[Document]) -> str:
+def last_to_end(steps: Sequence[Mapping[str, Any]]) -> str:
     """Return the id of a task that has not ended, and that no other such task needs; '' if all have ended. Internal.
 
     The workflow can't end before this task, so it is enough to wait for it and then look again.

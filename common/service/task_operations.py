@@ -25,6 +25,7 @@ from common.features.upgrades.versions import PARAMS_0_7
 from common.process.logs import log_by_outcome
 from common.process.tokens import Role
 from common.service import stage5
+from common.service.answers import TaskDocument
 from common.store.tasks import TaskStore
 from dts_client.status import Submitted
 
@@ -117,8 +118,8 @@ class StoreTaskOperations(Operations):
         forms={"tasks": codecs.ONE},
         result=codecs.ONE,
     )
-    def document(self, task_id: str) -> Document | None:
-        """Return the task that `get` returns, as common.features.queries.documents.task_document does."""
+    def document(self, task_id: str) -> TaskDocument | None:
+        """Return the task that `get` returns, as `task_document` does."""
         task = self.get(task_id)
         return task_document(task) if task else None
 

@@ -1,9 +1,8 @@
 """Tells who has started a run that it waits for an approval, and which command the approver needs. Internal."""
 
-from collections.abc import Mapping
 from contextlib import suppress
-from typing import Any
 
+from common.features.workflows.answers import WorkflowDocument
 from common.features.workflows.steps import listed_tasks, step_name
 from dts_client.errors import DtsError
 from dts_tools.cli.api_task import json_of
@@ -26,7 +25,7 @@ class ApprovalNotes:
         self._children: dict[str, ApprovalNotes] = {}
         self._read_at = 0.0
 
-    def of_workflow(self, workflow: Mapping[str, Any]) -> None:
+    def of_workflow(self, workflow: WorkflowDocument) -> None:
         """Print the requests of a workflow's steps that are new."""
         waiting = {step["name"]: step for step in workflow["steps"] if step.get("approval") == "waiting"}
         # One that was decided may ask again after a retry.
@@ -58,7 +57,7 @@ class ApprovalNotes:
                 )
                 print_note(f"  dts approve {workflow_id}")
 
-    def of_child_runs(self, workflow: Mapping[str, Any]) -> None:
+    def of_child_runs(self, workflow: WorkflowDocument) -> None:
         """Print the new requests in its first unended child runs. The workflow has `steps` or `tasks`."""
         tasks = listed_tasks(workflow["steps"]) if "steps" in workflow else workflow["tasks"]
         running = [task["child"] for task in tasks if task.get("child") and not task["finishedAt"]]

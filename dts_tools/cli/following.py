@@ -3,10 +3,11 @@
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache, partial
-from typing import Any, NamedTuple
+from typing import NamedTuple, cast
 
 from common.domain.status import Answer, Status
-from common.features.workflows.steps import PAGE, Entry, counts_text, label, listed_tasks, steps_of
+from common.features.workflows.answers import StepDocument
+from common.features.workflows.steps import PAGE, counts_text, label, listed_tasks, steps_of
 from common.text.timestamps import seconds_between
 from dts_client.status import Submitted
 from dts_tools.cli.api_task import AnyTask
@@ -43,7 +44,9 @@ class Shown(NamedTuple):
 class _TaskFollower:
     """Prints whole lines of one task, so that they don't mix with those of the others."""
 
-    def __init__(self, place: TaskConnection, task: Entry, read_model: Callable[[], AnyTask], shown: Shown) -> None:
+    def __init__(
+        self, place: TaskConnection, task: StepDocument, read_model: Callable[[], AnyTask], shown: Shown
+    ) -> None:
         """`read_model` returns any task of its step: they all have the same encoding and limit of output."""
         self._read_model, self._shown = read_model, shown
         self._watcher = TaskWatcher(place.tasks, place.clock, task["taskId"])
@@ -57,7 +60,7 @@ class _TaskFollower:
         self.exit_code = ExitCode.OK
         """Whether all of its output was printed."""
 
-    def advance(self, task: Entry, prefix: str) -> bool:
+    def advance(self, task: StepDocument, prefix: str) -> bool:
         """Print what is new, given the task's entry in its workflow. Returns whether there was anything."""
         before, final = (self._attempt, self._offset), Status(task["status"]).final
         self._prefix = prefix.encode()
@@ -118,7 +121,7 @@ class _StepsFollower:
         self._counted: dict[str, tuple[float, str]] = {}
         """When the counts of each fan-out were last printed, and their text."""
 
-    def advance(self, steps: Sequence[Entry]) -> bool:
+    def advance(self, steps: Sequence[StepDocument]) -> bool:
         """Print what is new. Returns whether there was anything."""
         width, news = max(len(_name(task)) for task in listed_tasks(steps)), False
         for name, _, step in tree_of(steps):
@@ -144,7 +147,7 @@ class _StepsFollower:
         codes = [child.end() for child in self._children.values()]
         return max([*codes, *(task.exit_code for task in self.tasks.values())])
 
-    def _advance_child(self, task: Entry) -> bool:
+    def _advance_child(self, task: StepDocument) -> bool:
         place, run = self._place, task.get("child") if self._shown.children else None
         found = run and TaskWatcher(place.tasks, place.clock, run).request(partial(place.tasks.workflow, run))
         if not (run and found):
@@ -152,12 +155,12 @@ class _StepsFollower:
         child = self._children.setdefault(run, _StepsFollower(place, self._shown, f"{self._outer}{_name(task)} / "))
         return child.advance(steps_of(found["tasks"]))
 
-    def _follower(self, step: str, task: Entry) -> _TaskFollower:
+    def _follower(self, step: str, task: StepDocument) -> _TaskFollower:
         if step not in self._models:
             self._models[step] = cache(TaskWatcher(self._place.tasks, self._place.clock, task["taskId"]).task)
         return _TaskFollower(self._place, task, self._models[step], self._shown)
 
-    def _print_counts(self, step: Entry, *, meanwhile: bool) -> None:
+    def _print_counts(self, step: StepDocument, *, meanwhile: bool) -> None:
         name, now, text = step["name"], self._place.clock.monotonic(), counts_text(step)
         printed_at, printed = self._counted.setdefault(name, (now, text))
         if Status(step["status"]).final:
@@ -258,7 +261,7 @@ def follow_workflow(place: TaskConnection, workflow_id: str, shown: Shown) -> in
         ):
             # Polls miss the tasks that never started, and others if the server's clock was set back.
             follower.advance(steps_of(watcher.request(partial(require_workflow, place, workflow_id))["tasks"]))
-    _print_end(workflow_id, workflow)
+    _print_end(workflow_id, cast(StepDocument, workflow))  # It has the status and times of a step.
     # --wait does not print the output of child runs.
     print_log_command(workflow_id, [task for task in tasks if task.get("child")])
     print_run_warnings(workflow)
@@ -267,17 +270,17 @@ def follow_workflow(place: TaskConnection, workflow_id: str, shown: Shown) -> in
     return follower.end()
 
 
-def _name(task: Entry) -> str:
+def _name(task: StepDocument) -> str:
     """People see a task by its machine or item, and programs by its name."""
     return one_line(label(task)) if on_terminal() else str(task["name"])
 
 
-def _for(task: Mapping[str, Any]) -> str:
+def _for(task: StepDocument) -> str:
     """Return the machine or item of a task, unless `_name` has it."""
     return f"for {one_line(task['title'])}" if task.get("title") and not on_terminal() else ""
 
 
-def _print_end(name: str, ended: Mapping[str, Any]) -> None:
+def _print_end(name: str, ended: StepDocument) -> None:
     """Print one line on stderr about the end of a task or workflow."""
     seconds = seconds_between(ended["startedAt"] or "", ended["finishedAt"] or "")
     error = (ended.get("error") or "").removeprefix("skipped: ")

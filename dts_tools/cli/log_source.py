@@ -3,12 +3,13 @@
 from collections.abc import Sequence
 from functools import partial
 
-from common.features.workflows.steps import Entry, failure_path, label, listed_tasks, state_of, step_name, steps_of
+from common.features.workflows.answers import StepDocument
+from common.features.workflows.steps import failure_path, label, listed_tasks, state_of, step_name, steps_of
 from dts_tools.cli.api_task import AnyTask
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.run_names import FoundRun
-from dts_tools.cli.steps import find_steps, read_steps
+from dts_tools.cli.steps import find_steps, find_workflow, read_steps
 from dts_tools.output.console import one_line, print_note
 
 
@@ -36,20 +37,20 @@ def task_with_output(place: TaskConnection, run: FoundRun) -> "AnyTask | None":
     return task
 
 
-def _step(place: TaskConnection, step_id: str, workflow_id: str) -> Sequence[Entry]:
+def _step(place: TaskConnection, step_id: str, workflow_id: str) -> Sequence[StepDocument]:
     """Return a list with only this step or item; an empty one if the workflow does not have it."""
     name = step_id.removeprefix(f"{workflow_id}.")
     workflow = find_steps(place, workflow_id) if workflow_id else None
     if workflow is None:
         return []
     found = [entry for entry in (*workflow["steps"], *listed_tasks(workflow["steps"])) if entry["name"] == name]
-    if not found and name != step_name(name) and (whole := place.tasks.workflow(workflow_id)):
+    if not found and name != step_name(name) and (whole := find_workflow(place, workflow_id)):
         # The item is not on the first page of its step.
         return steps_of(task for task in whole["tasks"] if task["name"] == name)
     return found[:1]
 
 
-def _first_active(place: TaskConnection, steps: Sequence[Entry]) -> list[Entry]:
+def _first_active(place: TaskConnection, steps: Sequence[StepDocument]) -> list[StepDocument]:
     """Like `failure_path`, for a task that runs, or else the first one that has started."""
     if not (tasks := listed_tasks(steps)):
         return []

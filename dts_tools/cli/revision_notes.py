@@ -5,12 +5,15 @@ from contextlib import suppress
 from functools import cache, partial
 
 from common.domain.errors import DtsError
-from common.features.stage5.jobs.revisions import Document, older_revision_notes, retried_runs
+from common.features.stage5.jobs.revisions import older_revision_notes, retried_runs
 from common.features.stage5.run_warnings import NEWER_RUN, ROLLED_BACK
+from common.features.workflows.answers import WorkflowDocument
 from common.features.workflows.steps import with_steps
 from dts_client.jobs import PATH
+from dts_client.json_types import Document
 from dts_client.resources import read_item
 from dts_tools.cli.connection import TaskConnection
+from dts_tools.cli.steps import find_workflow
 
 CHECKED = 100
 """How many tasks of one command are looked up. Each takes a request."""
@@ -20,12 +23,12 @@ def revision_notes(place: TaskConnection, *, task_ids: Sequence[str] = (), workf
     """Return the notes for a retry; none without an API, or if it fails. Ask about a workflow before its retry."""
     if not place.api:
         return []
-    read_task, read_workflow = partial(read_item, place.api, "/api/v1/tasks"), cache(place.tasks.workflow)
+    read_task, read_workflow = partial(read_item, place.api, "/api/v1/tasks"), cache(partial(find_workflow, place))
 
-    def read_steps(run_id: str) -> Document | None:
+    def read_steps(run_id: str) -> WorkflowDocument | None:
         return with_steps(found) if (found := read_workflow(run_id)) else None
 
-    def runs() -> Iterator[Document | None]:
+    def runs() -> Iterator[Document | WorkflowDocument | None]:
         yield read_steps(workflow_id) if workflow_id else None
         for task in filter(None, map(read_task, task_ids[:CHECKED])):
             yield task
@@ -52,7 +55,7 @@ def retry_warnings(place: TaskConnection, *, task_ids: Sequence[str] = (), workf
 def old_code_notes(place: TaskConnection, *, task_ids: Sequence[str] = (), workflow_id: str = "") -> list[str]:
     """Return a note if a retry runs stored files that could be replaced. Ask about a workflow before its retry."""
     with suppress(DtsError):
-        if workflow_id and (run := place.tasks.workflow(workflow_id)):
+        if workflow_id and (run := find_workflow(place, workflow_id)):
             task_ids = [step["taskId"] for step in run["tasks"] if step["status"] == "FAILED"]
         for task in map(place.tasks.get, task_ids[:CHECKED]):
             if task and task.spec.files and not task.job:

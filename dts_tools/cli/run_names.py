@@ -11,7 +11,8 @@ from common.domain.errors import InvalidTask, Unavailable
 from common.domain.status import Status
 from common.domain.task_limits import TASK_ID_PATTERN
 from common.features.schedules.unfinished import how_to_drop
-from common.features.workflows.steps import Entry, step_name
+from common.features.workflows.answers import StepDocument
+from common.features.workflows.steps import step_name
 from dts_client import http
 from dts_client.errors import NotConnected
 from dts_client.query import Query
@@ -20,7 +21,7 @@ from dts_client.run_names import RunName
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.groups import command_meant
-from dts_tools.cli.steps import find_steps, no_workflow
+from dts_tools.cli.steps import find_steps, find_workflow, no_workflow
 from dts_tools.output.console import one_line, print_note
 
 if TYPE_CHECKING:
@@ -103,9 +104,9 @@ def id_of(place: TaskConnection, text: str) -> str:
     return _numbered(place, name).id if (name := RunName.parse(text)) else text
 
 
-def tasks_of(place: TaskConnection, run: FoundRun) -> list[Entry]:
+def tasks_of(place: TaskConnection, run: FoundRun) -> list[StepDocument]:
     """Return all tasks of a workflow or of a step. Raises NotFound."""
-    if not (workflow := place.tasks.workflow(run.workflow_id)):
+    if not (workflow := find_workflow(place, run.workflow_id)):
         raise no_workflow(run.workflow_id)
     return [task for task in workflow["tasks"] if run.step in ("", step_name(task["name"]))]
 

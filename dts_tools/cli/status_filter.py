@@ -10,15 +10,13 @@ import click
 from common.domain.status import Status
 from common.features.stage5.jobs.approval_reports import waits_for_approval
 
-Document = Mapping[str, Any]
-
 
 @dataclass(frozen=True, slots=True)
 class ShownStatus:
     """A status for people: the stored ones that it can stand for, and what else must be true of a run."""
 
     stored: tuple[Status, ...]
-    conditions: tuple[Callable[[Document], object], ...] = ()
+    conditions: tuple[Callable[[Mapping[str, Any]], object], ...] = ()
 
 
 _LATE = ShownStatus(tuple(Status), (lambda run: run.get("late"),))
@@ -39,7 +37,7 @@ _SPELLINGS = {
 }
 
 
-def has_status(run: Document, wanted: Sequence[ShownStatus]) -> bool:
+def has_status(run: Mapping[str, Any], wanted: Sequence[ShownStatus]) -> bool:
     """Return whether a task, workflow or run has one of these statuses; True if there are none."""
     return not wanted or any(
         run["status"] in status.stored and all(holds(run) for holds in status.conditions) for status in wanted

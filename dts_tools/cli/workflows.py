@@ -5,22 +5,23 @@ from contextlib import contextmanager
 from typing import Any
 
 from common.domain.status import Status
+from common.features.workflows.answers import WorkflowDocument
 from common.features.workflows.steps import listed_tasks, steps_of
 from common.text.formatting import plural
 from dts_client.workflows import last_to_end
 from dts_tools.cli.approval_notes import ApprovalNotes
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound
-from dts_tools.cli.steps import no_workflow, read_steps, rest_if_large
+from dts_tools.cli.steps import find_workflow, no_workflow, read_steps, rest_if_large
 from dts_tools.cli.views.workflow import progress_of, show_workflow
 from dts_tools.cli.watcher import TaskWatcher
 from dts_tools.output.console import on_terminal, print_json, print_note, status_cell, waiting
 from dts_tools.output.exit_codes import ExitCode
 
 
-def require_workflow(place: TaskConnection, workflow_id: str) -> dict[str, Any]:
+def require_workflow(place: TaskConnection, workflow_id: str) -> WorkflowDocument:
     """Return the workflow. Raises NotFound."""
-    found = place.tasks.workflow(workflow_id)
+    found = find_workflow(place, workflow_id)
     if found is None:
         raise no_workflow(workflow_id)
     return found
@@ -28,7 +29,7 @@ def require_workflow(place: TaskConnection, workflow_id: str) -> dict[str, Any]:
 
 def read_to_show(
     place: TaskConnection, workflow_id: str, step: str = "", page: int | None = None, *, as_json: bool
-) -> dict[str, Any]:
+) -> WorkflowDocument:
     """Return the workflow with `steps` for people. Programs get `tasks`: all, those of a step, or those of a page."""
     for_people = on_terminal() and not as_json
     if not step:
@@ -43,7 +44,7 @@ def read_to_show(
     return found | ({"steps": [chosen]} if for_people else {"tasks": listed_tasks([chosen])})
 
 
-def print_workflow(place: TaskConnection, found: dict[str, Any], step: str = "", *, as_json: bool) -> None:
+def print_workflow(place: TaskConnection, found: WorkflowDocument, step: str = "", *, as_json: bool) -> None:
     """Print what `read_to_show` has returned. Internal."""
     if as_json:
         print_json(found)

@@ -1,12 +1,11 @@
 """Converts the schedule of a line to a job, and a schedule that runs it. Internal."""
 
 from itertools import pairwise
-from typing import Any
 
 from common.domain.parsing.field_types import MAX_DELAY
 from common.features.schedules.schedule import Schedule
+from dts_client.json_types import Document
 
-Document = dict[str, Any]
 FIRST, TIMES = 1_767_225_600, 50
 """The pauses between runs are measured on so many times from 2026 on. A fixed start gives the same result every day."""
 

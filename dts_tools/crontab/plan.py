@@ -16,6 +16,7 @@ from typing import Any
 from common.domain.errors import InvalidSchedule
 from common.features.schedules.files import same_as, schedule_from_document
 from common.features.schedules.schedule import Schedule
+from dts_client.json_types import Document
 from dts_tools.crontab.commands import command_in
 from dts_tools.crontab.ids import free_id, name_of, program_of
 from dts_tools.crontab.parsing import CrontabEntry
@@ -24,7 +25,6 @@ from dts_tools.crontab.stage5_fields import AS_IN_CRON, with_fields_of
 
 SOURCE = "crontab"
 """The tag of imported tasks whose value is the name from --source."""
-Document = Mapping[str, Any]
 
 
 @dataclass(frozen=True)

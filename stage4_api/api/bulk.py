@@ -2,15 +2,16 @@
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, cast
 
 from common.domain.errors import DtsError, InvalidTask, Unanswered
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import acting_as
-from common.features.admission.checks import as_warnings, mistakes_of_task
+from common.features.admission.checks import as_warnings
+from common.features.admission.checks import mistakes_of_task
 from common.features.operations.declarations import role_of
-from common.features.schedules.operations import Document
+from common.service.answers import BulkResult
 from common.service.store_service import StoreService
 from dts_client.api import WITH_TASK
 from stage4_api.api import models, requests
@@ -52,7 +53,7 @@ def submit_batch(context: Context, request: Request) -> Reply:
             continue
         answered = next(answers)
         if answered.answer is Answer.OK:
-            results.append(_done(201, answered.task_id) | context.warning_fields(one, found))
+            results.append(_done(201, answered.task_id) | cast(BulkResult, context.warning_fields(one, found)))
         elif answered.answer is Answer.SAME:
             results.append(_done(200, answered.task_id))
         else:
@@ -60,7 +61,7 @@ def submit_batch(context: Context, request: Request) -> Reply:
     if len(results) == 1 and not results[0]["problem"] and _wants_task(request):
         # The task is stored, so a failed read must not fail the request.
         with suppress(DtsError, Problem):
-            results[0]["task"] = read_task(context, results[0]["taskId"])
+            results[0]["task"] = read_task(context, submitted[0].task_id)
     return Reply({"results": results, "nextCursor": None})
 
 
@@ -100,7 +101,7 @@ def retry_tasks(context: Context, request: Request) -> Reply:
                 ended.update(task_id for task_id, progress in found if progress and progress.status.final)
         return answers
 
-    def result(task_id: str, answer: Answer) -> Document:
+    def result(task_id: str, answer: Answer) -> BulkResult:
         if answer is not Answer.STALE_STATE or task_id not in ended:
             return _retried(task_id, answer)
         why = "it has ended, but a task that needs it has not, or it can't run again; retry it alone to see which"
@@ -113,7 +114,7 @@ def _each(
     context: Context,
     request: Request,
     act: Callable[[Sequence[str]], Sequence[Answer]],
-    result: Callable[[str, Answer], Document],
+    result: Callable[[str, Answer], BulkResult],
 ) -> Reply:
     ids, cursor = _chosen(context, request.body)
     answers = act(ids) if ids else []
@@ -158,7 +159,7 @@ def _admitted(task: Submission | Problem, context: Context, by: str) -> Submissi
     return task
 
 
-def _cancelled(task_id: str, answer: Answer) -> Document:
+def _cancelled(task_id: str, answer: Answer) -> BulkResult:
     if answer is Answer.NOT_FOUND:
         return _failed(task_not_found(task_id), task_id)
     if answer is Answer.TERMINAL:
@@ -166,7 +167,7 @@ def _cancelled(task_id: str, answer: Answer) -> Document:
     return _done(202 if answer is Answer.REQUESTED else 200, task_id)
 
 
-def _retried(task_id: str, answer: Answer) -> Document:
+def _retried(task_id: str, answer: Answer) -> BulkResult:
     try:
         retry_response(task_id, answer)
     except Problem as problem:
@@ -174,11 +175,11 @@ def _retried(task_id: str, answer: Answer) -> Document:
     return _done(200, task_id)
 
 
-def _done(status: int, task_id: str) -> Document:
+def _done(status: int, task_id: str) -> BulkResult:
     return {"status": status, "taskId": task_id, "problem": None}
 
 
-def _failed(problem: Problem, task_id: str | None) -> Document:
+def _failed(problem: Problem, task_id: str | None) -> BulkResult:
     return {"status": problem.kind.status, "taskId": task_id, "problem": document(problem, "")}
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from common.domain.responses import LARGEST_RESULT
 from common.domain.status import Status
 from common.features.queries.reader import Progress
-from common.features.schedules.operations import Document
+from common.service.answers import TaskDocument
 from stage4_api.api.routes import Context, Request, encode_json, is_not_modified
 
 LONGEST_WAIT = 60
@@ -16,8 +16,8 @@ LATE = 2.0
 
 
 def awaited_task(
-    context: Context, request: Request, task: Document, seconds: int, read: Callable[[], Document]
-) -> Document:
+    context: Context, request: Request, task: TaskDocument, seconds: int, read: Callable[[], TaskDocument]
+) -> TaskDocument:
     """Internal. Wait up to `seconds` until the task has ended or changed, and return the task.
 
     `read` is a function that reads the task again.
@@ -37,12 +37,12 @@ def preferred_wait(request: Request) -> int:
     return min(int(found[1]), LONGEST_WAIT) if found else 0
 
 
-def _output_is_late(task: Document) -> bool:
+def _output_is_late(task: TaskDocument) -> bool:
     """Return whether the result is only an excerpt because the rest of the output has not arrived yet."""
-    return "result" in task["truncated"] and task["outputBytes"] <= min(LARGEST_RESULT, task["outputLimit"])
+    return "result" in task["truncated"] and (task["outputBytes"] or 0) <= min(LARGEST_RESULT, task["outputLimit"])
 
 
-def _with_output(context: Context, read: Callable[[], Document], task: Document) -> Document:
+def _with_output(context: Context, read: Callable[[], TaskDocument], task: TaskDocument) -> TaskDocument:
     """Wait for the rest of the output, which is sent separately and can arrive a moment after the task's end."""
     deadline = context.clock.monotonic() + LATE
     while (
@@ -55,7 +55,7 @@ def _with_output(context: Context, read: Callable[[], Document], task: Document)
     return task
 
 
-def _wait(context: Context, request: Request, task: Document, deadline: float) -> bool:
+def _wait(context: Context, request: Request, task: TaskDocument, deadline: float) -> bool:
     """Wait until the task may have ended or, with If-None-Match, changed.
 
     Returns False if the request can't wait, because its time is over, the API is stopping, or too many requests wait.
@@ -72,7 +72,7 @@ def _wait(context: Context, request: Request, task: Document, deadline: float) -
         return rests
 
 
-def _is_awaited(request: Request, task: Document) -> bool:
+def _is_awaited(request: Request, task: TaskDocument) -> bool:
     """Return whether the wait is over: with If-None-Match if the task has changed, and otherwise if it has ended."""
     if "If-None-Match" in request.headers:
         return not is_not_modified(request.headers, encode_json(task))

@@ -11,10 +11,12 @@ from typing import Any
 from common.domain.errors import InvalidTask, Unanswered
 from common.domain.status import Answer, Status
 from common.domain.task import MAX_CONTENT, Submission
-from common.features.admission.checks import as_warnings, mistakes_of_task
+from common.features.admission.checks import as_warnings
+from common.features.admission.checks import mistakes_of_task
 from common.features.queries.documents import task_document
-from common.features.schedules.operations import Document
 from common.process.logs import log_by_outcome
+from common.service.answers import TaskChange
+from common.service.answers import TaskDocument
 from common.service.store_service import StoreService
 from stage4_api.api import models, requests
 from stage4_api.api.long_polling import awaited_task, preferred_wait
@@ -115,7 +117,7 @@ def with_task_id(submission: Submission, context: Context) -> Submission:
     return submission if submission.task_id else submission.model_copy(update={"task_id": context.ids.new()})
 
 
-def cancel_response(context: Context, task_id: str, answer: Answer) -> tuple[int, Document]:
+def cancel_response(context: Context, task_id: str, answer: Answer) -> tuple[int, TaskChange]:
     """Return the HTTP status and document for the answer to a cancel. Raises Problem."""
     if answer is Answer.NOT_FOUND:
         raise task_not_found(task_id)
@@ -129,7 +131,7 @@ def cancel_response(context: Context, task_id: str, answer: Answer) -> tuple[int
     return 200 if done else 202, {"taskId": task_id, "status": status, "cancelRequested": not done}
 
 
-def retry_response(task_id: str, answer: Answer) -> Document:
+def retry_response(task_id: str, answer: Answer) -> TaskChange:
     """Return the document for the answer to a retry. Raises Problem."""
     if answer is Answer.NOT_FOUND:
         raise task_not_found(task_id)
@@ -143,7 +145,7 @@ def log_outcomes(what: str, request: Request, answers: Iterable[tuple[Answer, st
     log_by_outcome(log, f"{what} by {request.by}", [(answer, task_id, 0) for answer, task_id in answers])
 
 
-def read_task(context: Context, task_id: str, log_bytes: int = 0) -> Document:
+def read_task(context: Context, task_id: str, log_bytes: int = 0) -> TaskDocument:
     """Return the task's document, with the addresses of its output. Raises Problem if it does not exist."""
     task = context.service.document(task_id)
     if task is None:
@@ -154,7 +156,7 @@ def read_task(context: Context, task_id: str, log_bytes: int = 0) -> Document:
     if log_bytes and task["attempt"]:
         page = context.service.read_log(task_id, task["attempt"], -log_bytes, log_bytes)
         logs |= {"text": page.text, "offset": page.offset, "nextOffset": page.next_offset}
-    first = {name: task[name] for name in ("taskId", "status", "result", "error")}
+    first: Any = dict.fromkeys(("taskId", "status", "result", "error"))  # Only sets the order of the keys.
     return {**first, "logs": logs, **task}
 
 

@@ -5,6 +5,7 @@ from common.domain.status import Answer, Status
 from common.features.admission.checks import as_warnings
 from common.features.schedules.operations import Document
 from common.features.stage5.jobs.approval_reports import why_retry_waits
+from common.features.workflows.answers import WorkflowDocument
 from common.features.workflows.mistakes import mistakes_of_workflow
 from common.features.workflows.steps import with_steps
 from common.features.workflows.workflow import LARGEST, MAX_TASKS, Workflow
@@ -83,7 +84,7 @@ def get_workflow_steps(context: Context, request: Request) -> Reply:
     return Reply(read_steps(context, request.path["workflowId"], request.query))
 
 
-def read_steps(context: Context, workflow_id: str, wanted: models.StepListing, task: str = "") -> Document:
+def read_steps(context: Context, workflow_id: str, wanted: models.StepListing, task: str = "") -> WorkflowDocument:
     """Return the workflow with its steps. Internal.
 
     If `task` names a task of a fan-out, that step shows the page with this task. Raises Problem if the workflow or the
@@ -102,14 +103,14 @@ def read_steps(context: Context, workflow_id: str, wanted: models.StepListing, t
     return found
 
 
-def wait_for_workflow(context: Context, workflow_id: str, seconds: float) -> Document:
+def wait_for_workflow(context: Context, workflow_id: str, seconds: float) -> WorkflowDocument:
     """Wait up to `seconds` until the workflow has ended, and return it. Raises Problem if it does not exist."""
     if seconds:
         wait_for_steps(context, workflow_id, seconds)
     return _shown(context, workflow_id)
 
 
-def wait_for_steps(context: Context, workflow_id: str, seconds: float) -> Document:
+def wait_for_steps(context: Context, workflow_id: str, seconds: float) -> WorkflowDocument:
     """Like `wait_for_workflow`, but return the workflow with its steps instead of all its tasks. Internal."""
     deadline = context.clock.monotonic() + seconds
     while True:
@@ -165,20 +166,22 @@ def retry_workflow(context: Context, request: Request) -> Reply:
         return Reply({"workflowId": workflow_id, "status": Status.PENDING})
 
 
-def _summary(context: Context, workflow_id: str) -> Document:
+def _summary(context: Context, workflow_id: str) -> WorkflowDocument:
     """Return the workflow without its tasks. Unlike `_shown`, this is quick even with 10,000 items."""
     return _without_tasks(read_steps(context, workflow_id, models.StepListing()))
 
 
-def _without_tasks(workflow: Document) -> Document:
-    return {name: value for name, value in workflow.items() if name != "steps"} | {"tasks": []}
+def _without_tasks(workflow: WorkflowDocument) -> WorkflowDocument:
+    summary = workflow | {"tasks": []}
+    summary.pop("steps", None)
+    return summary
 
 
-def _is_large(workflow: Document) -> bool:
+def _is_large(workflow: WorkflowDocument) -> bool:
     return bool(sum(workflow["counts"].values()) > MAX_TASKS)
 
 
-def _shown(context: Context, workflow_id: str) -> Document:
+def _shown(context: Context, workflow_id: str) -> WorkflowDocument:
     found = context.service.workflow(workflow_id)
     if found is None:
         raise _none(workflow_id)

@@ -5,6 +5,7 @@ from typing import Any
 
 from markupsafe import Markup
 
+from common.service.answers import TaskDocument
 from common.text.terminal import LineRenderer
 from common.text.timestamps import seconds_between, to_seconds_or_none
 from stage5_ops.base.runs import shown_state
@@ -13,7 +14,7 @@ from stage5_ops.console.formats import escape_character, format_duration, format
 from stage5_ops.console.translation import translated
 
 
-def headline(task: Mapping[str, Any], attempts: Sequence[Mapping[str, Any]], now: float, words: Catalogue) -> Markup:
+def headline(task: TaskDocument, attempts: Sequence[Mapping[str, Any]], now: float, words: Catalogue) -> Markup:
     """Return the sentence about a task's state, like "Failed: exit code 75 after 84 ms on agent-2, attempt 3 of 3"."""
 
     def say(text_id: str, **values: object) -> Markup:
@@ -41,7 +42,7 @@ def headline(task: Mapping[str, Any], attempts: Sequence[Mapping[str, Any]], now
     return say(ran, how=how, took=took, agent=last["agent"] or "–") + _which(task, words)
 
 
-def _which(task: Mapping[str, Any], words: Catalogue) -> str:
+def _which(task: TaskDocument, words: Catalogue) -> str:
     number, most = task["attempt"], task["retries"] + 1
     if number <= most and most > 1:
         return words("headline.of", n=number, most=most)
@@ -59,14 +60,14 @@ def reason(said: Mapping[str, Any], words: Catalogue) -> str:
     return words.get(f"reason.{name}", str(name))
 
 
-def detail(task: Mapping[str, Any], quoted: str = "") -> str:
+def detail(task: TaskDocument, quoted: str = "") -> str:
     """Return the error message of a task, unless it only repeats the exit code or a warning.
 
     `quoted` is the line of its output that the page's headline shows. If that line is the exception of a function, only
     the advice at the end of the message is returned.
     """
     error: str = task["error"] or ""
-    if task.get("exception") and quoted.startswith(task["exception"]["type"]):
+    if (raised := task.get("exception")) and quoted.startswith(raised["type"]):
         return error.rpartition("; the output has the traceback")[2].removeprefix(". ")
     repeated = [f"exit code {task['exitCode']}", *(f"warning: {one['message']}" for one in task.get("warnings", ()))]
     return "" if error in repeated else error

@@ -13,8 +13,8 @@ from common.store.keys import Keys
 from common.text.phrases import phrase
 from common.text.timestamps import from_ms, to_ms
 from common.transports.redis.client import redis_errors
+from dts_client.json_types import Document
 
-Document = dict[str, Any]
 BATCH_SIZE = 1000
 """How many entries one request to Redis reads."""
 PROJECT_BATCH = 100

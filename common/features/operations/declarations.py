@@ -21,14 +21,13 @@ from common.domain.errors import Unanswered, Unavailable
 from common.features.audit.recording import Audited, AuditRecorder, audit_entry
 from common.features.operations.codecs import VALUE, Codec
 from common.process.tokens import Role
+from dts_client.json_types import Document as Document  # noqa: PLC0414
 
 if TYPE_CHECKING:
     from common.store.tasks import TaskStore
 
 T = TypeVar("T")
 Method = TypeVar("Method", bound=Callable[..., Any])
-Document = dict[str, Any]
-"""A JSON object."""
 Parameters = Sequence[tuple[str, Codec]]
 """Names of arguments, and how to send each."""
 

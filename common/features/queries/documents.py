@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from pydantic.alias_generators import to_camel
 
@@ -26,8 +26,14 @@ from common.features.stage5.teams.advice import no_machine
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import in_scope
 from common.features.stage5.trust import REFUSE, RUN, TRUSTED, UNTRUSTED, callers_trust
-from common.features.upgrades.agents import STORED_BY_AGENT, fields_lacking, fields_used, lacks_only_uv, version_of
+from common.features.upgrades.agents import STORED_BY_AGENT
+from common.features.upgrades.agents import fields_lacking
+from common.features.upgrades.agents import fields_used
+from common.features.upgrades.agents import lacks_only_uv
+from common.features.upgrades.agents import version_of
 from common.features.upgrades.versions import SANDBOX
+from common.service.answers import OtherFields
+from common.service.answers import TaskDocument
 from common.text.formatting import json_object
 from common.text.phrases import id_of, phrase, values_of, with_phrases
 from common.text.timestamps import to_seconds_or_none
@@ -48,7 +54,7 @@ FRESH = 2.0
 """How many seconds to use a list of agents."""
 
 
-def task_document(task: Task) -> dict[str, Any]:
+def task_document(task: Task) -> TaskDocument:
     """Convert a task to a document, with the names of its hash. Fields without a value are null."""
     result = task.result
     return {
@@ -56,7 +62,7 @@ def task_document(task: Task) -> dict[str, Any]:
         "status": task.status,
         "result": result.output if result else None,
         "error": result.error or None if result else None,
-        **hide_headers(task.spec.model_dump(by_alias=True)),
+        **cast(OtherFields, hide_headers(task.spec.model_dump(by_alias=True))),
         "attempt": task.attempt,
         "agent": task.agent or None,
         "boot": task.boot or None,
@@ -88,7 +94,7 @@ def task_document(task: Task) -> dict[str, Any]:
         "warnings": warning_documents(task.warnings),
         "trusted": task.trust.trusted,
         "project": task.project,
-        **task.family.document(),
+        **cast(OtherFields, task.family.document()),
     }
 
 

@@ -21,7 +21,11 @@ from common.features.stage5.jobs.approval import WAITING
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import scope
 from common.features.workflows import stage5
-from common.features.workflows.admission import admit_run, store_workflow, with_project
+from common.features.workflows.admission import admit_run
+from common.features.workflows.admission import store_workflow
+from common.features.workflows.admission import with_project
+from common.features.workflows.answers import StepDocument
+from common.features.workflows.answers import WorkflowDocument
 from common.features.workflows.dependencies import RETRIED, WorkflowTaskState, without_items, workflow_status
 from common.features.workflows.rollouts import NOT_REACHED
 from common.features.workflows.samples import Sampler, many_items
@@ -74,7 +78,7 @@ class StoreWorkflows(Operations):
         return store_workflow(self._store, workflow_id, workflow, by)
 
     @reads(Role.VIEWER, f"GET {PATH}", project=From.WORKFLOW, first="id")
-    def workflow(self, workflow_id: str) -> Document | None:
+    def workflow(self, workflow_id: str) -> WorkflowDocument | None:
         """Get a workflow: its status, and how each of its tasks stands.
 
         Returns None if it does not exist.
@@ -85,7 +89,7 @@ class StoreWorkflows(Operations):
     @reads(Role.VIEWER, f"GET {PATH}/steps", project=From.WORKFLOW)
     def workflow_steps(
         self, workflow_id: str, step: str = "", page: int = 1, since: str = "", values: bool = False
-    ) -> Document | None:
+    ) -> WorkflowDocument | None:
         """Get a workflow by steps; see common.features.workflows.steps.with_steps.
 
         With `values`, tasks have the beginning of what they returned. Returns None if it does not exist.
@@ -95,7 +99,9 @@ class StoreWorkflows(Operations):
             return None
         sample = self._sampler.read(stored, step, page, since) if many_items(stored) else None
         members = _with_named_causes(stored, sample.tasks if sample else self._store.members(stored))
-        workflow = workflow_document(stored, members, whole=True) | ({"counts": sample.counts} if sample else {})
+        workflow = workflow_document(stored, members, whole=True)
+        if sample:
+            workflow["counts"] = sample.counts
         shown = with_steps(workflow, step, page, since, sample.items if sample else None)
         if values and (tasks := [task for task in listed_tasks(shown["steps"]) if task["status"] is Status.SUCCESS]):
             for task, text in zip(tasks, self._store.returned_texts([task["taskId"] for task in tasks]), strict=True):
@@ -104,7 +110,7 @@ class StoreWorkflows(Operations):
         return shown
 
     @reads(Role.VIEWER, "GET /api/v1/workflows", project=From.SCOPE, result=TUPLE)
-    def workflows(self, limit: int, cursor: str = "") -> tuple[list[Document], str]:
+    def workflows(self, limit: int, cursor: str = "") -> tuple[list[WorkflowDocument], str]:
         """List workflows, newest first.
 
         Returns up to `limit` of them without their tasks, and the next cursor ('' at the end).
@@ -118,7 +124,7 @@ class StoreWorkflows(Operations):
             for stored in found
         ], following
 
-    def _summary_of_large(self, stored: StoredWorkflow) -> Document:
+    def _summary_of_large(self, stored: StoredWorkflow) -> WorkflowDocument:
         sample = self._sampler.summary(stored)
         return workflow_document(stored, sample.tasks, whole=False) | {"counts": sample.counts}
 
@@ -230,7 +236,7 @@ def retry_failed(store: "TaskStore", stored: StoredWorkflow, by: str, step_round
     return Answer.OK if any(answer.done for answer in answers) else Answer.STALE_STATE
 
 
-def workflow_document(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState], *, whole: bool) -> Document:
+def workflow_document(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState], *, whole: bool) -> WorkflowDocument:
     """Return a workflow as a JSON object; only a `whole` one has its tasks."""
     counts = {str(status): sum(task.status is status for task in tasks) for status in Status}
     ended = [task.finished_at for task in tasks if task.status.final]
@@ -260,14 +266,14 @@ def workflow_document(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState], 
     }
 
 
-def task_documents(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState]) -> list[Document]:
+def task_documents(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState]) -> list[StepDocument]:
     """Return the tasks of a workflow as JSON objects. Internal."""
     # Tasks that were stored before 0.7.0 have no title.
     machines = {f"{name}.{at}": agent for name, each in kept.each.items() for at, agent in enumerate(each["agents"])}
     return [_task_document(kept.workflow_id, task, task.title or machines.get(task.name, "")) for task in tasks]
 
 
-def _task_document(workflow_id: str, task: WorkflowTaskState, title: str) -> Document:
+def _task_document(workflow_id: str, task: WorkflowTaskState, title: str) -> StepDocument:
     return {
         "name": task.name,
         "taskId": task_id_of(workflow_id, task.name),

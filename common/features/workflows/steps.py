@@ -5,12 +5,10 @@ It works on the JSON of a workflow, so it also serves the answers of older serve
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any
+from typing import cast
 
 from common.domain.status import Status
-
-Entry = Mapping[str, Any]
-"""A task or a step, as in the JSON of a workflow."""
+from common.features.workflows.answers import StepDocument, WorkflowDocument
 
 PAGE = 50
 """Tasks on one page of a fan-out."""
@@ -26,19 +24,19 @@ def step_name(name: str) -> str:
     return name.partition(".")[0]
 
 
-def label(task: Entry) -> str:
+def label(task: StepDocument) -> str:
     """Return what people call a task: `install (web1)` if it has a machine or an item, and otherwise its name."""
     return f"{step_name(task['name'])} ({task['title']})" if task.get("title") else str(task["name"])
 
 
-def state_of(task: Entry) -> str:
+def state_of(task: StepDocument) -> str:
     """Return one of STATES."""
     return "skipped" if task["skipped"] else STATE_OF.get(task["status"], "waiting")
 
 
-def steps_of(tasks: Iterable[Entry]) -> list[dict[str, Any]]:
+def steps_of(tasks: Iterable[StepDocument]) -> list[StepDocument]:
     """Return the steps, with the fields of tasks. A fan-out also has `counts`, and `tasks` with failures first."""
-    groups: dict[str, list[Entry]] = {}
+    groups: dict[str, list[StepDocument]] = {}
     for task in tasks:
         # No agent runs the task of a child run, so it is stored as PENDING until that run ends.
         runs = task.get("child") and task["startedAt"] and task["status"] == Status.PENDING
@@ -47,12 +45,12 @@ def steps_of(tasks: Iterable[Entry]) -> list[dict[str, Any]]:
 
 
 def with_steps(
-    workflow: Entry,
+    workflow: WorkflowDocument,
     opened: str = "",
     page: int = 1,
     since: str = "",
     items: Mapping[str, Mapping[str, str]] | None = None,
-) -> dict[str, Any]:
+) -> WorkflowDocument:
     """Return the workflow with `steps` instead of `tasks`. Each fan-out has its first page, the `opened` one `page`.
 
     If `opened` names a task of a fan-out, like install.70, that fan-out has the page with this task.
@@ -72,7 +70,9 @@ def with_steps(
                 for task in step["tasks"]
                 if task["name"] in listed or (since and _ran_since(task, since))
             ]
-    return {name: value for name, value in workflow.items() if name != "tasks"} | {"steps": steps}
+    shown = workflow | {"steps": steps}
+    del shown["tasks"]
+    return shown
 
 
 def page_number(names: Sequence[str], opened: str, page: int) -> int:
@@ -87,23 +87,23 @@ def page_of(names: Sequence[str], page: int) -> Sequence[str]:
     return names[(page - 1) * PAGE : page * PAGE]
 
 
-def listed_tasks(steps: Iterable[Entry]) -> list[Any]:
+def listed_tasks(steps: Iterable[StepDocument]) -> list[StepDocument]:
     """Return the plain steps, and the tasks that the fan-outs list."""
     return [task for step in steps for task in step.get("tasks", [step])]
 
 
-def visible_tasks(step: Entry, opened: str = "") -> list[Entry]:
+def visible_tasks(step: StepDocument, opened: str = "") -> list[StepDocument]:
     """Return the tasks to show below a step: its page if it is the `opened` one, and otherwise its first failures."""
-    tasks: list[Entry] = step.get("tasks", [])
+    tasks: list[StepDocument] = step.get("tasks", [])
     return tasks if step["name"] == opened else [task for task in tasks[:PREVIEW] if state_of(task) == "failed"]
 
 
-def counts_text(step: Entry) -> str:
+def counts_text(step: StepDocument) -> str:
     """Return the counts of a fan-out, like "1 failed, 4 skipped"; '' for a plain step."""
     return ", ".join(f"{count:,} {state}" for state, count in step.get("counts", {}).items())
 
 
-def failed_steps(tasks: Iterable[Entry]) -> list[str]:
+def failed_steps(tasks: Iterable[StepDocument]) -> list[str]:
     """Name each step that has failed the run, a fan-out like "install (web1, web2)"."""
     names = []
     for step in steps_of(tasks):
@@ -117,10 +117,10 @@ def failed_steps(tasks: Iterable[Entry]) -> list[str]:
     return names
 
 
-def first_failure(steps: Sequence[Entry]) -> Entry | None:
+def first_failure(steps: Sequence[StepDocument]) -> StepDocument | None:
     """Return the listed task that failed first, or else a step that failed although none of its items did."""
     for entries in (listed_tasks(steps), steps):
-        failed: list[Entry] = [
+        failed: list[StepDocument] = [
             entry for entry in entries if state_of(entry) == "failed" and not entry.get("failureAllowed")
         ]
         if failed:
@@ -128,7 +128,9 @@ def first_failure(steps: Sequence[Entry]) -> Entry | None:
     return None
 
 
-def failure_path(steps: Sequence[Entry], read_child: Callable[[str], Entry | None]) -> list[Entry]:
+def failure_path(
+    steps: Sequence[StepDocument], read_child: Callable[[str], WorkflowDocument | None]
+) -> list[StepDocument]:
     """Return the first failure, then the first failure in its child run, and so on. The last one is the cause.
 
     `read_child` returns a workflow with its steps, or None if it can't be read.
@@ -140,18 +142,18 @@ def failure_path(steps: Sequence[Entry], read_child: Callable[[str], Entry | Non
     return [failed, *failure_path(child["steps"] if child else (), read_child)]
 
 
-def _step(name: str, group: Sequence[Entry]) -> dict[str, Any]:
+def _step(name: str, group: Sequence[StepDocument]) -> StepDocument:
     # A plain step is a task of that name. So is a step with forEach, which has its items beside it.
     own = next((task for task in group if task["name"] == name), None)
     members = [task for task in group if task is not own]
-    step = _fan_out(own, members) if members else dict(group[0])
+    step = _fan_out(own, members) if members else group[0]
     needs = dict.fromkeys(map(step_name, step["needs"]))
     awaited = step_name(step["waitsFor"] or name)
     waits_for = None if awaited == name else awaited
     return step | {"name": name, "needs": [need for need in needs if need != name], "waitsFor": waits_for}
 
 
-def _fan_out(own: Entry | None, members: Sequence[Entry]) -> dict[str, Any]:
+def _fan_out(own: StepDocument | None, members: Sequence[StepDocument]) -> StepDocument:
     tasks = sorted(members, key=lambda task: (STATES.index(state_of(task)), not task.get("warnings")))
     counts = Counter(map(state_of, tasks))
     group = [*members, own] if own else members
@@ -162,12 +164,9 @@ def _fan_out(own: Entry | None, members: Sequence[Entry]) -> dict[str, Any]:
     status, failed = first["status"], [task for task in group if state_of(task) == "failed"]
     if left:
         status = Status.PENDING if set(counts) == {"waiting"} else Status.RUNNING
+    copied = ("taskId", "when", "skipped", "waitsFor", "approval", "behind")
     return {
-        **{
-            name: first[name]
-            for name in ("taskId", "when", "skipped", "waitsFor", "approval", "behind")
-            if name in first
-        },
+        **cast(StepDocument, {name: first.get(name) for name in copied if name in first}),
         **({"failureAllowed": True} if failed and all(task.get("failureAllowed") for task in failed) else {}),
         "status": status,
         "needs": (own or first)["needs"],
@@ -182,5 +181,5 @@ def _fan_out(own: Entry | None, members: Sequence[Entry]) -> dict[str, Any]:
     }
 
 
-def _ran_since(task: Entry, since: str) -> bool:
+def _ran_since(task: StepDocument, since: str) -> bool:
     return state_of(task) == "running" or bool(task["startedAt"] and (task["finishedAt"] or "") >= since)

@@ -1,7 +1,7 @@
 """`dts get` and `dts wait`: show a run, now or at its end."""
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import click
 
@@ -123,7 +123,7 @@ def _show_steps(place: "TaskConnection", workflow_id: str, step: str, options: M
     found = read_to_show(place, workflow_id, step, options["page"], as_json=as_json)
     tasks = listed_tasks(found.get("steps") or found["tasks"]) if options["history"] or options["explain"] else []
     for task in tasks[:PAGE]:
-        task.update(_reasons(place, task["taskId"], options))
+        cast(dict[str, Any], task).update(_reasons(place, task["taskId"], options))
     print_workflow(place, found, step, as_json=as_json)
     if not as_json:
         for task in tasks[:PAGE]:

@@ -1,21 +1,19 @@
 """`dts list --grep`: lists the tasks that have a text in their output."""
 
 from collections.abc import Callable, Sequence
-from typing import Any
 
 import click
 
 from common.clock import Clock
 from common.domain.query import Query
 from dts_client.api import search_page
+from dts_client.json_types import Document
 from dts_client.search import unreadable_message
 from dts_tools.cli.api_task import ApiTask
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.status_filter import has_status
 from dts_tools.cli.views.task import ROW, task_row
 from dts_tools.output.console import on_terminal, one_line, print_json, print_note, print_table, status_cell, terminal
-
-Document = dict[str, Any]
 
 SECONDS = 10.0
 """For how long the command continues a search by itself."""

@@ -1,6 +1,6 @@
 """`dts workflow`: submits tasks that run in the order of their needs, and lists such workflows."""
 
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import TYPE_CHECKING, BinaryIO, cast
 
 import click
 
@@ -12,6 +12,7 @@ from dts_tools.cli.status_filter import ShownStatus, has_status, status_option
 from dts_tools.output.console import on_terminal, print_json, print_line, print_note, print_table
 
 if TYPE_CHECKING:
+    from common.features.workflows.answers import WorkflowDocument
     from common.features.workflows.workflow import Workflow
 
 BY = "cli"
@@ -141,12 +142,13 @@ def list_workflows(
     from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.views.workflow import ROW, workflow_row
 
-    found: list[dict[str, Any]] = []
+    found: list[WorkflowDocument] = []
     cursor = ""
     with open_tasks(ctx, redis_url) as place:
         while len(found) < limit:
             page, cursor = place.tasks.workflows(MOST if statuses else min(MOST, limit - len(found)), cursor)
-            found += [run for run in page if has_status(run, statuses)][: limit - len(found)]
+            runs = cast("list[WorkflowDocument]", page)
+            found += [run for run in runs if has_status(run, statuses)][: limit - len(found)]
             if not cursor:
                 break
         now = place.clock.time()

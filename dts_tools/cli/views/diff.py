@@ -2,15 +2,15 @@
 
 import json
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from difflib import unified_diff
 from typing import Any
 
 import click
 
+from dts_client.json_types import Document
 from dts_tools.output.console import colour_wanted, many_lines
 
-Document = Mapping[str, Any]
 SIGNS = {"create": "+", "change": "~", "delete": "-"}
 _COLOURS = {"+": "green", "~": "yellow", "-": "red"}
 MOST_FILES = 50

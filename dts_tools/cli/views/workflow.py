@@ -1,9 +1,10 @@
 """How a workflow is shown: as a row of a list, or as a tree of its tasks."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
 
 from common.features.stage5.jobs.approval_reports import decision_text
+from common.features.workflows.answers import StepDocument
+from common.features.workflows.answers import WorkflowDocument
 from common.features.workflows.steps import counts_text, first_failure, step_name, visible_tasks, with_steps
 from common.text.timestamps import seconds_between, to_seconds_or_none
 from dts_client.run_names import RunName
@@ -16,7 +17,7 @@ TREE = ("task", "status", "attempt", "agent", "took", "needs", "message")
 _FINAL = ("SUCCESS", "FAILED", "CANCELLED")
 
 
-def workflow_row(workflow: Mapping[str, Any], now: float) -> Sequence[Cell | str]:
+def workflow_row(workflow: WorkflowDocument, now: float) -> Sequence[Cell | str]:
     """The workflow as one row under `ROW`. Only a terminal has the last column."""
     ended, all_tasks = _counts(workflow)
     created = str(workflow["createdAt"])
@@ -31,17 +32,17 @@ def workflow_row(workflow: Mapping[str, Any], now: float) -> Sequence[Cell | str
     )
 
 
-def progress_of(workflow: Mapping[str, Any]) -> str:
+def progress_of(workflow: WorkflowDocument) -> str:
     """How far it is, in words."""
     ended, all_tasks = _counts(workflow)
     return f"{ended:,} of {all_tasks:,} tasks have ended"
 
 
-def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> None:
+def show_workflow(workflow: WorkflowDocument, now: float, opened: str = "") -> None:
     """Print the workflow: in a pipe its tasks; on a terminal its steps, and a page of the `opened` one."""
     if not on_terminal():
-        tasks = [_with_machine(task, workflow) for task in workflow["tasks"]]
-        print_table(TREE, ((name, *_task_cells(task, now)) for name, _, task in tree_of(tasks)))
+        tree = tree_of(workflow["tasks"])
+        print_table(TREE, ((name, *_task_cells(task, now, _machine(task, workflow))) for name, _, task in tree))
         _print_decisions(workflow)
         _print_drained(workflow)
         print_run_warnings(workflow)
@@ -69,31 +70,31 @@ def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> 
     shown = [at for at, column in enumerate(TREE) if column != "needs"]
     cells = ([row[at] for at in shown] for row in rows)
     print_table([TREE[at] for at in shown], cells, optional=["took", "agent", "attempt"])
-    name = RunName(job["jobId"], job["number"]) if job and job.get("number") else workflow["workflowId"]
+    name = RunName(job["jobId"], number) if job and (number := job.get("number")) else workflow["workflowId"]
     _print_next_commands(str(name), steps, opened)
     print_log_command(str(name), steps)
     _print_drained(workflow)
     print_run_warnings(workflow)
 
 
-def _print_drained(workflow: Mapping[str, Any]) -> None:
+def _print_drained(workflow: WorkflowDocument) -> None:
     for name, step in (workflow.get("each") or {}).items():
         if drained := [agent for agent, why in step["leftOut"].items() if why == "drained"]:
             print_note(f"{name} left out agents that were drained: {', '.join(drained)}")
 
 
-def _print_decisions(workflow: Mapping[str, Any]) -> None:
+def _print_decisions(workflow: WorkflowDocument) -> None:
     for decision in workflow.get("decisions", ()):
         print_note(decision_text(decision))
 
 
-def _with_machine(task: Mapping[str, Any], workflow: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Add the machine of a task that has no agent, like one with a child run. On a terminal, that is its name."""
+def _machine(task: StepDocument, workflow: WorkflowDocument) -> str:
+    """Return the machine of a task without an agent, like one with a child run. On a terminal, that is its name."""
     of_machine = step_name(task["name"]) in (workflow.get("each") or ()) and not task["agent"]
-    return {**task, "machine": task.get("title")} if of_machine else task
+    return task.get("title", "") if of_machine else ""
 
 
-def _step_rows(steps: Sequence[Mapping[str, Any]], opened: str, now: float) -> Iterator[Sequence[Cell | str]]:
+def _step_rows(steps: Sequence[StepDocument], opened: str, now: float) -> Iterator[Sequence[Cell | str]]:
     for name, depth, step in tree_of(steps):
         yield _drawn(name, depth), *_task_cells(step, now)
         for task in visible_tasks(step, opened):
@@ -102,7 +103,7 @@ def _step_rows(steps: Sequence[Mapping[str, Any]], opened: str, now: float) -> I
             yield f"{'  ' * depth}· {' '.join(names)}", *_task_cells(task, now)
 
 
-def _print_next_commands(workflow_id: str, steps: Sequence[Mapping[str, Any]], opened: str) -> None:
+def _print_next_commands(workflow_id: str, steps: Sequence[StepDocument], opened: str) -> None:
     """Print how to see more of the fan-out that has the most failures."""
     step = max(
         (step for step in steps if "tasks" in step), key=lambda step: step["counts"].get("failed", 0), default=None
@@ -116,19 +117,19 @@ def _print_next_commands(workflow_id: str, steps: Sequence[Mapping[str, Any]], o
         print_note(f"Page {step['page']} of {step['pages']}. Next: {command} --page {step['page'] + 1}")
 
 
-def print_log_command(run: str, steps: Sequence[Mapping[str, Any]]) -> None:
+def print_log_command(run: str, steps: Sequence[StepDocument]) -> None:
     """Print on stderr how to see the output of the first failure, if there is one. Internal."""
     if failed := first_failure(steps):
         print_note(f"Output of the first failure: dts logs {run}.{failed['name']}")
 
 
-def print_run_warnings(workflow: Mapping[str, Any]) -> None:
+def print_run_warnings(workflow: WorkflowDocument) -> None:
     """Print its warnings on stderr. Internal."""
     for warning in workflow.get("warnings", ()):
         print_note(f"warning: {warning['message']}")
 
 
-def tree_of(tasks: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, int, Mapping[str, Any]]]:
+def tree_of(tasks: Sequence[StepDocument]) -> Iterator[tuple[str, int, StepDocument]]:
     """Yield each task with its name and depth: below the last of the tasks that it needs, and so after all of them."""
     by_name = {str(task["name"]): task for task in tasks}
     depths: dict[str, int] = {}
@@ -145,7 +146,7 @@ def tree_of(tasks: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, int, Mapp
         left += reversed(below.get(name, []))
 
 
-def _in_order(tasks: Mapping[str, Mapping[str, Any]]) -> Iterator[str]:
+def _in_order(tasks: Mapping[str, StepDocument]) -> Iterator[str]:
     from graphlib import TopologicalSorter
 
     sorter = TopologicalSorter({name: [need for need in one["needs"] if need in tasks] for name, one in tasks.items()})
@@ -156,7 +157,7 @@ def _drawn(name: str, depth: int) -> Cell:
     return Cell(f"{'  ' * (depth - 1)}└ {name}" if depth else name, plain=name)
 
 
-def _task_cells(task: Mapping[str, Any], now: float) -> Sequence[Cell | str]:
+def _task_cells(task: StepDocument, now: float, machine: str = "") -> Sequence[Cell | str]:
     status = status_cell(task["status"], task.get("warnings"))
     return (
         Cell("SKIPPED", "dim", plain=str(task["status"])) if task["skipped"] else status,
@@ -164,18 +165,18 @@ def _task_cells(task: Mapping[str, Any], now: float) -> Sequence[Cell | str]:
         str(task["agent"] or ""),
         _took(task, now),
         " ".join(task["needs"]),
-        _message(task),
+        _message(task, machine),
     )
 
 
-def _message(task: Mapping[str, Any]) -> str:
+def _message(task: StepDocument, machine: str) -> str:
     waits = f"needs {task['waitsFor']}" if task["waitsFor"] else "waits for its turn" if task.get("held") else ""
     waits = f"waits for {task['behind']}" if task.get("behind") else waits
     if task.get("approval") == "waiting":
         waits = f"waits for approval: dts approve {task['taskId']}"
     parts = (
         counts_text(task),
-        f"for {task['machine']}" if task.get("machine") else "",
+        f"for {machine}" if machine else "",
         f"run {task['child']}" if task.get("child") else "",
         str(task["error"] or waits).removeprefix("skipped: "),
         f"returned {task['value']}" if task.get("value") else "",
@@ -183,7 +184,7 @@ def _message(task: Mapping[str, Any]) -> str:
     return "; ".join(filter(None, parts))
 
 
-def _took(one: Mapping[str, Any], now: float) -> Cell | str:
+def _took(one: StepDocument | WorkflowDocument, now: float) -> Cell | str:
     """How long it ran, or has run so far."""
     if not one["startedAt"]:
         return ""
@@ -194,6 +195,6 @@ def _took(one: Mapping[str, Any], now: float) -> Cell | str:
     return Cell(format_duration(seconds), plain=f"{seconds:.3f}")
 
 
-def _counts(workflow: Mapping[str, Any]) -> tuple[int, int]:
+def _counts(workflow: WorkflowDocument) -> tuple[int, int]:
     counts = workflow["counts"]
     return sum(counts.get(status, 0) for status in _FINAL), sum(counts.values())

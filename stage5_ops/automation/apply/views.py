@@ -7,8 +7,9 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 
 from dts_client.errors import DtsError
+from dts_client.json_types import Document
 from dts_tools.cli.errors import print_error
-from dts_tools.cli.views.diff import SIGNS, Document, place_of
+from dts_tools.cli.views.diff import SIGNS, place_of
 from dts_tools.output.console import print_note, waiting
 
 MOST_NAMED = 20

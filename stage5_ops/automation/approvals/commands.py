@@ -45,7 +45,7 @@ def approve(ctx: click.Context, /, run_id: str | None, **options: Any) -> None:
         raise click.UsageError("nothing was approved: name the run. `dts approve` lists those that wait.")
     with open_approvals(ctx) as api:
         if run_id is None:
-            print_waiting(list(api.approvals()), api.now(), as_json=options["as_json"])
+            print_waiting(api.waiting(), api.now(), as_json=options["as_json"])
         else:
             _decide(api, "approve", run_id, options)
 
@@ -82,8 +82,9 @@ def _decide(api: "ApprovalApi", verb: str, run_id: str, options: dict[str, Any])
 
     dry_run = options.get("dry_run")
     run = (run_to_read if dry_run else run_to_change)(api.place, run_id)
-    tasks = tasks_of(api.place, run) if run.step else [{"taskId": run.id}]
-    request = api.approval(min(tasks, key=lambda task: task.get("approval") != "waiting")["taskId"])
+    tasks = tasks_of(api.place, run) if run.step else []
+    chosen = min(tasks, key=lambda task: task.get("approval") != "waiting", default=None)
+    request = api.request(chosen["taskId"] if chosen else run.id)
     refusal = request["refusal"]
     if not options["as_json"]:
         print_request(request, api.now())

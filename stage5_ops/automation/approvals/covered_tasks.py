@@ -1,7 +1,7 @@
 """Describes the tasks that a request for approval covers, also those in the child runs of its steps. Internal."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Any
+from typing import Any, cast
 
 from pydantic.alias_generators import to_camel
 
@@ -18,6 +18,7 @@ from common.features.workflows.store import StoredWorkflow
 from common.features.workflows.workflow import WorkflowTaskSpec
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
+from stage5_ops.automation.approvals.answers import CoveredTask
 from stage5_ops.automation.jobs.flows.review import review_step
 from stage5_ops.automation.jobs.machines import jobs_of_step
 from stage5_ops.automation.jobs.references.runs import CHILD_STEP, Lookup
@@ -45,7 +46,7 @@ class CoveredTasks:
         self._store, self._with_child_runs = store, with_child_runs
         self._listed_jobs: set[tuple[str, int]] = set()
 
-    def of(self, tasks: Iterable[Task], prefix: str = "") -> Iterator[Document]:
+    def of(self, tasks: Iterable[Task], prefix: str = "") -> Iterator[CoveredTask]:
         """Yield one entry for each step that these tasks belong to, followed by the entries for its child runs."""
         steps: dict[tuple[str, str, int], list[Task]] = {}
         for task in tasks:
@@ -60,7 +61,7 @@ class CoveredTasks:
             else:
                 yield entry
 
-    def _with_children(self, entry: Document, alike: Sequence[Task]) -> Iterator[Document]:
+    def _with_children(self, entry: CoveredTask, alike: Sequence[Task]) -> Iterator[CoveredTask]:
         """After a retry, a step continues its child run with the old commands, unless its values have changed."""
         runs = [run for run in self._store.workflows(list(dict.fromkeys(task.workflow for task in alike))) if run]
         written = json_object(runs[0].spec_json).get("tasks", {}).get(step_name(alike[0]), {}) if runs else {}
@@ -106,15 +107,15 @@ class CoveredTasks:
         return [task for task in tasks if task and _runs_again(task.status, task.spec.when)]
 
     def _new_child_run(
-        self, outer: Document, step: WorkflowTaskSpec, revision: Revision, lookup: Lookup
-    ) -> Iterator[Document]:
+        self, outer: CoveredTask, step: WorkflowTaskSpec, revision: Revision, lookup: Lookup
+    ) -> Iterator[CoveredTask]:
         """Yield the entry of a step, and the tasks of its job as they are written."""
         yield _with_defaults(outer, step, revision)
         if (revision.job_id, revision.number) in self._listed_jobs or not revision.job.workflow:
             return
         self._listed_jobs.add((revision.job_id, revision.number))
         for name, task in revision.job.workflow.tasks.items():
-            place = {"name": f"{outer['name']}/{name}", "taskId": outer["taskId"], "step": _plan(task)}
+            place: CoveredTask = {"name": f"{outer['name']}/{name}", "taskId": outer["taskId"], "step": _plan(task)}
             place |= {"needs": task.needs, "when": task.when, "count": task.shards or 1}
             named = _revision(lookup, task.job) if task.job else None
             if named and named.job.task:
@@ -155,26 +156,32 @@ def _plan(step: WorkflowTaskSpec) -> Document:
     return step.model_dump(mode="json", by_alias=True, include=_OF_STEP, exclude_defaults=True)
 
 
-def _with_defaults(entry: Document, step: WorkflowTaskSpec, named: Revision) -> Document:
+def _with_defaults(entry: CoveredTask, step: WorkflowTaskSpec, named: Revision) -> CoveredTask:
     """Return the entry of a step with the defaults of the parameters that it does not pass to its job."""
     left_out = {name: parameter for name, parameter in named.job.params.items() if name not in step.param_names}
     params = {name: parameter.default for name, parameter in left_out.items()} | entry["step"].get("params", {})
     return entry | {"step": entry["step"] | {"params": params}} if params else entry
 
 
-def _settings(spec: TaskSpec) -> Document:
+def _settings(spec: TaskSpec) -> CoveredTask:
     # Not `model_dump`: it would turn {from: NAME} into an object, where clients expect text.
-    return {to_camel(name): getattr(spec, name) for name in _SHOWN} | {"attempts": spec.retries + 1}
+    return cast(CoveredTask, {to_camel(name): getattr(spec, name) for name in _SHOWN}) | {"attempts": spec.retries + 1}
 
 
-def _written(spec: TaskSpec, revision: Revision) -> Document:
+def _written(spec: TaskSpec, revision: Revision) -> CoveredTask:
     """Return what a task in the definition of a job would run."""
     files = nearest_files(spec, *filter(None, (revision.job.workflow, revision.job)))
-    about = {"jobId": revision.job_id, "revision": revision.number, "params": {}, "agents": [], "files": files}
+    about: CoveredTask = {
+        "jobId": revision.job_id,
+        "revision": revision.number,
+        "params": {},
+        "agents": [],
+        "files": files,
+    }
     return _settings(spec) | about
 
 
-def _stored(alike: Sequence[Task]) -> Document:
+def _stored(alike: Sequence[Task]) -> CoveredTask:
     """Return what the tasks of one step would run."""
     task, run, count = alike[0], run_of(alike[0]), len(alike)
     agents = list(dict.fromkeys(one.spec.labels[AGENT_LABEL] for one in alike if AGENT_LABEL in one.spec.labels))

@@ -17,6 +17,7 @@ from common.process.tokens import Role
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.automation.approvals import refusals
+from stage5_ops.automation.approvals.answers import ApprovalOutcome, RequestDocument, RequestList
 from stage5_ops.automation.approvals.covered_tasks import approval_of
 from stage5_ops.automation.approvals.refusals import Refusal
 from stage5_ops.automation.approvals.requests import RequestReader
@@ -48,7 +49,7 @@ class StoreApprovals(Operations):
         self._approvals = ApprovalStore(store)
 
     @reads(Role.VIEWER, "GET /api/v1/approvals", project=From.SCOPE, fresh=1.0)
-    def approvals(self, limit: int, cursor: str = "", by: str = "", admin: bool = False) -> Document:
+    def approvals(self, limit: int, cursor: str = "", by: str = "", admin: bool = False) -> RequestList:
         """List the requests that wait for approval, oldest first.
 
         Returns up to `limit` `approvals`, their `total`, and the next `cursor` or ''.
@@ -63,7 +64,7 @@ class StoreApprovals(Operations):
         }
 
     @reads(Role.VIEWER, f"GET {PATH}/approval", project=From.TASK)
-    def approval(self, task_id: str, by: str = "", admin: bool = False) -> Document:
+    def approval(self, task_id: str, by: str = "", admin: bool = False) -> ApprovalOutcome:
         """Get the request of a task, with the commands that it is for. The id can also be that of a workflow.
 
         The `answer` is OK with the `request`, CONFLICT with a `refusal` if the id names no single one, or NOT_FOUND.
@@ -83,7 +84,7 @@ class StoreApprovals(Operations):
     )
     def approve_task(
         self, task_id: str, by: str, comment: str = "", asked_at: str = "", admin: bool = False
-    ) -> Document:
+    ) -> ApprovalOutcome:
         """Approve a waiting task, and those that share its request. With `asked_at`, only the request of that time.
 
         The `answer` is OK or SAME with the `request`, CONFLICT with a `refusal`, or NOT_FOUND. Raises InvalidTask.
@@ -95,11 +96,11 @@ class StoreApprovals(Operations):
     )
     def reject_task(
         self, task_id: str, by: str, comment: str = "", asked_at: str = "", admin: bool = False
-    ) -> Document:
+    ) -> ApprovalOutcome:
         """Like `approve_task`, but the tasks are CANCELLED."""
         return self._decide(task_id, by, [REJECTED, checked_comment(comment), asked_at], admin=admin)
 
-    def _decide(self, run_id: str, by: str, args: Sequence[str], *, admin: bool) -> Document:
+    def _decide(self, run_id: str, by: str, args: Sequence[str], *, admin: bool) -> ApprovalOutcome:
         decision, comment, asked_at = args
         tasks = self._requests.candidates(run_id)
         if tasks is None or len(tasks) != 1:
@@ -117,7 +118,7 @@ class StoreApprovals(Operations):
         refusal = refusals.own(request) if answer == "OWN" else refusals.BY_ANSWER.get(answer)
         return self._noted(_refused(refusal or refusals.closed(request)), task_id, by, decision)
 
-    def _noted(self, outcome: Document, task_id: str, by: str, decision: str) -> Document:
+    def _noted(self, outcome: ApprovalOutcome, task_id: str, by: str, decision: str) -> ApprovalOutcome:
         """Record a refusal in the audit log, and return the outcome."""
         if self._recorder and "refusal" in outcome:
             tried = f"POST {PATH}/{'approve' if decision == APPROVED else 'reject'}"
@@ -138,20 +139,20 @@ def checked_comment(comment: str) -> str:
     return line
 
 
-def _for_caller(request: Document, by: str, *, admin: bool) -> Document:
+def _for_caller(request: RequestDocument, by: str, *, admin: bool) -> RequestDocument:
     # One list can have several projects, and the caller can have another role in each.
     rights, project = caller.get().rights, request["project"]
     refusal = refusals.refusal_for(request, by, admin=rights.allows(Role.ADMIN, project) if rights else admin)
     if not refusal and rights and not rights.allows(Role.OPERATOR, project):
         refusal = Refusal("FORBIDDEN", lacks_role(Role.OPERATOR, project).args[0])
-    return request | {"refusal": refusal and _refused(refusal)["refusal"]}
+    return request | {"refusal": _refused(refusal)["refusal"] if refusal else None}
 
 
-def _refused(refusal: Refusal) -> Document:
+def _refused(refusal: Refusal) -> ApprovalOutcome:
     return {"answer": Answer.CONFLICT, "refusal": {"code": refusal.code, "detail": refusal.detail}}
 
 
-def _without_request(tasks: Sequence[Task] | None) -> Document:
+def _without_request(tasks: Sequence[Task] | None) -> ApprovalOutcome:
     if tasks is None:
         return {"answer": Answer.NOT_FOUND}
     return _refused(refusals.several([task.task_id for task in tasks]) if tasks else refusals.NOT_NEEDED)

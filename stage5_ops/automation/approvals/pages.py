@@ -9,9 +9,12 @@ from functools import partial
 from flask import Response, request
 
 from common.domain.errors import InvalidTask
-from common.features.operations.declarations import Document, retry_once, role_of
+from common.features.operations.declarations import Document
+from common.features.operations.declarations import retry_once
+from common.features.operations.declarations import role_of
 from stage4_api.api.problems import BAD_REQUEST, INVALID_BODY, Problem, task_not_found
 from stage4_api.api.requests import parse_path
+from stage5_ops.automation.approvals.answers import ApprovalOutcome
 from stage5_ops.automation.approvals.operations import LONGEST_COMMENT, StoreApprovals
 from stage5_ops.automation.approvals.routes import request_of
 from stage5_ops.base.approval_views import with_short_values
@@ -51,7 +54,7 @@ def reject(visit: PageRequest) -> Response:
     return _decide(visit, StoreApprovals.on(visit.context.service).reject_task)
 
 
-def _decide(visit: PageRequest, decide: Callable[..., Document]) -> Response:
+def _decide(visit: PageRequest, decide: Callable[..., ApprovalOutcome]) -> Response:
     task_id, asked_at = _id(visit), request.form.get("askedAt", "")[:30]
     if not asked_at:
         raise Problem(BAD_REQUEST, "the form does not say which request it is for; open its page again")

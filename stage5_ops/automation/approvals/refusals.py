@@ -1,12 +1,11 @@
 """Why a caller can't decide on a request, in words. The script `decide` has the last word. Internal."""
 
-from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from common.features.stage5.jobs.approval import APPROVED, EXPIRED, LATER, REJECTED, WAITING
 from common.text.phrases import phrase
 from stage5_ops.access.login.identity import caller_id
+from stage5_ops.automation.approvals.answers import RequestDocument
 
 OWN, EXPIRED_CODE, CLOSED, FORBIDDEN = "OWN_APPROVAL", "APPROVAL_EXPIRED", "NOT_WAITING", "FORBIDDEN"
 """The codes of the API's problems, which the audit log has, too."""
@@ -52,7 +51,7 @@ BY_ANSWER = {
 """For the answers of the script."""
 
 
-def refusal_for(request: Mapping[str, Any], by: str, *, admin: bool) -> Refusal | None:
+def refusal_for(request: RequestDocument, by: str, *, admin: bool) -> Refusal | None:
     """Return why this caller can't decide on the request now, or None."""
     if request["state"] != WAITING:
         return closed(request)
@@ -67,7 +66,7 @@ def refusal_for(request: Mapping[str, Any], by: str, *, admin: bool) -> Refusal 
     return BY_ANSWER["AUTHOR"] if caller_id(by) in map(caller_id, request["writtenBy"]) else None
 
 
-def own(request: Mapping[str, Any]) -> Refusal:
+def own(request: RequestDocument) -> Refusal:
     """Return the refusal for somebody who has asked for the run. If two have, say how they can go on."""
     if "/" not in request["startedBy"] or len(set(map(caller_id, request["requestedBy"]))) < 2:
         return BY_ANSWER["OWN"]
@@ -78,12 +77,12 @@ def own(request: Mapping[str, Any]) -> Refusal:
     return Refusal(OWN, phrase("approval.both", english, request["startedBy"]))
 
 
-def closed(request: Mapping[str, Any]) -> Refusal:
+def closed(request: RequestDocument) -> Refusal:
     """Return the refusal for a request that is not open."""
-    state, who = request["state"], request["decidedBy"]
+    state, who = request["state"], request["decidedBy"] or ""
     if state == EXPIRED:
         english = "nobody approved it by {}, so it has failed. A retry asks for a new approval"
-        return Refusal(EXPIRED_CODE, phrase("approval.too-late", english, request["until"]))
+        return Refusal(EXPIRED_CODE, phrase("approval.too-late", english, request["until"] or ""))
     texts = {
         APPROVED: phrase("approval.was-approved", "{} has approved it already", who),
         REJECTED: phrase("approval.was-rejected", "{} has rejected it. A retry asks for a new approval", who),

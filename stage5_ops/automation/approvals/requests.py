@@ -6,9 +6,11 @@ from functools import cache
 
 from common.domain.task import Task
 from common.features.operations.declarations import Document
+from common.features.stage5.jobs.answers import ApprovalDocument
 from common.features.stage5.jobs.approval import LATER, WAITING, WITHDRAWN, decode_approval
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
+from stage5_ops.automation.approvals.answers import RequestDocument
 from stage5_ops.automation.approvals.covered_tasks import CoveredTasks, approval_of, run_of, step_name
 from stage5_ops.automation.approvals.run_context import run_context
 from stage5_ops.automation.approvals.same_work import earlier_approvers, requesters, work_of
@@ -39,7 +41,7 @@ class RequestReader:
                     found.setdefault(group, (approval["askedAt"], task_id))
         return sorted(found.values())
 
-    def summaries(self, task_ids: Sequence[str]) -> list[Document]:
+    def summaries(self, task_ids: Sequence[str]) -> list[RequestDocument]:
         """Return the requests of these tasks, without what they run."""
         tasks = (task for task in self._store.each(task_ids) if isinstance(task, Task) and approval_of(task))
         return [
@@ -82,13 +84,13 @@ class RequestReader:
         inside = [task.task_id for task in tasks if task.workflow and is_inside(task.workflow)]
         return list(filter(None, self._store.get_many(inside)))
 
-    def details(self, task: Task) -> Document:
+    def details(self, task: Task) -> RequestDocument:
         """Return the request of a task, with all that a decision on it is for."""
         members, undecided = self._sharing(task), approval_of(task)["state"] in (WAITING, LATER)
         # After the decision, today's jobs would not be what the approver has seen.
         covered = [*members, *(self._behind(members) if undecided and members and task.workflow else ())]
         tasks = list(CoveredTasks(self._store, with_child_runs=undecided).of(covered))
-        return self._summary(task, members) | {"tasks": tasks} | run_context(self._store, members or [task])
+        return {**self._summary(task, members), "tasks": tasks, **run_context(self._store, members or [task])}
 
     def work(self, task: Task) -> dict[str, list[str]]:
         """Return the work of each task in the open request of this one; see `work_of`."""
@@ -129,8 +131,8 @@ class RequestReader:
         (stored,) = self._store.workflows([workflow_id])
         return [one for one in self._store.get_many(stored.task_ids) if one and approval_of(one)] if stored else None
 
-    def _summary(self, task: Task, members: Sequence[Task]) -> Document:
-        approval = dict(approval_of(task))
+    def _summary(self, task: Task, members: Sequence[Task]) -> RequestDocument:
+        approval: ApprovalDocument = approval_of(task)
         run = run_of(task)
         if approval["scope"] == "workflow" and (stored := self._store.workflows([task.workflow])[0]):
             # The task itself can be the run of another job.

@@ -26,14 +26,8 @@ from stage4_api.api.routes import (
     hides_urls,
     shows_urls_of,
 )
+from stage5_ops.automation.approvals.answers import ApprovalOutcome, ApprovalRefusal, NeededOutput, RequestDocument
 from stage5_ops.automation.approvals.operations import LONGEST_COMMENT, StoreApprovals
-
-
-class ApprovalRefusal(ApiModel):
-    """Why the caller can't decide: the code and detail of the problem that it would get."""
-
-    code: str
-    detail: str
 
 
 class ApprovalSummary(TaskApproval):
@@ -88,16 +82,6 @@ class ApprovedCommand(ApiModel):
     files: str = Field("", description="the id of the bundle that it runs with")
     dependencies: str | None = None
     step: dict[str, Any] = Field(default={}, description="job, params, onlyIf and forEach of a step that waits")
-
-
-class NeededOutput(ApiModel):
-    """The end of the output of a task that a request needs. `text` is null if it can't be read now."""
-
-    name: str
-    task_id: str
-    status: str
-    text: str | None
-    truncated: bool
 
 
 class ApprovalRequest(ApprovalSummary):
@@ -163,17 +147,16 @@ def reject_task(context: Context, request: Request) -> Reply:
     return _decide(context, request, StoreApprovals.on(context.service).reject_task)
 
 
-def request_of(outcome: Document, task_id: str) -> Document:
+def request_of(outcome: ApprovalOutcome, task_id: str) -> RequestDocument:
     """Return the request in the answer of an operation. Raises Problem."""
     if outcome["answer"] == Answer.NOT_FOUND:
         raise problems.task_not_found(task_id)
     if refusal := outcome.get("refusal"):
         raise Problem(problems.KINDS[refusal["code"]], refusal["detail"])
-    request: Document = outcome["request"]
-    return request
+    return outcome["request"]
 
 
-def _decide(context: Context, request: Request, decide: Callable[..., Document]) -> Reply:
+def _decide(context: Context, request: Request, decide: Callable[..., ApprovalOutcome]) -> Reply:
     task_id, asked_at = request.path["taskId"], request.body.asked_at
     if not asked_at and (seen := StoreApprovals.on(context.service).approval(task_id).get("request")):
         # So that the call can be repeated.
@@ -185,14 +168,14 @@ def _decide(context: Context, request: Request, decide: Callable[..., Document])
         raise Problem(problems.INVALID_BODY, str(error)) from error
 
 
-def _for_role(request: Document) -> Document:
+def _for_role(request: RequestDocument) -> RequestDocument:
     """Task-managers are not told who is only a viewer."""
     if request["refusal"] or not hides_urls.get() or shows_urls_of.get():
         return request
     return request | {"refusal": {"code": problems.FORBIDDEN.code, "detail": f"this needs the role {Role.OPERATOR}"}}
 
 
-def _decision_route(method: Callable[..., Document], handler: Handler) -> Route:
+def _decision_route(method: Callable[..., ApprovalOutcome], handler: Handler) -> Route:
     return route_for(
         method,
         handler,

@@ -6,11 +6,14 @@ from common.domain.errors import CorruptTask, Unavailable
 from common.domain.status import Status
 from common.domain.task import Task
 from common.features.operations.declarations import Document
+from common.features.workflows.answers import StepDocument
 from common.features.workflows.operations import task_documents
 from common.features.workflows.steps import label
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
 from dts_client.status import warning_documents
+from stage5_ops.automation.approvals.answers import NeededOutput
+from stage5_ops.automation.approvals.answers import RunContext
 from stage5_ops.base.approval_views import decisions_in
 from stage5_ops.history.archive.sql.search.excerpts import plain_text
 
@@ -20,7 +23,7 @@ MOST_RUNS = 10
 """How many child runs are read for their output."""
 
 
-def run_context(store: TaskStore, members: Sequence[Task]) -> Document:
+def run_context(store: TaskStore, members: Sequence[Task]) -> RunContext:
     """Return the `warnings`, `decisions` and `outputs` for the tasks of a request. Raises Unavailable."""
     runs = list(_runs_around(store, members[0]))
     if not runs:
@@ -48,7 +51,7 @@ def _runs_around(store: TaskStore, task: Task | None) -> Iterator[StoredWorkflow
         task = store.get(run.parent) if run.parent else None
 
 
-def _needed(store: TaskStore, run: StoredWorkflow, needs: set[str]) -> list[Document]:
+def _needed(store: TaskStore, run: StoredWorkflow, needs: set[str]) -> list[StepDocument]:
     """Return the needed tasks that have run, failures first. The output of a step is in its items and child runs."""
     left = [task for task in _ended(store, run) if {task["taskId"], task["taskId"].rpartition(".")[0]} & needs]
     found, runs_read = [], 0
@@ -62,18 +65,18 @@ def _needed(store: TaskStore, run: StoredWorkflow, needs: set[str]) -> list[Docu
     return sorted(found, key=lambda task: ("child" in task, task["status"] is Status.SUCCESS))
 
 
-def _ended(store: TaskStore, run: StoredWorkflow, prefix: str = "") -> list[Document]:
+def _ended(store: TaskStore, run: StoredWorkflow, prefix: str = "") -> list[StepDocument]:
     ended = [task for task in store.members(run) if task.status.final and not task.skipped]
     ended.sort(key=lambda task: task.status is Status.SUCCESS)
     return [task | {"name": prefix + label(task)} for task in task_documents(run, ended)]
 
 
-def _output(store: TaskStore, task: Document) -> Document:
+def _output(store: TaskStore, task: StepDocument) -> NeededOutput:
     """Agents mask secrets before they store a log, and whoever may read a request may read all logs."""
-    about = {name: task[name] for name in ("name", "taskId", "status")}
+    unread = NeededOutput(name=task["name"], taskId=task["taskId"], status=task["status"], text=None, truncated=False)
     try:
         page = store.read_log(task["taskId"], task["attempt"], -TAIL, TAIL).read_as("")
     except (Unavailable, CorruptTask):
         # An archive that is away must not prevent a decision.
-        return about | {"text": None, "truncated": False}
-    return about | {"text": plain_text(page.text), "truncated": bool(page.offset or page.lost)}
+        return unread
+    return unread | {"text": plain_text(page.text), "truncated": bool(page.offset or page.lost)}

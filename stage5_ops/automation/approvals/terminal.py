@@ -4,7 +4,7 @@ import json
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import Any
+from typing import Any, cast
 
 import click
 
@@ -12,11 +12,14 @@ from common.features.stage5.jobs.approval_reports import decision_text
 from common.features.stage5.jobs.revisions import commit_text
 from dts_client.approvals import Approvals
 from dts_client.errors import NotAllowed
-from dts_client.http import Document, Http
+from dts_client.http import Http
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import Refused
 from dts_tools.cli.views.times import ago
 from dts_tools.output.console import Cell, print_details, print_json, print_line, print_note, print_table
+from stage5_ops.automation.approvals.answers import CoveredTask
+from stage5_ops.automation.approvals.answers import NeededOutput
+from stage5_ops.automation.approvals.answers import RequestDocument
 from stage5_ops.base.approval_views import with_short_values
 from stage5_ops.base.refusals import open_api
 from stage5_ops.base.runs import RunRef
@@ -33,13 +36,21 @@ class ApprovalApi(Approvals):
     def __init__(self, place: TaskConnection, api: Http) -> None:
         self.place, self._http = place, api
 
-    def decide(self, verb: str, request: Document, comment: str) -> Document:
+    def waiting(self) -> list[RequestDocument]:
+        """Return the requests that wait."""
+        return cast(list[RequestDocument], list(self.approvals()))
+
+    def request(self, run_id: str) -> RequestDocument:
+        """Return the request of a task or workflow."""
+        return cast(RequestDocument, self.approval(run_id))
+
+    def decide(self, verb: str, request: RequestDocument, comment: str) -> RequestDocument:
         """Approve or reject exactly this request. One that will be refused is sent too, so that it is audited."""
         refusal = request["refusal"]
         if not request["askedAt"]:
-            raise Refused(refusal["detail"])
+            raise Refused(refusal["detail"] if refusal else "it has not asked for approval yet")
         try:
-            return self._decide(verb, request["taskId"], comment, request["askedAt"])
+            return cast(RequestDocument, self._decide(verb, request["taskId"], comment, request["askedAt"]))
         except NotAllowed as error:
             if not refusal:
                 raise
@@ -58,7 +69,7 @@ def open_approvals(ctx: click.Context) -> Iterator[ApprovalApi]:
         yield ApprovalApi(place, api)
 
 
-def print_waiting(requests: Sequence[Document], now: float, *, as_json: bool) -> None:
+def print_waiting(requests: Sequence[RequestDocument], now: float, *, as_json: bool) -> None:
     """Print the requests that wait."""
     if as_json:
         print_json({"approvals": requests})
@@ -74,7 +85,7 @@ def print_waiting(requests: Sequence[Document], now: float, *, as_json: bool) ->
         print_note("Nothing waits for approval.")
 
 
-def print_request(request: Mapping[str, Any], now: float) -> None:
+def print_request(request: RequestDocument, now: float) -> None:
     """Print all that a decision is for."""
     print_details(_request_details(request, now))
     for output in request.get("outputs", ()):
@@ -84,14 +95,14 @@ def print_request(request: Mapping[str, Any], now: float) -> None:
         print_line(f"It needs {more:,} more tasks; `dts get {request['workflowId']}` lists them.")
     for task in request["tasks"]:
         print_line("")
-        print_details(_task_details(with_short_values(task, _SHORTENED), request))
+        print_details(_task_details(cast(CoveredTask, with_short_values(task, _SHORTENED)), request))
 
 
-def _name(request: Mapping[str, Any]) -> str:
+def _name(request: RequestDocument) -> str:
     return f"{request['jobId']}#{request['number']}" if request.get("number") else ""
 
 
-def _row(request: Mapping[str, Any], now: float) -> Sequence[Cell | str]:
+def _row(request: RequestDocument, now: float) -> Sequence[Cell | str]:
     refusal = request["refusal"]
     return (
         request["taskId"],
@@ -99,41 +110,41 @@ def _row(request: Mapping[str, Any], now: float) -> Sequence[Cell | str]:
         "(all)" if request["scope"] == "workflow" else request["name"] if request["workflowId"] else "",
         _pairs(request["params"]),
         request["startedBy"],
-        Cell(ago(request["until"], now), plain=request["until"]),
+        Cell(ago(request["until"] or "", now), plain=request["until"]),
         _WHY_NOT.get(refusal["code"], "no") if refusal else "yes",
     )
 
 
-def _request_details(request: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell | str]]:
+def _request_details(request: RequestDocument, now: float) -> Iterator[tuple[str, Cell | str]]:
     yield "job", f"{request['jobId']}, revision {request['revision']}"
     if request.get("commit"):
         yield "commit", commit_text(request["commit"])
     yield "run", Cell(_name(request) or RunRef.of(request).id, plain=RunRef.of(request).id)
     yield from _parameters(request["params"])
     yield "started by", request["startedBy"]
-    others = {"scheduled by": request["scheduledBy"], "retried by": [request["retriedBy"]]}
-    for name, people in {**others, "written by": request.get("writtenBy", ())}.items():
+    others = {"scheduled by": request["scheduledBy"], "retried by": [request["retriedBy"] or ""]}
+    for name, people in {**others, "written by": request.get("writtenBy", [])}.items():
         if any(people):
             yield name, ", ".join(dict.fromkeys(people))
     yield "approval", " by ".join(filter(None, (request["state"], request["decidedBy"])))
     if request["comment"]:
         yield "comment", request["comment"]
-    if request["state"] == "waiting":
-        yield "expires", Cell(f"{request['until']}  ({ago(request['until'], now)})", plain=request["until"])
+    if request["state"] == "waiting" and (until := request["until"]):
+        yield "expires", Cell(f"{until}  ({ago(until, now)})", plain=until)
     yield from (("decision", decision_text(decision)) for decision in request.get("decisions", ()))
     if approvers := request.get("approvedBefore"):
         yield "same work", f"approved before by {', '.join(approvers)}"
     yield from (("warning", Cell(warning["message"], "yellow")) for warning in request.get("warnings", ()))
 
 
-def _output_details(output: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+def _output_details(output: NeededOutput) -> Iterator[tuple[str, str]]:
     yield "needed task", f"{output['name']} ({output['status']})"
     yield "output", "(it can't be read now)" if output["text"] is None else output["text"].rstrip("\n") or "(none)"
     if output["truncated"]:
         yield "all output", f"dts logs {output['taskId']}"
 
 
-def _task_details(task: Mapping[str, Any], request: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+def _task_details(task: CoveredTask, request: RequestDocument) -> Iterator[tuple[str, str]]:
     yield "task", task["name"] + (f" ({task['count']} of them)" if task["count"] > 1 else "")
     if task["jobId"] != request["jobId"]:
         yield "job", f"{task['jobId']}, revision {task['revision']}"

@@ -52,7 +52,7 @@ def deliveries(ctx: click.Context, job_id: str, as_json: bool) -> None:
 
     with open_jobs(ctx) as jobs, jobs.suggesting(job_id):
         api = HookApi(jobs.http)
-        found, now = api.hook_deliveries(job_id), jobs.place.clock.time()
+        found, now = api.deliveries(job_id), jobs.place.clock.time()
     if as_json:
         print_json(found)
     else:

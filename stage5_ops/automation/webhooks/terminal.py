@@ -3,11 +3,12 @@
 import sys
 from getpass import getpass
 from pathlib import Path
+from typing import TYPE_CHECKING, cast
 
 import click
 
 from dts_client.errors import NotAllowed
-from dts_client.http import Document, Http
+from dts_client.http import Http
 from dts_client.webhooks import Webhooks
 from dts_tools.cli.errors import Refused
 from dts_tools.cli.views.times import ago
@@ -16,6 +17,9 @@ from stage5_ops.automation.jobs.cli.connection import is_id
 from stage5_ops.automation.webhooks.delivery import LARGEST
 from stage5_ops.base.refusals import WrongInput
 from stage5_ops.base.runs import RunRef
+
+if TYPE_CHECKING:
+    from stage5_ops.automation.webhooks.documents import HookAnswer, HookDeliveries, HookDelivery
 
 MOST_READ = 65_540
 """More than the longest value of a secret, with a line ending."""
@@ -30,12 +34,16 @@ class HookApi(Webhooks):
         scheme, _, rest = http.urls.split(",")[0].strip().rstrip("/").partition("://")
         self.url = f"{scheme}://{rest.rpartition('@')[2]}"
 
-    def send(self, job_id: str, secret: str, body: bytes | None, sender: str, event: str) -> Document:
+    def deliveries(self, job_id: str) -> "HookDeliveries":
+        """Return the last deliveries to a job's hook."""
+        return cast("HookDeliveries", self.hook_deliveries(job_id))
+
+    def send(self, job_id: str, secret: str, body: bytes | None, sender: str, event: str) -> "HookAnswer":
         """Like `send_hook`. Raises a CommandError if the delivery is refused."""
         if not is_id(job_id):
             raise WrongInput("JOB takes the id of a job; `dts job list` shows them")
         try:
-            return self.send_hook(job_id, secret, body, sender=sender, event=event)
+            return cast("HookAnswer", self.send_hook(job_id, secret, body, sender=sender, event=event))
         except NotAllowed as error:
             raise Refused(str(error).replace("deliveries JOB", f"deliveries {job_id}")) from None
 
@@ -74,7 +82,7 @@ def read_body(data: str | None, file: Path | None) -> bytes | None:
     return body
 
 
-def print_answer(answer: Document) -> None:
+def print_answer(answer: "HookAnswer") -> None:
     """Print the outcome of a delivery, with its run and the reason."""
     run = _run(answer)
     print_line(" ".join(filter(None, [answer["outcome"], run])) + (f": {answer['reason']}" if answer["reason"] else ""))
@@ -82,7 +90,7 @@ def print_answer(answer: Document) -> None:
         print_note("For another run, change something in the body.")
 
 
-def print_deliveries(found: Document, url: str, now: float) -> None:
+def print_deliveries(found: "HookDeliveries", url: str, now: float) -> None:
     """Print the deliveries, and beside them the hook's URL and its trouble."""
     if on_terminal():
         # Not a table, which would cut the reasons.
@@ -99,16 +107,16 @@ def print_deliveries(found: Document, url: str, now: float) -> None:
         print_note(f"Warning: all deliveries are refused, because {found['trouble']}")
 
 
-def _summary(one: Document) -> Cell:
+def _summary(one: "HookDelivery") -> Cell:
     times = f"{one['count']:,} times" if one["count"] > 1 else ""
     head = "  ".join(filter(None, [one["outcome"], times, one["sender"], one["event"], _run(one)]))
     return Cell(f"{head}\n{one['reason']}" if one["reason"] else head, _COLOURS.get(one["outcome"], ""))
 
 
-def _row(one: Document) -> tuple[str, ...]:
+def _row(one: "HookDelivery") -> tuple[str, ...]:
     about = (one["sender"] or "", one["event"] or "", _run(one), one["reason"] or "")
     return one["at"], one["outcome"], str(one["count"]), *about
 
 
-def _run(answer: Document) -> str:
+def _run(answer: "HookAnswer | HookDelivery") -> str:
     return run.id if (run := RunRef.find(answer)) else ""

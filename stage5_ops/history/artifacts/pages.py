@@ -5,7 +5,9 @@ from collections.abc import Sequence
 from flask import Response, request
 
 from common.domain.errors import DtsError, Unavailable
-from common.features.operations.declarations import Document, role_of
+from common.features.operations.declarations import Document
+from common.features.operations.declarations import role_of
+from common.features.workflows.answers import StepDocument
 from stage4_api.api.requests import RawLog, parse_path, parse_query
 from stage5_ops.console.page_request import PageRequest, PageRoute
 from stage5_ops.history.artifacts.documents import Artifacts
@@ -24,7 +26,7 @@ def files_of_task(visit: PageRequest, task_id: str, attempt: int) -> Artifacts |
         return None
 
 
-def files_of_workflow(visit: PageRequest, tasks: Sequence[Document]) -> Sequence[Document] | None:
+def files_of_workflow(visit: PageRequest, tasks: Sequence[StepDocument]) -> Sequence[Document] | None:
     """Return the lists for workflow-artifacts.html, each with its task's name. None if the archive is away."""
     names = {task["taskId"]: task["name"] for task in tasks if task["startedAt"] and not task["skipped"]}
     try:

@@ -6,7 +6,8 @@ from dataclasses import dataclass
 
 from common.domain.status import Status
 from common.domain.task import Task
-from common.features.workflows.steps import Entry, failure_path, label
+from common.features.workflows.answers import StepDocument, WorkflowDocument
+from common.features.workflows.steps import failure_path, label
 from stage5_ops.console.task_summary import last_line
 
 LONGEST_LINE = 200
@@ -25,7 +26,9 @@ class FailureCause:
 
 
 def find_cause(
-    steps: Sequence[Entry], read_child: Callable[[str], Entry | None], read_task: Callable[[str], Task | None]
+    steps: Sequence[StepDocument],
+    read_child: Callable[[str], WorkflowDocument | None],
+    read_task: Callable[[str], Task | None],
 ) -> FailureCause | None:
     """Return the cause of the first failure among these steps, or None if none has failed."""
     if not (path := failure_path(steps, read_child)):

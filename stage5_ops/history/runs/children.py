@@ -6,6 +6,7 @@ from typing import TypedDict
 from common.domain.status import Status
 from common.features.operations.declarations import Document
 from common.features.stage5.run_warnings import LEFT_OUT
+from common.features.workflows.answers import StepDocument
 from common.features.workflows.operations import task_documents
 from common.features.workflows.steps import first_failure, steps_of
 from common.features.workflows.store import StoredWorkflow
@@ -19,7 +20,7 @@ MOST_TASKS = 40
 class ChildSteps(TypedDict):
     """What the table needs besides the outer run."""
 
-    steps: dict[str, list[Document]]
+    steps: dict[str, list[StepDocument]]
     """The steps of each child run, by its id. A fan-out has no `tasks`, and its first agents in `agent`."""
     leftOut: dict[str, list[str]]
     """The machines that each step of the outer run has left out with a warning, and has not got since."""
@@ -59,11 +60,12 @@ def _rollbacks(store: TaskStore, run: StoredWorkflow, children: Sequence[StoredW
     }
 
 
-def _without_tasks(step: Document) -> Document:
+def _without_tasks(step: StepDocument) -> StepDocument:
     shown = first_failure([step]) or step
     agents = sorted({task["agent"] for task in step.get("tasks", [step]) if task["agent"]})
-    summary = {"taskId": shown["taskId"], "agent": ", ".join([*agents[:3], "…"] if agents[3:] else agents)}
-    return {name: value for name, value in step.items() if name != "tasks"} | summary
+    summary = step | {"taskId": shown["taskId"], "agent": ", ".join([*agents[:3], "…"] if agents[3:] else agents)}
+    summary.pop("tasks", None)
+    return summary
 
 
 def _left_out(run: StoredWorkflow) -> dict[str, list[str]]:

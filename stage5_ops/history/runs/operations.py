@@ -10,6 +10,7 @@ from common.domain.status import Status
 from common.features.operations import codecs
 from common.features.operations.declarations import Document, From, Operations, reads
 from common.features.stage5.teams.scope import scope
+from common.features.workflows.answers import WorkflowDocument
 from common.features.workflows.dependencies import WorkflowTaskState
 from common.features.workflows.operations import workflow_document
 from common.features.workflows.samples import Sampler, many_items
@@ -42,18 +43,19 @@ class StoreRuns(Operations):
         return find_in_runs(self._store, self._store.scoped(query, scope()), patterns, limit, cursor)
 
     @reads(Role.VIEWER, project=From.WORKFLOW)
-    def workflow_summaries(self, workflow_ids: Sequence[str]) -> list[Document]:
+    def workflow_summaries(self, workflow_ids: Sequence[str]) -> list[WorkflowDocument]:
         """Return the workflows that exist, with some of their `agents` and a `failedTask` instead of all tasks."""
         found = [stored for stored in self._store.workflows(workflow_ids) if stored]
         members = iter(self._store.members_of_each([stored for stored in found if not many_items(stored)]))
-        summaries = []
+        summaries: list[WorkflowDocument] = []
         for stored in found:
             sample = self._sampler.summary(stored) if many_items(stored) else None
             tasks = sample.tasks if sample else next(members)
-            summary = workflow_document(stored, tasks, whole=False) | ({"counts": sample.counts} if sample else {})
+            summary = workflow_document(stored, tasks, whole=False)
+            if sample:
+                summary["counts"] = sample.counts
             failed = (task_id_of(stored.workflow_id, task.name) for task in tasks if task.fails_run)
-            summary["failedTask"] = next(failed, None)
-            summaries.append(summary | {"agents": _machines(stored, tasks)})
+            summaries.append({**summary, "failedTask": next(failed, None), "agents": _machines(stored, tasks)})
         return summaries
 
     @reads(Role.VIEWER, project=From.WORKFLOW)

@@ -6,6 +6,8 @@ from typing import Any
 
 from common.domain.status import Status
 from common.features.queries.overview import Minute
+from common.features.workflows.answers import StepDocument, WorkflowDocument
+from common.service.answers import TaskDocument
 from common.text.timestamps import to_seconds_or_none
 
 WIDTH, HEIGHT = 600.0, 120.0
@@ -86,7 +88,7 @@ class Bar:
     width: float
 
 
-def bars(task: Mapping[str, Any], attempts: Sequence[Mapping[str, Any]], now: float) -> list[list[Bar]]:
+def bars(task: TaskDocument, attempts: Sequence[Mapping[str, Any]], now: float) -> list[list[Bar]]:
     """Return the bars of each attempt. The scale begins with the task's submission and ends with its end, or now."""
     begin = to_seconds_or_none(task["createdAt"]) or now
     end = to_seconds_or_none(task["finishedAt"]) or now
@@ -113,7 +115,7 @@ def _kind(attempt: Mapping[str, Any], how: str) -> str:
     return taken_back if how == "PENDING" else how.lower()
 
 
-def step_bar(task: Mapping[str, Any], workflow: Mapping[str, Any], now: float) -> Bar | None:
+def step_bar(task: StepDocument, workflow: WorkflowDocument, now: float) -> Bar | None:
     """Return when the task ran, on the time line of its workflow."""
     begin, started = to_seconds_or_none(workflow["createdAt"]), to_seconds_or_none(task["startedAt"])
     if begin is None or started is None:

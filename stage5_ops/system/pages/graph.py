@@ -1,9 +1,10 @@
 """A picture of a workflow: each task in a column to the right of all that it needs. Only numbers go into the SVG."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from graphlib import TopologicalSorter
-from typing import Any
+
+from common.features.workflows.answers import StepDocument
 
 WIDTH, HEIGHT, GAP, ROW = 150, 34, 60, 46
 """The size of a box, and the distances between columns and rows."""
@@ -17,7 +18,7 @@ LONGEST = 17
 class Node:
     """The box of a task."""
 
-    task: Mapping[str, Any]
+    task: StepDocument
     x: int
     y: int
 
@@ -39,7 +40,7 @@ class GraphLayout:
     edges: Sequence[str]
 
 
-def layout_graph(tasks: Sequence[Mapping[str, Any]]) -> GraphLayout | None:
+def layout_graph(tasks: Sequence[StepDocument]) -> GraphLayout | None:
     """Draw the tasks of a workflow; None if there are too many."""
     if not 0 < len(tasks) <= MOST:
         return None

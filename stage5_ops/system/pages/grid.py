@@ -4,7 +4,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from common.domain.errors import CorruptTask, Unavailable, UnknownMethod
-from common.features.workflows.steps import Entry, state_of
+from common.features.workflows.answers import StepDocument, WorkflowDocument
+from common.features.workflows.steps import state_of
 from common.service.tasks import TaskService
 from stage5_ops.history.runs.operations import StoreRuns
 
@@ -16,8 +17,8 @@ MOST_GRIDS = 3
 class Grid:
     """One page of a step's machines or items."""
 
-    step: Entry
-    cells: Mapping[str, Mapping[str, Entry]]
+    step: StepDocument
+    cells: Mapping[str, Mapping[str, StepDocument]]
     """The steps of the child runs, by the name of the row's task and then by their own name."""
     left_out: Sequence[str]
     rollbacks: Mapping[str, str]
@@ -29,14 +30,14 @@ class Grid:
         return list(dict.fromkeys(name for row in self.cells.values() for name in row))
 
     @property
-    def rows(self) -> list[Entry]:
+    def rows(self) -> list[StepDocument]:
         """Failures come first. The others stay in the order of their turns, so that they don't jump while they run."""
         return sorted(
             self.step["tasks"], key=lambda task: (state_of(task) != "failed", int(task["name"].rpartition(".")[2]))
         )
 
 
-def read_grids(service: TaskService, workflow: Entry, opened: str) -> dict[str, Grid]:
+def read_grids(service: TaskService, workflow: WorkflowDocument, opened: str) -> dict[str, Grid]:
     """Return the tables by the names of their steps, with one call. If it fails, the page lists the tasks instead."""
     steps = [step for step in workflow["steps"] if any("child" in task for task in step.get("tasks", ()))]
     steps = [step for place, step in enumerate(steps) if place < MOST_GRIDS or step["name"] == opened]
@@ -48,7 +49,7 @@ def read_grids(service: TaskService, workflow: Entry, opened: str) -> dict[str, 
     except (Unavailable, UnknownMethod, CorruptTask):
         return {}
 
-    def cells(task: Entry) -> dict[str, Entry]:
+    def cells(task: StepDocument) -> dict[str, StepDocument]:
         return {cell["name"]: cell for cell in found["steps"].get(task.get("child", ""), ())}
 
     return {

@@ -13,9 +13,9 @@ from common.domain.ids import name_of
 from common.features.operations.declarations import Document
 from common.features.queries.documents import task_document
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.steps import (
     PREVIEW,
-    Entry,
     first_failure,
     label,
     listed_tasks,
@@ -23,6 +23,7 @@ from common.features.workflows.steps import (
     step_name,
     visible_tasks,
 )
+from common.service.answers import TaskDocument
 from stage4_api.api.problems import Problem, task_not_found
 from stage4_api.api.requests import parse_path, parse_query
 from stage4_api.api.workflow_models import StepListing
@@ -70,9 +71,11 @@ def show_workflow(visit: PageRequest) -> Response:
         return _page(visit, workflow, None, str(error))
 
 
-def _page(visit: PageRequest, document: Document, task: Document | None, unread: str = "") -> Response:
+def _page(
+    visit: PageRequest, document: TaskDocument | WorkflowDocument, task: TaskDocument | None, unread: str = ""
+) -> Response:
     run = Run.of(document)
-    steps = _step_list(visit, document, task) if run.ref.kind == "workflow" else {}
+    steps = {} if "taskId" in document else _step_list(visit, document, task)
     shown = task
     if cell := steps.get("cell"):
         try:
@@ -90,15 +93,15 @@ def _page(visit: PageRequest, document: Document, task: Document | None, unread:
         requests_inside=_requests_inside(visit, document),
         **(task_details(visit, shown) if shown else {}),
         **steps,
-        since=since_last_success(visit, run, document.get("agent")),
+        since=since_last_success(visit, run, document["agent"] if "taskId" in document else None),
     )
 
 
-def _step_list(visit: PageRequest, workflow: Document, task: Document | None) -> dict[str, Any]:
+def _step_list(visit: PageRequest, workflow: WorkflowDocument, task: TaskDocument | None) -> dict[str, Any]:
     steps, listed = workflow["steps"], listed_tasks(workflow["steps"])
     name = name_of(task["taskId"], workflow["workflowId"]) if task else ""
     opened = step_name(name)
-    chosen = next((entry for entry in listed if entry["name"] == name), {"name": name})
+    chosen = next((entry for entry in listed if entry["name"] == name), StepDocument(name=name))
     grids = read_grids(visit.context.service, workflow, opened)
     return {
         "workflow": workflow,
@@ -117,14 +120,14 @@ def _step_list(visit: PageRequest, workflow: Document, task: Document | None) ->
     }
 
 
-def _outer_step(visit: PageRequest, workflow: Document) -> Document | None:
+def _outer_step(visit: PageRequest, workflow: WorkflowDocument) -> TaskDocument | None:
     """Return the step that started a child run. Once that step has ended, a retry must go through it."""
     with suppress(Unavailable, CorruptTask):
         return _read_task(visit, workflow["parent"]) if workflow.get("parent") else None
     return None
 
 
-def _chosen_cell(cells: Mapping[str, Entry], row: Entry) -> Entry | None:
+def _chosen_cell(cells: Mapping[str, StepDocument], row: StepDocument) -> StepDocument | None:
     """Return the step of a child run that `?cell=NAME` names, or else the one that matters most.
 
     An empty name chooses the row's own task.
@@ -136,7 +139,7 @@ def _chosen_cell(cells: Mapping[str, Entry], row: Entry) -> Entry | None:
     return choose(list(cells.values()))
 
 
-def _cause(visit: PageRequest, steps: Sequence[Entry]) -> FailureCause | None:
+def _cause(visit: PageRequest, steps: Sequence[StepDocument]) -> FailureCause | None:
     service = visit.context.service
     try:
         return find_cause(steps, service.workflow_steps, service.get)
@@ -145,41 +148,44 @@ def _cause(visit: PageRequest, steps: Sequence[Entry]) -> FailureCause | None:
         return find_cause(steps, lambda _: None, lambda _: None)
 
 
-def _members(step: Entry, opened: str) -> Sequence[Entry]:
+def _members(step: StepDocument, opened: str) -> Sequence[StepDocument]:
     """Return the machines or items to list below a step. A few are always listed."""
-    tasks: Sequence[Entry] = step.get("tasks", ())
+    tasks: Sequence[StepDocument] = step.get("tasks", ())
     return tasks if len(tasks) <= PREVIEW else visible_tasks(step, opened)
 
 
-def _most_relevant(steps: Sequence[Entry]) -> Entry | None:
+def _most_relevant(steps: Sequence[StepDocument]) -> StepDocument | None:
     """Return the first failure, or else a task that runs or asks for approval, or else the last one that ran."""
-    tasks: list[Entry] = listed_tasks(steps)
+    tasks: list[StepDocument] = listed_tasks(steps)
     if failed := first_failure(steps):
         return failed
     active = (task for task in tasks if state_of(task) == "running" or task.get("approval") == "waiting")
     return next(active, None) or max(tasks, key=lambda task: task["startedAt"] or "", default=None)
 
 
-def _decisions(visit: PageRequest, run: Document, chosen: Document | None) -> list[Mapping[str, Any]]:
+def _decisions(
+    visit: PageRequest, run: TaskDocument | WorkflowDocument, chosen: TaskDocument | None
+) -> list[Mapping[str, Any]]:
     """Return all decisions on a run, oldest first. Those from before 0.11.0 are only in its tasks."""
-    steps = run.get("steps", ()) if chosen else ()
+    steps = run["steps"] if chosen and "steps" in run else []
     decided = [step["taskId"] for step in steps if step.get("approval") in DECIDED][:DECISIONS_READ]
     tasks = [*(_read_task(visit, task_id) for task_id in decided), chosen]
-    approvals = [task["job"]["approval"] for task in tasks if task and (task.get("job") or {}).get("approval")]
-    made = decisions_in(visit.context.service.history(run["taskId"])) if approvals and "taskId" in run else []
-    made += [*(approval for approval in approvals if approval["state"] in DECIDED), *run.get("decisions", ())]
+    approvals = [job["approval"] for task in tasks if task and (job := task["job"]) and job.get("approval")]
+    own = decisions_in(visit.context.service.history(run["taskId"])) if approvals and "taskId" in run else []
+    listed = [] if "taskId" in run else run.get("decisions", [])
+    made: list[Mapping[str, Any]] = [*own, *(one for one in approvals if one["state"] in DECIDED), *listed]
     by_time = {(decision["decidedAt"], decision["decidedBy"]): decision for decision in made}
     return [by_time[key] for key in sorted(by_time)]
 
 
-def _requests_inside(visit: PageRequest, run: Document) -> list[str]:
+def _requests_inside(visit: PageRequest, run: TaskDocument | WorkflowDocument) -> list[str]:
     if "steps" in run and not run["finishedAt"]:
         with suppress(Unavailable, CorruptTask, UnknownMethod):
             return StoreApprovals.on(visit.context.service).requests_inside(run["workflowId"])
     return []
 
 
-def _read_task(visit: PageRequest, task_id: str) -> Document | None:
+def _read_task(visit: PageRequest, task_id: str) -> TaskDocument | None:
     task = visit.context.service.get(task_id)
     return task_document(task) if task else None
 

@@ -19,6 +19,7 @@ from common.features.operations.declarations import Document
 from common.features.queries.documents import task_document
 from common.features.queries.search import entry_of
 from common.features.stage5.run_warnings import ALLOWED_FAILURE
+from common.features.workflows.answers import WorkflowDocument
 from common.service.tasks import TaskService
 from common.text.timestamps import to_seconds
 from stage5_ops.base.runs import Run, RunRef
@@ -51,7 +52,7 @@ class Row:
         return cls(Run.of(document), document, document, step_of=task.workflow)
 
     @classmethod
-    def of_workflow(cls, summary: Document) -> Self:
+    def of_workflow(cls, summary: WorkflowDocument) -> Self:
         return cls(Run.of(summary), summary, failed_task=summary.get("failedTask") or "")
 
     @property

@@ -1,11 +1,11 @@
 """Internal. Reads what a run's page shows of one task: its attempts, the scheduler's reasons, and its output."""
 
-from collections.abc import Mapping
 from typing import Any
 
 from flask import request
 from werkzeug.datastructures import MultiDict
 
+from common.service.answers import TaskDocument
 from common.text.phrases import phrase
 from stage4_api.api import requests
 from stage4_api.api.history import attempts_of
@@ -21,7 +21,7 @@ TAIL = 65_536
 """How many bytes from the end of the output the page contains when it is opened."""
 
 
-def task_details(visit: PageRequest, task: Mapping[str, Any]) -> dict[str, Any]:
+def task_details(visit: PageRequest, task: TaskDocument) -> dict[str, Any]:
     """Return the values for run-task.html."""
     task_id, service = task["taskId"], visit.context.service
     history = service.history(task_id)
@@ -53,7 +53,7 @@ def task_details(visit: PageRequest, task: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def _attempt(task: Mapping[str, Any]) -> int:
+def _attempt(task: TaskDocument) -> int:
     """Return the number of the attempt whose output is shown."""
     wanted = request.args.get("attempt", "")
     if not wanted:

@@ -21,6 +21,8 @@ from common.features.queries.documents import task_document
 from common.features.queries.search import matches_query
 from common.features.stage5.flows.budget import is_about_budget
 from common.features.stage5.jobs.job_run import JobRun
+from common.features.workflows.answers import WorkflowDocument
+from common.service.answers import TaskDocument
 from common.service.tasks import ServiceProxy, TaskService
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.jobs.console.operations import JobYear, LastSuccess, StoreJobYear
@@ -110,7 +112,7 @@ class RunnerService(ServiceProxy):
         task = self._service.get(task_id)
         return task and self._view(task)
 
-    def document(self, task_id: str) -> Document | None:
+    def document(self, task_id: str) -> TaskDocument | None:
         task = self.get(task_id)
         return task_document(task) if task else None
 
@@ -122,14 +124,14 @@ class RunnerService(ServiceProxy):
         decision = self._service.explain(task_id) if task else None
         return views.decision_view(decision, task) if task and decision else None
 
-    def workflow(self, workflow_id: str) -> Document | None:
+    def workflow(self, workflow_id: str) -> WorkflowDocument | None:
         workflow = self._service.workflow(workflow_id)
         return workflow and views.workflow_view(workflow, lambda run: run == workflow_id)
 
-    def workflow_summaries(self, workflow_ids: Sequence[str]) -> list[Document]:
+    def workflow_summaries(self, workflow_ids: Sequence[str]) -> list[WorkflowDocument]:
         return [views.summary_view(summary) for summary in self._runs.workflow_summaries(workflow_ids)]
 
-    def workflow_steps(self, *given: Any, **named: Any) -> Document | None:
+    def workflow_steps(self, *given: Any, **named: Any) -> WorkflowDocument | None:
         workflow = self._service.workflow_steps(*given, **named)
         return workflow and views.workflow_view(workflow, lambda child: self._owns(From.WORKFLOW, child))
 
@@ -160,7 +162,7 @@ class RunnerService(ServiceProxy):
         except UnknownMethod:
             # Task-managers before 0.7.0.
             workflow = self._service.workflow(workflow_id)
-        return JobRun.of(workflow["job"]) if workflow and workflow.get("job") else None
+        return JobRun.of(job) if workflow and (job := workflow.get("job")) else None
 
     def _view(self, task: Task) -> Task:
         own_job = bool(task.job and self._owns(From.NAME, task.job.job_id))

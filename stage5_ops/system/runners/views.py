@@ -5,7 +5,7 @@ Everything here lists what is shown, so a field that is added later stays hidden
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import fields, replace
-from typing import Any, TypeVar, cast
+from typing import Any, Literal, TypeVar, cast
 
 from common.domain.result import Reason, Result, exit_result, stopped_result
 from common.domain.status import Status
@@ -27,13 +27,15 @@ from common.features.stage5.run_warnings import (
     Warnings,
     restored,
 )
+from common.features.workflows.answers import StepDocument
+from common.features.workflows.answers import WorkflowDocument
 from common.text.phrases import Phrase, id_of, phrase
 from dts_client.status import RunWarning, warning_documents, warnings_of
 from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Started, started_document
 from stage5_ops.base.runs import RunRef
 
 AnyJob = TypeVar("AnyJob", JobDocument, BriefJobDocument)
-AnyRun = TypeVar("AnyRun", bound=Mapping[str, Any])
+AnyDocument = TypeVar("AnyDocument", bound=Mapping[str, Any])
 _SPEC = (
     "name", "type", "tags", "timeout", "retries", "retry_delay", "max_retry_delay", "backoff", "output_limit",
     "output_encoding", "on_agent_lost", "priority", "start_at", "delay", "start_by", "start_within",
@@ -102,7 +104,7 @@ def task_view(task: Task, *, own_workflow: bool, own_job: bool = True) -> Task:
     spec = TaskSpec.model_construct(content="", **{name: getattr(task.spec, name) for name in names})
     job, result = task.job, task.result
     if job and job.approval:
-        job = replace(job, approval=_only(job.approval, _APPROVAL) | {"scheduledBy": [], "writtenBy": []})
+        job = replace(job, approval=_only(dict(job.approval), _APPROVAL) | {"scheduledBy": [], "writtenBy": []})
     if result:
         error = result.error and _error(result, task.spec.timeout, own_workflow=own_workflow)
         result = replace(result, error=error, exception=None)
@@ -134,21 +136,22 @@ def decision_view(decision: Document, task: Task) -> Document:
     return _only(decision, _DECISION) | {"because": because}
 
 
-def workflow_view(workflow: Document, owns: Callable[[str], bool] = lambda _: False) -> Document:
+def workflow_view(workflow: WorkflowDocument, owns: Callable[[str], bool] = lambda _: False) -> WorkflowDocument:
     """Return a run's workflow, with tasks or steps. It names only the child runs that the runner `owns`."""
-    part = "steps" if "steps" in workflow else "tasks"
+    part: Literal["steps", "tasks"] = "steps" if "steps" in workflow else "tasks"
     shown = run_view(_only(workflow, _WORKFLOW))
     if "decisions" in workflow:
         shown["decisions"] = [decision for decision in workflow["decisions"] if owns(decision["workflowId"])]
-    return shown | {part: [_step_view(step, owns) for step in workflow[part]]}
+    shown[part] = [_step_view(step, owns) for step in workflow[part]]
+    return shown
 
 
-def summary_view(workflow: Document) -> Document:
+def summary_view(workflow: WorkflowDocument) -> WorkflowDocument:
     """Return a workflow in the list of runs."""
     return run_view(_only(workflow, (*_WORKFLOW, "agents", "failedTask")))
 
 
-def _step_view(step: Document, owns: Callable[[str], bool]) -> Document:
+def _step_view(step: StepDocument, owns: Callable[[str], bool]) -> StepDocument:
     # The page of each task has more about its error.
     shown = run_view(_only(step, _WORKFLOW_TASK))
     shown["error"] = _without_notes(step["error"] or "") if _is_plain(step) else None
@@ -165,9 +168,9 @@ def job_view(job: AnyJob) -> AnyJob:
     return cast(AnyJob, shown | {"updatedBy": "", "runs": [run_view(run) for run in job["runs"]]})
 
 
-def run_view(run: AnyRun) -> AnyRun:
+def run_view(run: AnyDocument) -> AnyDocument:
     """Return the document of a run with the warnings that a runner may see."""
-    return cast(AnyRun, {**run, "warnings": warning_documents(_warnings(warnings_of(run)))})
+    return cast(AnyDocument, {**run, "warnings": warning_documents(_warnings(warnings_of(run)))})
 
 
 def start_view(started: Started) -> Started:
@@ -211,10 +214,10 @@ def _why_waiting(why: str, *, own_workflow: bool) -> str:
     return _UNPLACEABLE if why.startswith(UNPLACEABLE) else _ITS_TURN
 
 
-def _is_plain(task: Document) -> bool:
-    closed = task.get("approval") in ("rejected", "expired")
-    return bool(task["skipped"] or closed or id_of(task["error"]) == "exit-code" or is_about_budget(task["error"]))
+def _is_plain(task: StepDocument) -> bool:
+    closed, error = task.get("approval") in ("rejected", "expired"), task["error"] or ""
+    return bool(task["skipped"] or closed or id_of(error) == "exit-code" or is_about_budget(error))
 
 
-def _only(document: Mapping[str, Any], names: Iterable[str]) -> Document:
-    return {name: document[name] for name in names if name in document}
+def _only(document: AnyDocument, names: Iterable[str]) -> AnyDocument:
+    return cast(AnyDocument, {name: document[name] for name in names if name in document})

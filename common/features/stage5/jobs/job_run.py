@@ -3,13 +3,19 @@
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, Self
+from typing import Any
+from typing import Self
+from typing import TYPE_CHECKING
+from typing import cast
 
 from pydantic import BaseModel
 
 from common.features.stage5.jobs.approval import decode_approval
 from common.features.stage5.trust import Trust
 from common.text.formatting import compact_json
+
+if TYPE_CHECKING:
+    from common.features.stage5.jobs.answers import ApprovalDocument, JobRunDocument
 
 RUN_VARIABLES = ("TASK_RUN", "TASK_RUN_URL", "TASK_AFTER_RUN", "TASK_AFTER_RUN_URL")
 GRANTED_VARIABLES = "runVariables"
@@ -40,7 +46,7 @@ class JobRun:
     commit: str = field(default="", compare=False)
     """The git commit of its revision, if that has one; the store sets it."""
 
-    def document(self) -> dict[str, Any]:
+    def document(self) -> "JobRunDocument":
         return {
             "jobId": self.job_id,
             "number": self.number or None,
@@ -48,7 +54,7 @@ class JobRun:
             **({"commit": self.commit} if self.commit else {}),
             "params": dict(self.params),
             "startedBy": self.started_by,
-            **({"approval": dict(self.approval)} if self.approval else {}),
+            **({"approval": cast("ApprovalDocument", dict(self.approval))} if self.approval else {}),
         }
 
     @classmethod

@@ -5,8 +5,7 @@ from typing import Any
 
 from common.text.phrases import phrase
 
-Document = Mapping[str, Any]
-Read = Callable[[str], Document | None]
+Read = Callable[[str], Mapping[str, Any] | None]
 SEARCHED = 20
 """For how many steps of a workflow the job is looked up. Each takes a request."""
 _RETRIED = ("FAILED", "CANCELLED")
@@ -18,7 +17,7 @@ def commit_text(commit: str) -> str:
     return phrase("job.dirty-commit", "{} with uncommitted changes", short) if commit.endswith("-dirty") else short
 
 
-def retried_runs(run: Document, read_task: Read, read_steps: Read) -> Iterator[Document]:
+def retried_runs(run: Mapping[str, Any], read_task: Read, read_steps: Read) -> Iterator[Mapping[str, Any]]:
     """Yield a run, and the steps and child runs that its retry would run.
 
     `run` is a task, or a workflow with its `steps`.
@@ -31,7 +30,7 @@ def retried_runs(run: Document, read_task: Read, read_steps: Read) -> Iterator[D
             yield from retried_runs(inner, read_task, read_steps)
 
 
-def older_revision_notes(runs: Iterable[Document], read_job: Read) -> list[str]:
+def older_revision_notes(runs: Iterable[Mapping[str, Any]], read_job: Read) -> list[str]:
     """Return a note for each revision of these runs that is not the newest of its job."""
     revisions = [(run["job"]["jobId"], run["job"]["revision"]) for run in runs if run.get("job")]
     english = "A retry of {} runs revision {}; the newest is {}. To use that one, start a new run."

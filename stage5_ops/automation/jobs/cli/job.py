@@ -3,7 +3,7 @@
 import json
 from collections.abc import Mapping
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import click
 
@@ -70,6 +70,7 @@ def list_jobs(ctx: click.Context, search: str, as_json: bool) -> None:
     from dts_tools.cli.problem_notes import note_stuck, with_stuck
     from stage5_ops.automation.jobs.cli.connection import open_jobs
     from stage5_ops.automation.jobs.cli.views import JOB_COLUMNS, job_row
+    from stage5_ops.automation.jobs.documents import BriefJobDocument
 
     with open_jobs(ctx) as api:
         found, now = with_stuck(api.place, "jobs", list(api.jobs(search))), api.place.clock.time()
@@ -77,7 +78,8 @@ def list_jobs(ctx: click.Context, search: str, as_json: bool) -> None:
         print_json({"jobs": found})
     elif found or not on_terminal():
         optional = ["when", "next", "description", "revision", "source"]
-        print_table(JOB_COLUMNS, (job_row(one, now) for one in found), elastic=["description"], optional=optional)
+        rows = (job_row(cast(BriefJobDocument, one), now) for one in found)
+        print_table(JOB_COLUMNS, rows, elastic=["description"], optional=optional)
         note_stuck(found)
     else:
         print_note(f"No job matches {search!r}." if search else "No jobs. `dts job --help` shows how to write one.")

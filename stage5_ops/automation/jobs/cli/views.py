@@ -10,7 +10,7 @@ from common.features.stage5.jobs.revisions import commit_text
 from dts_tools.cli.views.task import state_cell
 from dts_tools.cli.views.times import ago, format_duration
 from dts_tools.output.console import Cell, print_table
-from stage5_ops.automation.jobs.documents import JobDocument
+from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Timetable
 from stage5_ops.base.runs import Run
 
 if TYPE_CHECKING:
@@ -22,14 +22,14 @@ RUN_COLUMNS = ("run", "status", "created", "took", "by", "revision", "parameters
 REVISION_COLUMNS = ("revision", "when", "by", "commit")
 
 
-def job_row(job: Mapping[str, Any], now: float) -> Row:
+def job_row(job: BriefJobDocument, now: float) -> Row:
     """Return a job as a row under JOB_COLUMNS."""
     last = job["runs"][0] if job["runs"] else {"status": "", "createdAt": ""}
     status = state_cell(last)
     return (
         job["jobId"],
         Cell("stuck", "bold red", plain=last["status"]) if "stuck" in job else status,
-        _time(last["createdAt"], now),
+        _time(last["createdAt"] or "", now),
         _next(job, now),
         str(job["revision"]),
         job.get("source") or "",
@@ -128,10 +128,10 @@ def _commit(commit: str) -> Cell | str:
     return commit and Cell(commit_text(commit), plain=commit)
 
 
-def _next(job: Mapping[str, Any], now: float) -> Cell | str:
+def _next(job: Timetable, now: float) -> Cell | str:
     if job.get("paused"):
         return Cell("paused", "yellow")
-    return _time(job["next"]["utc"], now) if job.get("next") else ""
+    return _time(following["utc"], now) if (following := job.get("next")) else ""
 
 
 def _time(stamp: str, now: float) -> Cell:

@@ -17,6 +17,8 @@ from common.domain.status import Answer, Status
 from common.features.queries.documents import task_document
 from common.features.schedules.schedule import load_zone
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS, list_warnings
+from common.features.workflows.answers import WorkflowDocument
+from common.service.answers import TaskDocument
 from common.text.phrases import phrase
 from common.text.timestamps import to_seconds_or_zero
 from stage4_api.api.problems import BAD_QUERY, NOT_FOUND, REFUSED, Problem
@@ -94,7 +96,7 @@ def _first_form(visit: PageRequest, job: JobDocument) -> RunForm:
     service, asked = visit.context.service, request.args
     if asked.get("task"):
         task = service.get(parse_path({"taskId": asked["task"]})["taskId"])
-        earlier = task_document(task) if task else None
+        earlier: TaskDocument | WorkflowDocument | None = task_document(task) if task else None
     elif asked.get("workflow"):
         earlier = service.workflow(parse_path({"workflowId": asked["workflow"]})["workflowId"])
     else:

@@ -5,19 +5,22 @@ from itertools import takewhile
 
 from common.domain.errors import DtsError
 from common.domain.status import Status
-from common.features.stage5.jobs.revisions import Document, older_revision_notes, retried_runs
+from common.features.stage5.jobs.answers import JobRunDocument
+from common.features.stage5.jobs.revisions import older_revision_notes, retried_runs
 from common.features.stage5.run_warnings import newer_run
+from common.features.workflows.answers import WorkflowDocument
+from common.service.answers import TaskDocument
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.console.lookup import jobs_of
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest
 
 
-def retry_notes(visit: PageRequest, run: Document) -> list[str]:
+def retry_notes(visit: PageRequest, run: TaskDocument | WorkflowDocument) -> list[str]:
     """Return the notes about older revisions and newer rollouts for a retry of this task or workflow."""
     service = visit.context.service
 
-    def read_task(task_id: str) -> Document | None:
+    def read_task(task_id: str) -> dict[str, JobRunDocument] | None:
         return {"job": task.job.document()} if (task := service.get(task_id)) and task.job else None
 
     with suppress(DtsError):

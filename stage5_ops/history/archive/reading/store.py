@@ -20,7 +20,7 @@ from common.domain.responses import LogPage, Page
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
 from common.features.audit.entry import AuditQuery
-from common.features.audit.store import Document, entry_document
+from common.features.audit.store import entry_document
 from common.features.queries.reader import Progress
 from common.features.queries.search import TaskFinder
 from common.features.schedules.results import FailureGroup, RunState
@@ -35,6 +35,7 @@ from common.store.base import Limits, ScriptObserver, decode_answers
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_ms_or_zero
+from dts_client.json_types import Document
 from dts_client.status import Submitted
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks

@@ -14,12 +14,12 @@ from common.features.upgrades.versions import JOINED_AGENTS
 from common.service.store_service import StoreService
 from common.store.assign import Assignment
 from common.store.tasks import TaskStore
+from dts_client.json_types import Document
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.agents.gateway.endpoints import Endpoints
 from stage5_ops.base.agent_api.protocol import PREFIX, Refused, credential_hash
 
 INFO = {"slots": 2, "types": ["SHELL"]}
-Document = dict[str, Any]
 
 
 class Rig:

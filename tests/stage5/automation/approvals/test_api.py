@@ -24,7 +24,7 @@ def test_a_second_person_approves_by_post(store: Store, team: Team) -> None:
     run = team.call("ann", "POST", "jobs/deploy/runs")[1]["taskId"]
     pages = {who: team.call(who, "GET", "approvals")[1] for who in ("ann", "bob", "vera")}
     refusals = [ApprovalPage.model_validate(page).approvals[0].refusal for page in pages.values()]
-    assert [one and one.code for one in refusals] == ["OWN_APPROVAL", None, "FORBIDDEN"]
+    assert [one and one["code"] for one in refusals] == ["OWN_APPROVAL", None, "FORBIDDEN"]
     assert team.call("bob", "GET", f"tasks/{run}/approve")[0] == 405
     assert [team.call(who, "POST", f"tasks/{run}/approve")[0] for who in ("ann", "vera", "rita")] == [403] * 3
     status, done = team.call("bob", "POST", f"tasks/{run}/approve", {"comment": "好的"})
