@@ -14,8 +14,9 @@ from stage5_ops.agents.gateway.api.polls import LongPolls
 from stage5_ops.agents.gateway.endpoints import Endpoints
 from stage5_ops.agents.gateway.operations import Gateway
 from stage5_ops.agents.joined.http import Response
+from stage5_ops.base.agent_api.errors import ERRORS, Refused
 from stage5_ops.base.agent_api.parsing import parse
-from stage5_ops.base.agent_api.protocol import ERRORS, POLL, Refused, credential_hash
+from stage5_ops.base.agent_api.protocol import POLL, credential_hash
 
 
 class SimulatedGateway:

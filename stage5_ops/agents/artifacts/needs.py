@@ -13,7 +13,8 @@ from common.executors.needs import incomplete_input, unless_cancelled
 from stage5_ops.agents.artifacts.server import KnownLimits, Server
 from stage5_ops.base.agent_api import artifact_protocol as protocol
 from stage5_ops.base.agent_api.artifact_protocol import REASONS, File, NeededFiles, NeededListAnswer, Own
-from stage5_ops.base.agent_api.protocol import A, Call, Q, Refused
+from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.protocol import A, Call, Q
 
 FOLDER, MISSING = "artifacts", "artifactsMissing"
 FIRST_PAUSE, LONGEST_PAUSE = 0.05, 1.0

@@ -8,7 +8,8 @@ from common.domain.errors import Rejected, Unavailable
 from common.process.settings import Settings
 from common.rpc.client import RpcClient
 from stage5_ops.base.agent_api.artifact_protocol import LIMITS, Limits, LimitsRequest
-from stage5_ops.base.agent_api.protocol import A, Call, Q, Refused, WrongServer
+from stage5_ops.base.agent_api.errors import Refused, WrongServer
+from stage5_ops.base.agent_api.protocol import A, Call, Q
 
 FRESH = 5.0
 """For how many seconds the server's limits are used without asking again."""

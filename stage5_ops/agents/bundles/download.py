@@ -16,7 +16,7 @@ from common.executors.needs import unless_cancelled
 from dts_client.bundle_format import MAX_PACKED, InvalidBundle
 from stage5_ops.agents.artifacts.server import Server
 from stage5_ops.base.agent_api.artifact_protocol import FILES_PIECE, FilesPieceAnswer, FilesPieceRequest
-from stage5_ops.base.agent_api.protocol import Refused
+from stage5_ops.base.agent_api.errors import Refused
 
 log = logging.getLogger("dts.bundles")
 

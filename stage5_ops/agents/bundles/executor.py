@@ -15,7 +15,7 @@ from stage5_ops.agents.artifacts.server import Server
 from stage5_ops.agents.bundles.cache import BundleCache
 from stage5_ops.agents.bundles.copies import prefer_own_packages, remove, remove_soon
 from stage5_ops.agents.bundles.download import Download, DownloadCancelled
-from stage5_ops.base.agent_api.protocol import Refused
+from stage5_ops.base.agent_api.errors import Refused
 
 _ADVICE = "Send the same files again with `dts apply` or `dts submit`, then retry the task"
 

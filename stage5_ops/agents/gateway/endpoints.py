@@ -4,8 +4,9 @@ from common.domain.errors import Rejected, Unavailable
 from common.service.tasks import TaskService
 from stage5_ops.agents.gateway.operations import Gateway
 from stage5_ops.base.agent_api.calls import CALLS
+from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.parsing import too_large
-from stage5_ops.base.agent_api.protocol import PREFIX, Refused
+from stage5_ops.base.agent_api.protocol import PREFIX
 
 
 class Endpoints:

@@ -15,13 +15,13 @@ from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.presence.store import REACHABLE_EVERY, Presence
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.calls import CALLS
+from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.parsing import parse
-from stage5_ops.base.agent_api.protocol import Refused
 from stage5_ops.history.artifacts.manager.requests import artifact_handlers
 
 
 class Gateway(Operations):
-    """A refusal is returned as a code of protocol.ERRORS and a text, because RPC can't carry it as an error."""
+    """A refusal is returned as a code of errors.ERRORS and a text, because RPC can't carry it as an error."""
 
     @changes(None, None, result=codecs.TUPLE, private=lambda call: call["path"] == protocol.START.path)
     def agent_request(self, path: str, credential_hash: str, body: str, lease: float) -> tuple[str, str]:

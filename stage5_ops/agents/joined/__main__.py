@@ -33,7 +33,7 @@ from stage5_ops.agents.joined.http import HttpConnection
 from stage5_ops.agents.joined.join import Enrollment
 from stage5_ops.agents.joined.known_servers import KnownServers
 from stage5_ops.agents.joined.run import REVOKED, check_settings, run_joined
-from stage5_ops.base.agent_api.protocol import Refused
+from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.kept_untrusted import keep_untrusted
 
 log = logging.getLogger("dts.agent")

@@ -17,7 +17,8 @@ from stage5_ops.agents.joined.client import GatewayClient, Revoked
 from stage5_ops.agents.joined.lease import GatewayLeases
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.conversion import attempt_ids, log_bytes, task_from_wire
-from stage5_ops.base.agent_api.protocol import MAX_BATCH, A, Call, Q, Refused
+from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.protocol import MAX_BATCH, A, Call, Q
 
 
 class GatewayBackend:

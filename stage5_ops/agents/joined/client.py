@@ -11,7 +11,8 @@ from common.clock import Clock
 from common.domain.errors import Rejected, Unavailable, Unready
 from common.text.decoding import UNSAFE
 from stage5_ops.agents.joined.http import Connection, Response
-from stage5_ops.base.agent_api.protocol import A, Call, Q, Refused, WrongServer
+from stage5_ops.base.agent_api.errors import Refused, WrongServer
+from stage5_ops.base.agent_api.protocol import A, Call, Q
 
 ANSWER_WITHIN = 20.0
 """The usual time limit of a request, in seconds."""

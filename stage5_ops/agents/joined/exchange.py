@@ -18,7 +18,8 @@ from stage5_ops.agents.joined.client import GatewayClient, Revoked
 from stage5_ops.agents.joined.orders import FEW
 from stage5_ops.agents.joined.report import log_answers
 from stage5_ops.base.agent_api.conversion import attempt_ids, end_to_wire
-from stage5_ops.base.agent_api.protocol import MAX_BATCH, START, Refused, StartAnswer, StartRequest
+from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.protocol import MAX_BATCH, START, StartAnswer, StartRequest
 
 
 class _NotStored(Exception):

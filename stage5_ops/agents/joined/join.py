@@ -16,7 +16,8 @@ from stage5_ops.agents.joined.address import ServerAddress
 from stage5_ops.agents.joined.client import Backoff, GatewayClient
 from stage5_ops.agents.joined.directory import AgentDirectory, Membership
 from stage5_ops.agents.joined.http import HttpConnection, Routes
-from stage5_ops.base.agent_api.protocol import JOIN, JoinAnswer, JoinRequest, WrongServer, credential_hash
+from stage5_ops.base.agent_api.errors import WrongServer
+from stage5_ops.base.agent_api.protocol import JOIN, JoinAnswer, JoinRequest, credential_hash
 
 log = logging.getLogger("dts.join")
 

@@ -12,7 +12,8 @@ from stage1_mvp.agent.safety.lease import LeaseTiming
 from stage5_ops.agents.joined.client import GatewayClient, Revoked
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.conversion import beat_to_wire
-from stage5_ops.base.agent_api.protocol import AgentInfo, EndedBoot, LeaseAnswer, Proof, Refused, RenewAnswer
+from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.protocol import AgentInfo, EndedBoot, LeaseAnswer, Proof, RenewAnswer
 from stage5_ops.base.failing_services import FailingService
 
 USUAL_LEASE = 30.0

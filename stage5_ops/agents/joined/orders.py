@@ -16,7 +16,8 @@ from stage2_zk.agent.inbox import AssignedAttempts
 from stage5_ops.agents.joined.client import GatewayClient, Revoked
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.conversion import pairs
-from stage5_ops.base.agent_api.protocol import LONGEST_WAIT, PollAnswer, Refused
+from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.protocol import LONGEST_WAIT, PollAnswer
 
 log = logging.getLogger("dts.orders")
 

@@ -13,7 +13,7 @@ from common.domain.result import LARGEST_VALUE
 from common.domain.task import Task
 from stage5_ops.agents.artifacts.server import Server
 from stage5_ops.base.agent_api.artifact_protocol import PIECE, UPLOADED, VALUE_PIECE, ValuePieceRequest
-from stage5_ops.base.agent_api.protocol import Refused
+from stage5_ops.base.agent_api.errors import Refused
 
 log = logging.getLogger("dts.reporter")
 

@@ -5,7 +5,8 @@ from typing import Any
 from pydantic import ValidationError
 
 from common.domain.parsing.names import error_message
-from stage5_ops.base.agent_api.protocol import Call, Q, Refused
+from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.protocol import Call, Q
 
 
 def parse(call: Call[Q, Any], body: bytes | str) -> Q:

@@ -1,7 +1,7 @@
 """The requests and answers between a joined agent and its server; see docs/reference/agent-protocol.md. Internal.
 
 Both sides use this module, so it imports neither Flask nor Redis. Every request is a POST of one JSON object. Unknown
-fields are ignored. conversion.py converts between these models and the domain's types.
+fields are ignored. conversion.py converts between these models and the domain's types; errors.py has the refusals.
 """
 
 from dataclasses import dataclass
@@ -11,7 +11,6 @@ from typing import Annotated, Any, Generic, Literal, Self, TypeVar
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, StringConstraints, model_validator
 from pydantic.alias_generators import to_camel
 
-from common.domain.errors import Rejected, Unavailable
 from common.domain.parsing.names import TaskId, TypeName
 from common.domain.result import LARGEST_VALUE, Reason
 from common.domain.status import Status
@@ -48,33 +47,6 @@ It is a code of the protocol: released agents send exactly this, so it must not 
 """
 DRAINED = "drained-"
 """How the server begins the versions of desired states with `drain`. Agents need not know."""
-
-ERRORS = {
-    "NOT_JSON": (400, "The body is not JSON"),
-    "UNAUTHENTICATED": (401, "The credential is missing or unknown"),
-    "REVOKED": (403, "The agent was revoked"),
-    "HTTPS_REQUIRED": (403, "Agents on other machines must use HTTPS"),
-    "NOT_YOURS": (403, "The attempt does not run in this boot, or does not need that task"),
-    "NOT_FOUND": (404, "There is no such request"),
-    "METHOD_NOT_ALLOWED": (405, "Only POST is allowed"),
-    "LEASE_HELD": (409, "Another boot holds the lease"),
-    "LEASE_LOST": (409, "This boot does not hold the lease"),
-    "BOOT_ENDED": (409, "This boot may not have a lease again"),
-    "TOO_LARGE": (413, "The body is too large"),
-    "INVALID_BODY": (422, "The body has missing or invalid fields"),
-    "RATE_LIMITED": (429, "This agent sends too many requests"),
-    "INTERNAL": (500, "An error that dts did not expect"),
-    "UNAVAILABLE": (503, "The server can't serve the request now; repeat it"),
-}
-"""The `code` of a problem document -> its HTTP status and title. `join` has further ones."""
-
-
-class Refused(Rejected):
-    """The server refused a request. `code` is a key of ERRORS."""
-
-    def __init__(self, code: str, detail: str) -> None:
-        super().__init__(detail)
-        self.code = code
 
 
 def credential_hash(credential: str) -> str:
@@ -471,7 +443,3 @@ OUTPUT = Call("output", OutputRequest, OutputAnswer, MAX_BODY)
 REPORT = Call("report", ReportRequest, ReportAnswer, MAX_BODY)
 NEEDS = Call("needs", NeedsRequest, NeedsAnswer)
 NEEDED_OUTPUT = Call("needs/output", NeededOutputRequest, NeededOutputAnswer)
-
-
-class WrongServer(Unavailable):
-    """Something else than the gateway of dts has refused the request. Somebody must correct an address or a proxy."""

@@ -8,8 +8,9 @@ from common.features.operations import codecs
 from common.features.operations.declarations import From, Operations, changes, reads
 from common.process.tokens import Role
 from stage5_ops.base.agent_api.artifact_protocol import REASONS, File, State
+from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.parsing import parse
-from stage5_ops.base.agent_api.protocol import Call, Model, Refused
+from stage5_ops.base.agent_api.protocol import Call, Model
 from stage5_ops.history.artifacts.documents import Artifact, Artifacts, LocatedArtifact, ShortList
 from stage5_ops.history.artifacts.manager.requests import artifact_handlers
 from stage5_ops.history.artifacts.manager.store import ArtifactStore, TaskFiles

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 
 from common.clock import Clock
 from common.domain.errors import Rejected, Unavailable
-from stage5_ops.base.agent_api.protocol import Refused
+from stage5_ops.base.agent_api.errors import Refused
 
 LOOK_UP_EVERY = 0.05
 """The fewest seconds between two calls to a task-manager for unknown credentials."""

@@ -13,7 +13,8 @@ from common.clock import Clock
 from common.domain.errors import Unavailable
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.artifact_protocol import ARTIFACT_CALLS, LIMITS
-from stage5_ops.base.agent_api.protocol import Call, Refused
+from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.protocol import Call
 
 MOST_AGENTS = 2000
 """How many agents one task-api serves, if it may open enough files."""

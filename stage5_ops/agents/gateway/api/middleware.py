@@ -22,8 +22,9 @@ from stage5_ops.agents.gateway.api.limits import AgentLimits
 from stage5_ops.agents.gateway.api.polls import LongPolls
 from stage5_ops.agents.gateway.endpoints import Endpoints, unknown_path
 from stage5_ops.base.agent_api.calls import CALLS
+from stage5_ops.base.agent_api.errors import ERRORS, Refused
 from stage5_ops.base.agent_api.parsing import parse, too_large
-from stage5_ops.base.agent_api.protocol import ERRORS, JOIN, POLL, START, Call, Refused, credential_hash
+from stage5_ops.base.agent_api.protocol import JOIN, POLL, START, Call, credential_hash
 
 log = logging.getLogger("dts.gateway")
 

@@ -24,7 +24,7 @@ from stage5_ops.agents.gateway.manager.store import GatewayStore, OutputChunk
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.artifact_protocol import UPLOADED
 from stage5_ops.base.agent_api.conversion import end_from_wire, gap_note, log_bytes, task_to_wire
-from stage5_ops.base.agent_api.protocol import Refused
+from stage5_ops.base.agent_api.errors import Refused
 
 log = logging.getLogger("dts.manager")
 

@@ -16,7 +16,7 @@ from stage5_ops.agents.gateway.manager.store import GatewayStore
 from stage5_ops.agents.presence.store import Presence, renew_every
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.conversion import attempt_ids, beat_from_wire, proof_from_wire
-from stage5_ops.base.agent_api.protocol import Refused
+from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.store.leases import StoredLease, read_lease
 
 log = logging.getLogger("dts.gateway")

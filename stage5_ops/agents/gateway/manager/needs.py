@@ -7,8 +7,9 @@ from common.store.tasks import TaskStore
 from stage5_ops.agents.enrollment.identity_store import Identity
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.conversion import log_to_wire
+from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.needs import needs_of
-from stage5_ops.base.agent_api.protocol import NEEDS_PAGE, Refused
+from stage5_ops.base.agent_api.protocol import NEEDS_PAGE
 
 
 class JoinedNeeds:

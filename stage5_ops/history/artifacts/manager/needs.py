@@ -6,8 +6,8 @@ from common.domain.ids import name_of
 from common.domain.result import Reason
 from common.store.tasks import TaskStore
 from stage5_ops.base.agent_api import artifact_protocol as protocol
+from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.needs import needs_of
-from stage5_ops.base.agent_api.protocol import Refused
 from stage5_ops.history.archive.objects import DamagedObject, MissingObject
 from stage5_ops.history.artifacts.manager.store import ArtifactStore, TaskFiles
 

@@ -17,7 +17,7 @@ from stage5_ops.base.agent_api.artifact_protocol import (
     Skip,
     Skipped,
 )
-from stage5_ops.base.agent_api.protocol import Refused
+from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.history.archive.objects.folder import FolderStore
 from stage5_ops.history.artifacts.manager.store import ArtifactStore, TaskFiles, Upload
 

@@ -9,8 +9,8 @@ from common.domain.result import LARGEST_RETURN
 from common.store.tasks import TaskStore
 from dts_client.outcomes import DEEPEST, returned_json
 from stage5_ops.base.agent_api.artifact_protocol import ValuePieceAnswer, ValuePieceRequest
+from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.needs import running_task
-from stage5_ops.base.agent_api.protocol import Refused
 from stage5_ops.history.artifacts.manager.upload_store import UploadStore
 
 

@@ -16,7 +16,8 @@ from stage5_ops.agents.enrollment.token_format import ID_LENGTH, JoinToken
 from stage5_ops.agents.joined.address import ServerAddress
 from stage5_ops.agents.joined.client import GatewayClient
 from stage5_ops.agents.joined.http import HttpConnection
-from stage5_ops.base.agent_api.protocol import A, WrongServer
+from stage5_ops.base.agent_api.errors import WrongServer
+from stage5_ops.base.agent_api.protocol import A
 from stage5_ops.base.cluster import PrivateAddress, own_private_address
 from stage5_ops.base.data_directory import DataDirectory, State
 from stage5_ops.hosting.server.addresses import Address

@@ -140,13 +140,13 @@ def join(url: str, token: str, data: Path | None, env_file: Path | None, as_json
 
 def run_join(applicant: "Applicant", url: str, token: str) -> "JoinRecord":
     """Join, and print what the admin should know."""
-    from stage5_ops.base.agent_api import protocol
+    from stage5_ops.base.agent_api import errors
 
     try:
         record, notes = applicant.join(url, sys.stdin.readline() if token == "-" else token)  # noqa: S105
     except Unanswered as error:
         raise Unavailable(f"{error}. Repeat this command with the same token") from error
-    except protocol.Refused as error:
+    except errors.Refused as error:
         raise Refused(str(error)) from error
     for note in notes:
         print_note(note)

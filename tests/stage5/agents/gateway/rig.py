@@ -17,7 +17,8 @@ from common.store.tasks import TaskStore
 from dts_client.json_types import Document
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.agents.gateway.endpoints import Endpoints
-from stage5_ops.base.agent_api.protocol import PREFIX, Refused, credential_hash
+from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.protocol import PREFIX, credential_hash
 
 INFO = {"slots": 2, "types": ["SHELL"]}
 

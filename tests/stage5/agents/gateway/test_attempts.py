@@ -12,7 +12,8 @@ from common.domain.output import TaskOutput
 from common.domain.result import Reason, failure
 from common.domain.status import Status
 from stage5_ops.base.agent_api.conversion import end_to_wire, gap_filler, task_from_wire
-from stage5_ops.base.agent_api.protocol import MAX_BODY, Refused
+from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.protocol import MAX_BODY
 from tests.stage5.agents.gateway.rig import INFO, Rig
 
 

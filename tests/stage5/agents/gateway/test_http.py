@@ -25,7 +25,8 @@ from stage5_ops.agents.gateway.api.polls import LongPolls
 from stage5_ops.agents.gateway.api.wiring import add_agent_api
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.base.agent_api import protocol
-from stage5_ops.base.agent_api.protocol import PollRequest, Refused
+from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.protocol import PollRequest
 from tests.stage5.agents.gateway.rig import Agent, Document, Rig
 
 

@@ -10,7 +10,8 @@ from common.features.upgrades.agents import STORED_BY_AGENT, fields_lacking
 from common.features.upgrades.versions import GUESTS
 from stage5_ops.agents.gateway.api.limits import LANES
 from stage5_ops.base.agent_api.calls import CALLS
-from stage5_ops.base.agent_api.protocol import ERRORS, JOIN, Call
+from stage5_ops.base.agent_api.errors import ERRORS
+from stage5_ops.base.agent_api.protocol import JOIN, Call
 from tests.stage5.agents.gateway.rig import INFO, Rig
 from tests.support.doc_pages import ROOT
 

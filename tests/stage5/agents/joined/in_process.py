@@ -22,7 +22,8 @@ from stage5_ops.agents.joined.client import GatewayClient
 from stage5_ops.agents.joined.http import Response
 from stage5_ops.agents.joined.lease import GatewayLeases
 from stage5_ops.agents.joined.report import GatewayReport
-from stage5_ops.base.agent_api.protocol import ERRORS, Refused, credential_hash
+from stage5_ops.base.agent_api.errors import ERRORS, Refused
+from stage5_ops.base.agent_api.protocol import credential_hash
 from tests.stage2.conftest import StoppedClock
 
 AGENT, BOOT = "db1", "first-boot"

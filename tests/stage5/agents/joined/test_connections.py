@@ -20,7 +20,7 @@ from stage5_ops.agents.joined.address import ServerAddress
 from stage5_ops.agents.joined.directory import AgentDirectory, Membership
 from stage5_ops.agents.joined.http import HttpConnection, Route
 from stage5_ops.agents.joined.join import Enrollment
-from stage5_ops.base.agent_api.protocol import WrongServer
+from stage5_ops.base.agent_api.errors import WrongServer
 from stage5_ops.hosting.server.certificates import CertificateAuthority
 from tests.stage5.agents.joined.proxies import ConnectProxy, ReverseProxy
 from tests.support.certificates import CertificateFiles

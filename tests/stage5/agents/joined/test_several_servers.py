@@ -22,7 +22,8 @@ from stage5_ops.agents.joined.http import HttpConnection, Peer, Response, Routes
 from stage5_ops.agents.joined.known_servers import KnownServers
 from stage5_ops.agents.joined.lease import GatewayLeases
 from stage5_ops.agents.presence.store import renew_every
-from stage5_ops.base.agent_api.protocol import LeaseAnswer, WrongServer
+from stage5_ops.base.agent_api.errors import WrongServer
+from stage5_ops.base.agent_api.protocol import LeaseAnswer
 from tests.stage5.agents.joined.proxies import ReverseProxy
 from tests.stage5.agents.joined.test_connections import https, join
 from tests.support.patience import PATIENCE

@@ -18,7 +18,8 @@ from common.store.codec import BRIEF, decode_brief
 from stage5_ops.agents.joined.report import GatewayReport
 from stage5_ops.agents.values.report import ValuesReport
 from stage5_ops.automation.jobs.flows.delivery import delivery_fields
-from stage5_ops.base.agent_api.protocol import A, Call, Q, Refused
+from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.protocol import A, Call, Q
 from tests.stage5.agents.gateway.rig import Rig
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, World
 from tests.stage5.history.artifacts.conftest import System, make_system

@@ -14,7 +14,7 @@ import pytest
 
 from common.domain.errors import BadSetting, Unavailable
 from stage5_ops.agents.enrollment.token_format import JoinToken
-from stage5_ops.base.agent_api.protocol import Refused
+from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.hosting.server.addresses import Address
 from stage5_ops.hosting.server.joining import applicant
