@@ -1,7 +1,4 @@
-"""What every stage of dts stands on: domain, contracts, transports, store, executors, settings.
-
-Mechanism only: nothing here knows a process, a role or a stage.
-"""
+"""What every stage of dts stands on: a small core, the features around it, and adapters. Begin with README.md."""
 
 from common.moved import keep_old_names
 

@@ -17,3 +17,5 @@ MOST_WARNINGS = 10
 """The most warnings that an attempt reports, and that a workflow shows of one kind."""
 LONGEST_WARNING = 1000
 """The most characters in the warning of an attempt."""
+JSON_TYPES = {"integer": "integer", "number": "number", "boolean": "boolean", "list": "array"}
+"""The JSON types of a job's parameters. The values of the other types are strings."""

@@ -402,8 +402,6 @@ RENAMED = {
         "EVICTED_FOR": "common.store.assign:EVICTED_FOR",
         "Assignment": "common.store.assign:Assignment",
         "Deferral": "common.store.assign:Deferral",
-        "OUTPUT": "common.store.dependencies:OUTPUT",
-        "ALL_OUTPUT": "common.store.dependencies:ALL_OUTPUT",
         "LeaderOperations": "common.store.tasks:TaskStore",
         "AttemptOperations": "common.store.tasks:TaskStore",
     },

@@ -18,6 +18,7 @@ from common.features.operations import codecs
 from common.features.operations.codecs import many
 from common.features.operations.declarations import Document, From, Operations, changes, reads
 from common.features.outputs.attempt_logs import full_output
+from common.features.queries.answers import TaskDocument
 from common.features.queries.documents import latest_decision, task_document
 from common.features.queries.reader import Progress
 from common.features.stage5.teams.scope import callers_project, scope
@@ -25,7 +26,6 @@ from common.features.upgrades.versions import PARAMS_0_7
 from common.process.logs import log_by_outcome
 from common.process.tokens import Role
 from common.service import stage5
-from common.service.answers import TaskDocument
 from common.store.tasks import TaskStore
 from dts_client.status import Submitted
 

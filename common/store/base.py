@@ -154,7 +154,8 @@ class BaseReader:
 
     def _hashes(self, task_ids: Sequence[str]) -> list[Hash]:
         hashes = read_hashes(self._redis, [self.keys.task(task_id) for task_id in task_ids])
-        store_hooks.add_shared(self._redis, self.keys, hashes, store_hooks.FOR_READERS)
+        with redis_errors():
+            store_hooks.add_shared(self._redis, self.keys, hashes, store_hooks.FOR_READERS)
         return hashes
 
 

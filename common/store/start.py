@@ -1,14 +1,19 @@
 """The start gate: an agent may run an attempt only after the store has granted it."""
 
+import json
 import logging
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
+
+from redis import Redis
 
 from common.domain.attempt import Attempt, FinishedAttempt, corrupt_task_result
 from common.domain.batches import batches
 from common.domain.errors import CorruptTask
-from common.domain.status import ANSWERS, Answer
-from common.domain.task import Task
+from common.domain.ids import name_of
+from common.domain.output import as_bytes
+from common.domain.status import ANSWERS, Answer, Status
+from common.domain.task import DependencyResult, Task
 from common.domain.tracing import remember_trace, trace_id_of
 from common.features import store_hooks
 from common.store import BATCH
@@ -17,11 +22,18 @@ from common.store.base import (
     milliseconds,
 )
 from common.store.codec import decode_task
-from common.store.dependencies import ALL_OUTPUT, ENDED, encode_dependency_results, read_dependency_results
+from common.store.dependencies import ENDED, encode_dependency_results, marked_end
+from common.store.keys import Keys
 from common.store.report import ReportOperations
+from common.transports.redis.client import redis_errors
 
 log = logging.getLogger(__name__)
 
+OUTPUT, ALL_OUTPUT = 65_536, 1_048_576
+"""How many bytes of output `Task.needed` has from one needed task, and from all needed tasks together.
+
+Agents of version 0.2.0 write this output to $TASK_NEEDS. Newer agents read the whole output.
+"""
 MAX_BATCH_BYTES = 64 * 1_048_576
 """How many bytes of output from needed tasks are added, in total, to the tasks that one call starts."""
 VALUES_AT_ONCE = 2 * 1_048_576
@@ -128,7 +140,8 @@ class StartOperations(ReportOperations):
         This changes only the given dicts, which get the field ENDED, and not the store.
         """
         hashes = list(hashes)
-        store_hooks.add_shared(self._redis, self.keys, hashes)
+        with redis_errors():
+            store_hooks.add_shared(self._redis, self.keys, hashes)
         for fields in hashes:
             if fields.get(store_hooks.SHARED):
                 # This is not JSON, so an agent of any version fails the task, and does not run it with placeholders.
@@ -136,7 +149,7 @@ class StartOperations(ReportOperations):
         needing = [fields for fields in hashes if fields.get("needs")]
         for fields in needing:
             share = min(ALL_OUTPUT, MAX_BATCH_BYTES // len(needing))
-            fields[ENDED] = encode_dependency_results(read_dependency_results(self._redis, self.keys, fields, share))
+            fields[ENDED] = encode_dependency_results(_needed_results(self._redis, self.keys, fields, share))
 
     def begun(self, attempts: Sequence[tuple[Task | Attempt, float]], by: str) -> list[Answer]:
         """Store the starts of attempts that did not use the start gate: SCHEDULED or DISPATCHED -> RUNNING.
@@ -165,3 +178,28 @@ def fields_of(flat: list[str]) -> dict[str, str]:
     """Convert a list of names and values to a dict. Internal."""
     texts = iter(flat)
     return dict(zip(texts, texts, strict=True))
+
+
+def _needed_results(redis: Redis, keys: Keys, needing: Mapping[str, str], share: int) -> Iterable[DependencyResult]:
+    """Yield the result of each task that this task needs. Deleted tasks are left out.
+
+    Together the results have about `share` bytes of output at most.
+    """
+    task_ids, workflow_id = json.loads(needing["needs"]), needing.get("workflow", "")
+    most = min(OUTPUT, share // max(1, len(task_ids)))
+    with redis_errors(), redis.pipeline(transaction=False) as pipe:
+        for task_id in task_ids:
+            pipe.hmget(keys.task(task_id), "status", "exitCode", "attempt", "trusted")
+        standings = pipe.execute()
+        for task_id, (_, _, attempt, _) in zip(task_ids, standings, strict=True):
+            pipe.getrange(keys.log(task_id, attempt or 0), -most, -1)
+            pipe.strlen(keys.log(task_id, attempt or 0))
+        logs = pipe.execute()
+    for task_id, (status, exit_code, _, trusted), end, size in zip(
+        task_ids, standings, logs[::2], logs[1::2], strict=True
+    ):
+        if status:
+            code = int(exit_code) if exit_code else None
+            given = store_hooks.gives(needing.get("input"), trusted == "1")
+            output = marked_end(as_bytes(str(end)), size) if given else b""
+            yield DependencyResult(name_of(task_id, workflow_id), Status(status), code, output)

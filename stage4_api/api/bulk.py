@@ -8,10 +8,9 @@ from common.domain.errors import DtsError, InvalidTask, Unanswered
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import acting_as
-from common.features.admission.checks import as_warnings
-from common.features.admission.checks import mistakes_of_task
+from common.features.admission.checks import as_warnings, mistakes_of_task
 from common.features.operations.declarations import role_of
-from common.service.answers import BulkResult
+from common.features.queries.answers import BulkResult
 from common.service.store_service import StoreService
 from dts_client.api import WITH_TASK
 from stage4_api.api import models, requests

@@ -5,8 +5,8 @@ from collections.abc import Callable
 
 from common.domain.responses import LARGEST_RESULT
 from common.domain.status import Status
+from common.features.queries.answers import TaskDocument
 from common.features.queries.reader import Progress
-from common.service.answers import TaskDocument
 from stage4_api.api.routes import Context, Request, encode_json, is_not_modified
 
 LONGEST_WAIT = 60

@@ -11,12 +11,10 @@ from typing import Any
 from common.domain.errors import InvalidTask, Unanswered
 from common.domain.status import Answer, Status
 from common.domain.task import MAX_CONTENT, Submission
-from common.features.admission.checks import as_warnings
-from common.features.admission.checks import mistakes_of_task
+from common.features.admission.checks import as_warnings, mistakes_of_task
+from common.features.queries.answers import TaskChange, TaskDocument
 from common.features.queries.documents import task_document
 from common.process.logs import log_by_outcome
-from common.service.answers import TaskChange
-from common.service.answers import TaskDocument
 from common.service.store_service import StoreService
 from stage4_api.api import models, requests
 from stage4_api.api.long_polling import awaited_task, preferred_wait

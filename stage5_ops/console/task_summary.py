@@ -5,7 +5,7 @@ from typing import Any
 
 from markupsafe import Markup
 
-from common.service.answers import TaskDocument
+from common.features.queries.answers import TaskDocument
 from common.text.terminal import LineRenderer
 from common.text.timestamps import seconds_between, to_seconds_or_none
 from stage5_ops.base.runs import shown_state

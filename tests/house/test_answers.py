@@ -2,9 +2,9 @@
 
 from pydantic import BaseModel
 
+from common.features.queries.answers import BulkResult, TaskChange, TaskDocument
 from common.features.stage5.jobs.answers import JobRunDocument
 from common.features.workflows.answers import StepDocument, WorkflowDocument
-from common.service.answers import BulkResult, TaskChange, TaskDocument
 from stage4_api.api import models
 from stage4_api.api.workflow_models import WorkflowShown, WorkflowStep
 from stage5_ops.automation.approvals.answers import CoveredTask, RequestDocument

@@ -17,7 +17,8 @@ from pydantic.alias_generators import to_camel
 from pydantic_core import to_json
 
 from common.domain.parsing.field_types import SIZE, parse_size
-from common.domain.parsing.names import DURATIONS, JSON_TYPES, SIZES
+from common.domain.parsing.names import DURATIONS, SIZES
+from common.domain.task_limits import JSON_TYPES
 from common.text.decoding import trimmed
 from common.text.durations import DURATION, parse_duration
 from common.text.syntax.json_reader import load_json, parse_with_unique_keys

@@ -31,8 +31,6 @@ _LABEL_VALUE = rf"^[^{_UNSEEN},]{{0,200}}$"
 
 WORKFLOW_FIELDS = ("shards", "onEach", "onlyIf", "forEach", "atOnce", "stopAfter", "requireAll", "allowFailure")
 """Fields that only tasks in workflows have."""
-JSON_TYPES = {"integer": "integer", "number": "number", "boolean": "boolean", "list": "array"}
-"""The JSON types of a job's parameters. The values of the other types are strings."""
 ONLY_JOBS = phrase(
     "approval.only-jobs", "; write it at the top of a job, or in a task of a job's workflow. Jobs need stage 5"
 )

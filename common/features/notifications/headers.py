@@ -4,12 +4,8 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from common.features.notifications.fields import HIDDEN_URL
-from common.features.notifications.fields import hidden_headers
-from common.features.notifications.fields import missing_value
-from common.features.notifications.receivers import HIDDEN
-from common.features.notifications.receivers import is_hidden
-from common.features.notifications.receivers import list_receivers
+from common.features.notifications.fields import HIDDEN_URL, hidden_headers, missing_value
+from common.features.notifications.receivers import HIDDEN, is_hidden, list_receivers
 from dts_client.json_types import Document
 
 Change = Callable[[str, Document], Document]

@@ -18,6 +18,7 @@ from common.domain.result import Reason, Result
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from common.features.notifications.headers import hide_headers
+from common.features.queries.answers import OtherFields, TaskDocument
 from common.features.queries.overview import AGENT_LABEL, Agent
 from common.features.stage5.family import Family
 from common.features.stage5.jobs.approval_reports import approval_decision, expired_text
@@ -26,14 +27,8 @@ from common.features.stage5.teams.advice import no_machine
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import in_scope
 from common.features.stage5.trust import REFUSE, RUN, TRUSTED, UNTRUSTED, callers_trust
-from common.features.upgrades.agents import STORED_BY_AGENT
-from common.features.upgrades.agents import fields_lacking
-from common.features.upgrades.agents import fields_used
-from common.features.upgrades.agents import lacks_only_uv
-from common.features.upgrades.agents import version_of
+from common.features.upgrades.agents import STORED_BY_AGENT, fields_lacking, fields_used, lacks_only_uv, version_of
 from common.features.upgrades.versions import SANDBOX
-from common.service.answers import OtherFields
-from common.service.answers import TaskDocument
 from common.text.formatting import json_object
 from common.text.phrases import id_of, phrase, values_of, with_phrases
 from common.text.timestamps import to_seconds_or_none

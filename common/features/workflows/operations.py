@@ -16,16 +16,13 @@ from common.features.audit.recording import Audited
 from common.features.notifications.fields import HIDDEN_URL
 from common.features.notifications.receivers import NotifyValue, is_hidden, list_receivers
 from common.features.operations.codecs import ANSWER, SUBMITTED, TUPLE, Codec
-from common.features.operations.declarations import Document, From, Operations, changes, reads
+from common.features.operations.declarations import From, Operations, changes, reads
 from common.features.stage5.jobs.approval import WAITING
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import scope
 from common.features.workflows import stage5
-from common.features.workflows.admission import admit_run
-from common.features.workflows.admission import store_workflow
-from common.features.workflows.admission import with_project
-from common.features.workflows.answers import StepDocument
-from common.features.workflows.answers import WorkflowDocument
+from common.features.workflows.admission import admit_run, store_workflow, with_project
+from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.dependencies import RETRIED, WorkflowTaskState, without_items, workflow_status
 from common.features.workflows.rollouts import NOT_REACHED
 from common.features.workflows.samples import Sampler, many_items

@@ -3,10 +3,7 @@
 import ssl
 from typing import Any
 
-from redis import Connection
-from redis import ConnectionPool
-from redis import UnixDomainSocketConnection
-from redis import exceptions
+from redis import Connection, ConnectionPool, UnixDomainSocketConnection, exceptions
 from redis.connection import AbstractConnection
 
 from common.transports.redis.errors import find_error_rule

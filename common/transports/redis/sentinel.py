@@ -13,18 +13,15 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from redis import Redis
-from redis import exceptions
+from redis import Redis, exceptions
 from redis.backoff import NoBackoff
 from redis.connection import parse_url
 from redis.retry import Retry
 
 from common.transports.redis.errors import ANNOUNCED
-from common.transports.redis.failover import ReconnectOnFailover
-from common.transports.redis.failover import SentinelPool
-from common.transports.redis.failover import TLS_OPTIONS as TLS_OPTIONS
-from common.transports.redis.internals import OpenSocketHook
-from common.transports.redis.internals import TlsConnection
+from common.transports.redis.failover import TLS_OPTIONS as TLS_OPTIONS  # noqa: PLC0414
+from common.transports.redis.failover import ReconnectOnFailover, SentinelPool
+from common.transports.redis.internals import OpenSocketHook, TlsConnection
 
 SCHEMES = ("redis+sentinel", "rediss+sentinel")
 PORT = 26379

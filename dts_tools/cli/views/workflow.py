@@ -3,8 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 
 from common.features.stage5.jobs.approval_reports import decision_text
-from common.features.workflows.answers import StepDocument
-from common.features.workflows.answers import WorkflowDocument
+from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.steps import counts_text, first_failure, step_name, visible_tasks, with_steps
 from common.text.timestamps import seconds_between, to_seconds_or_none
 from dts_client.run_names import RunName

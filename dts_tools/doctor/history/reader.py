@@ -140,7 +140,8 @@ class TaskRecordsReader:
             found += [
                 {name: text or "" for name, text in zip_longest(names, whole.get(task_id, ()))} for task_id in part
             ]
-        add_shared(self._redis, self._keys, found, FOR_READERS)
+        with redis_errors():
+            add_shared(self._redis, self._keys, found, FOR_READERS)
         return found
 
     def now(self) -> float:

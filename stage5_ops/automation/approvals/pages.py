@@ -9,9 +9,7 @@ from functools import partial
 from flask import Response, request
 
 from common.domain.errors import InvalidTask
-from common.features.operations.declarations import Document
-from common.features.operations.declarations import retry_once
-from common.features.operations.declarations import role_of
+from common.features.operations.declarations import retry_once, role_of
 from stage4_api.api.problems import BAD_REQUEST, INVALID_BODY, Problem, task_not_found
 from stage4_api.api.requests import parse_path
 from stage5_ops.automation.approvals.answers import ApprovalOutcome

@@ -5,7 +5,6 @@ from contextlib import suppress
 from functools import cache
 
 from common.domain.task import Task
-from common.features.operations.declarations import Document
 from common.features.stage5.jobs.answers import ApprovalDocument
 from common.features.stage5.jobs.approval import LATER, WAITING, WITHDRAWN, decode_approval
 from common.features.workflows.store import StoredWorkflow

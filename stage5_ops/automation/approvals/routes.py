@@ -8,7 +8,7 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.errors import InvalidTask
 from common.domain.status import Answer
-from common.features.operations.declarations import Document, retry_once
+from common.features.operations.declarations import retry_once
 from common.process.tokens import Role
 from stage4_api.api import problems
 from stage4_api.api.models import RunDecision, RunWarning, TaskApproval

@@ -5,15 +5,13 @@ from collections.abc import Iterator, Sequence
 from common.domain.errors import CorruptTask, Unavailable
 from common.domain.status import Status
 from common.domain.task import Task
-from common.features.operations.declarations import Document
 from common.features.workflows.answers import StepDocument
 from common.features.workflows.operations import task_documents
 from common.features.workflows.steps import label
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
 from dts_client.status import warning_documents
-from stage5_ops.automation.approvals.answers import NeededOutput
-from stage5_ops.automation.approvals.answers import RunContext
+from stage5_ops.automation.approvals.answers import NeededOutput, RunContext
 from stage5_ops.base.approval_views import decisions_in
 from stage5_ops.history.archive.sql.search.excerpts import plain_text
 

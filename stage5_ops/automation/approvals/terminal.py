@@ -17,9 +17,7 @@ from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import Refused
 from dts_tools.cli.views.times import ago
 from dts_tools.output.console import Cell, print_details, print_json, print_line, print_note, print_table
-from stage5_ops.automation.approvals.answers import CoveredTask
-from stage5_ops.automation.approvals.answers import NeededOutput
-from stage5_ops.automation.approvals.answers import RequestDocument
+from stage5_ops.automation.approvals.answers import CoveredTask, NeededOutput, RequestDocument
 from stage5_ops.base.approval_views import with_short_values
 from stage5_ops.base.refusals import open_api
 from stage5_ops.base.runs import RunRef

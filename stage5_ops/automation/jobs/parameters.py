@@ -18,7 +18,8 @@ from pydantic import (
 from pydantic.alias_generators import to_camel
 
 from common.domain.parsing.documents import DOCUMENT_CONFIG
-from common.domain.parsing.names import JSON_TYPES, LabelName, LabelValue
+from common.domain.parsing.names import LabelName, LabelValue
+from common.domain.task_limits import JSON_TYPES
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS, Value, as_text, typed_value
 from common.text.decoding import is_unicode
 from common.text.phrases import Phrase, phrase

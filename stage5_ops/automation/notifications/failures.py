@@ -6,13 +6,15 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import pairwise
+from typing import Any
 
 from common.domain.errors import CorruptTask
 from common.domain.result import Reason
 from common.domain.status import Status
 from common.features.notifications.receivers import Notify
+from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.operations import StoreWorkflows, task_documents
-from common.features.workflows.steps import Entry, failure_path, label, steps_of
+from common.features.workflows.steps import failure_path, label, steps_of
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.audience import parse_receivers
@@ -37,7 +39,7 @@ def cause_fields(store: TaskStore, run: RunRef, attempt: int | None, at: str) ->
     try:
         if run.kind == "task":
             return {"lastLine": _line_at(store, run.id, attempt, at)}
-        if not (path := failure_path((read(run.id) or {}).get("steps", ()), read)):
+        if not (path := failure_path((read(run.id) or WorkflowDocument()).get("steps", ()), read)):
             return {}
         cause, step = path[-1], " / ".join(map(label, path))
         line = _line_at(store, cause["taskId"], cause["attempt"], at)
@@ -47,19 +49,19 @@ def cause_fields(store: TaskStore, run: RunRef, attempt: int | None, at: str) ->
     return {"failedTask": cause["taskId"], "failedStep": step, "stepError": cause["error"] or "", "lastLine": line}
 
 
-def tasks_at(store: TaskStore, tasks: Sequence[Entry], at: str) -> list[Entry]:
+def tasks_at(store: TaskStore, tasks: Sequence[StepDocument], at: str) -> list[StepDocument]:
     """Return the tasks of a workflow as they were when it ended at this timestamp, before any retry."""
     return [
-        {**task, **next(_retried_ends(store, task["taskId"], at), {})} if _ends_after(task, at) else task
+        task | next(_retried_ends(store, task["taskId"], at), StepDocument()) if _ends_after(task, at) else task
         for task in tasks
     ]
 
 
-def _ends_after(run: Entry, at: str) -> bool:
+def _ends_after(run: StepDocument | WorkflowDocument, at: str) -> bool:
     return not Status(run["status"]).final or (run["finishedAt"] or "") > at
 
 
-def _workflow_at(store: TaskStore, at: str, workflow_id: str) -> Entry | None:
+def _workflow_at(store: TaskStore, at: str, workflow_id: str) -> WorkflowDocument | None:
     workflow = StoreWorkflows(store).workflow_steps(workflow_id)
     if workflow and _ends_after(workflow, at) and (stored := store.workflows([workflow_id])[0]):
         return {"steps": steps_of(tasks_at(store, task_documents(stored, store.members(stored)), at))}
@@ -75,7 +77,7 @@ def _line_at(store: TaskStore, task_id: str, attempt: int | None, at: str) -> st
     )
 
 
-def _retried_ends(store: TaskStore, task_id: str, since: str) -> Iterator[Entry]:
+def _retried_ends(store: TaskStore, task_id: str, since: str) -> Iterator[Any]:
     """Yield the ends of a task that retries have undone since this timestamp. Its history keeps them."""
     with suppress(ArchiveUnavailable):
         for before, entry in pairwise(store.history(task_id)):

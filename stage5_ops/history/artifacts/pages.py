@@ -5,8 +5,7 @@ from collections.abc import Sequence
 from flask import Response, request
 
 from common.domain.errors import DtsError, Unavailable
-from common.features.operations.declarations import Document
-from common.features.operations.declarations import role_of
+from common.features.operations.declarations import Document, role_of
 from common.features.workflows.answers import StepDocument
 from stage4_api.api.requests import RawLog, parse_path, parse_query
 from stage5_ops.console.page_request import PageRequest, PageRoute

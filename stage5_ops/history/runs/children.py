@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from typing import TypedDict
 
 from common.domain.status import Status
-from common.features.operations.declarations import Document
 from common.features.stage5.run_warnings import LEFT_OUT
 from common.features.workflows.answers import StepDocument
 from common.features.workflows.operations import task_documents

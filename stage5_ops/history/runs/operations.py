@@ -8,7 +8,7 @@ from common.domain.query import Query
 from common.domain.responses import Page
 from common.domain.status import Status
 from common.features.operations import codecs
-from common.features.operations.declarations import Document, From, Operations, reads
+from common.features.operations.declarations import From, Operations, reads
 from common.features.stage5.teams.scope import scope
 from common.features.workflows.answers import WorkflowDocument
 from common.features.workflows.dependencies import WorkflowTaskState

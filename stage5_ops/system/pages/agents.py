@@ -9,10 +9,9 @@ from common.domain.errors import DtsError, Unavailable
 from common.domain.query import Query
 from common.domain.status import IN_PROGRESS, Answer, Status
 from common.features.operations.declarations import role_of
-from common.features.queries.documents import task_document
+from common.features.queries.documents import is_long_ago, task_document
 from common.features.queries.overview import Agent
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
-from common.service.documents import is_long_ago
 from common.service.store_service import StoreService
 from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from common.domain.status import Status
+from common.features.queries.answers import TaskDocument
 from common.features.queries.overview import Minute
 from common.features.workflows.answers import StepDocument, WorkflowDocument
-from common.service.answers import TaskDocument
 from common.text.timestamps import to_seconds_or_none
 
 WIDTH, HEIGHT = 600.0, 120.0

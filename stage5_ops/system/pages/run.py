@@ -10,7 +10,7 @@ from werkzeug.datastructures import MultiDict
 
 from common.domain.errors import CorruptTask, Unavailable, UnknownMethod
 from common.domain.ids import name_of
-from common.features.operations.declarations import Document
+from common.features.queries.answers import TaskDocument
 from common.features.queries.documents import task_document
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.workflows.answers import StepDocument, WorkflowDocument
@@ -23,7 +23,6 @@ from common.features.workflows.steps import (
     step_name,
     visible_tasks,
 )
-from common.service.answers import TaskDocument
 from stage4_api.api.problems import Problem, task_not_found
 from stage4_api.api.requests import parse_path, parse_query
 from stage4_api.api.workflow_models import StepListing

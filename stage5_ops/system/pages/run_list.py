@@ -15,7 +15,6 @@ from common.domain.ids import name_of
 from common.domain.query import Query
 from common.domain.status import Status
 from common.domain.task import Task
-from common.features.operations.declarations import Document
 from common.features.queries.documents import task_document
 from common.features.queries.search import entry_of
 from common.features.stage5.run_warnings import ALLOWED_FAILURE

@@ -5,7 +5,7 @@ from typing import Any
 from flask import request
 from werkzeug.datastructures import MultiDict
 
-from common.service.answers import TaskDocument
+from common.features.queries.answers import TaskDocument
 from common.text.phrases import phrase
 from stage4_api.api import requests
 from stage4_api.api.history import attempts_of

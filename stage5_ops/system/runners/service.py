@@ -17,12 +17,12 @@ from common.domain.query import Query
 from common.domain.responses import Page
 from common.domain.task import Task
 from common.features.operations.declarations import Document, From, Operation
+from common.features.queries.answers import TaskDocument
 from common.features.queries.documents import task_document
 from common.features.queries.search import matches_query
 from common.features.stage5.flows.budget import is_about_budget
 from common.features.stage5.jobs.job_run import JobRun
 from common.features.workflows.answers import WorkflowDocument
-from common.service.answers import TaskDocument
 from common.service.tasks import ServiceProxy, TaskService
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.jobs.console.operations import JobYear, LastSuccess, StoreJobYear

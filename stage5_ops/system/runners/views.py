@@ -27,8 +27,7 @@ from common.features.stage5.run_warnings import (
     Warnings,
     restored,
 )
-from common.features.workflows.answers import StepDocument
-from common.features.workflows.answers import WorkflowDocument
+from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.text.phrases import Phrase, id_of, phrase
 from dts_client.status import RunWarning, warning_documents, warnings_of
 from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Started, started_document

@@ -1,6 +1,6 @@
 """How an exception of a function is summed up in the task's error."""
 
-from common.executors.warm.ending import brief
+from dts_client.outcomes import brief
 
 
 def test_a_long_message_keeps_its_type_and_its_end_around_a_mark() -> None:

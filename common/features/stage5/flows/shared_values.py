@@ -6,13 +6,14 @@ stage5_ops/automation/jobs/flows/sharing.py writes them.
 
 from collections.abc import Iterable
 from math import inf
-from typing import Any
-
-from redis import Redis
+from typing import TYPE_CHECKING, Any
 
 from common.features.stage5.trust import SHARED
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
+
+if TYPE_CHECKING:
+    # Joined agents decode tasks without loading this library.
+    from redis import Redis
 
 PLACEHOLDER = "..."
 PARTS = ("env", "kwargs")
@@ -21,8 +22,8 @@ FOR_READERS = 8 * 1_048_576
 """About how many characters of shared values to add to tasks that are read together, and not started."""
 
 
-def add_shared(redis: Redis, keys: Keys, hashes: Iterable[object], room: float = inf) -> None:
-    """Replace the placeholders in these hashes of tasks, but not in the store. Raises Unavailable.
+def add_shared(redis: "Redis", keys: Keys, hashes: Iterable[object], room: float = inf) -> None:
+    """Replace the placeholders in these hashes of tasks, but not in the store. Call it within `redis_errors`.
 
     A hash keeps its field SHARED if its values are gone, or if the hashes before it have got `room` characters.
     """
@@ -32,8 +33,7 @@ def add_shared(redis: Redis, keys: Keys, hashes: Iterable[object], room: float =
             continue
         key, name = keys.shared_values(fields.get("workflow", "")), fields[SHARED]
         if (key, name) not in read:
-            with redis_errors():
-                read[key, name] = redis.hmget(key, [f"{name}:{part}" for part in PARTS])
+            read[key, name] = redis.hmget(key, [f"{name}:{part}" for part in PARTS])
         if all(texts := read[key, name]):
             fields[SHARED], room = "", room - sum(map(len, texts))
             for part, text in zip(PARTS, texts, strict=True):

@@ -7,7 +7,7 @@ from contextlib import suppress
 from decimal import Decimal
 from typing import Any
 
-from common.domain.parsing.names import JSON_TYPES
+from common.domain.task_limits import JSON_TYPES
 from common.text.decoding import trimmed
 from common.text.phrases import phrase
 

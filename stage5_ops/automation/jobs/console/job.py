@@ -14,11 +14,11 @@ from flask import Response, request
 from common.domain.errors import DtsError, Rejected, Unavailable
 from common.domain.query import Query
 from common.domain.status import Answer, Status
+from common.features.queries.answers import TaskDocument
 from common.features.queries.documents import task_document
 from common.features.schedules.schedule import load_zone
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS, list_warnings
 from common.features.workflows.answers import WorkflowDocument
-from common.service.answers import TaskDocument
 from common.text.phrases import phrase
 from common.text.timestamps import to_seconds_or_zero
 from stage4_api.api.problems import BAD_QUERY, NOT_FOUND, REFUSED, Problem

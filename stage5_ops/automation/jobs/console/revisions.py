@@ -5,11 +5,11 @@ from itertools import takewhile
 
 from common.domain.errors import DtsError
 from common.domain.status import Status
+from common.features.queries.answers import TaskDocument
 from common.features.stage5.jobs.answers import JobRunDocument
 from common.features.stage5.jobs.revisions import older_revision_notes, retried_runs
 from common.features.stage5.run_warnings import newer_run
 from common.features.workflows.answers import WorkflowDocument
-from common.service.answers import TaskDocument
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.console.lookup import jobs_of
 from stage5_ops.base.runs import Run

@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from common.client import Client as FullClient
 
+from common.service.client import Client as FullClient
 from dts_client import Client, submittable
 from dts_client.errors import InvalidTask
 from dts_tools.lab.until import until

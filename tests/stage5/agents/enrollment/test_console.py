@@ -6,7 +6,7 @@ import re
 import pytest
 from selenium.webdriver import Chrome, Keys
 
-from common.service.documents import agent_documents
+from common.features.queries.documents import agent_documents
 from common.text.timestamps import from_seconds
 from dts_tools.lab.until import until
 from stage5_ops.agents.enrollment.join_token_store import JoinTokens
