@@ -2,8 +2,10 @@
 
 import os
 from collections.abc import Sequence
+from typing import cast
 
 from dts_client.apply_files import files_document
+from dts_client.apply_types import ApplyBody, ApplyReport
 from dts_client.http import Document, Http
 from dts_client.mistakes import warn_of_mistakes
 
@@ -37,14 +39,14 @@ class Apply:
         from dts_client.bundles import Bundles
 
         files = files_document([paths] if isinstance(paths, str | os.PathLike) else paths, source)
-        options = {"prune": prune, "dryRun": dry_run, "takeOver": take_over}
+        options: ApplyBody = {"prune": prune, "dryRun": dry_run, "takeOver": take_over}
         prepared, bundles = prepare(files | options, self._send_apply), Bundles(self._http)
         if prepared.bundles and not dry_run:
             # Definitions with errors upload nothing.
             self._send_apply(prepared.body | {"dryRun": True})
             for selected in prepared.bundles.values():
                 bundles.upload(selected)
-        return warn_of_mistakes(prepared.completed(send_with_commits(prepared, self._send_apply), bundles))
+        return warn_of_mistakes(dict(prepared.completed(send_with_commits(prepared, self._send_apply), bundles)))
 
-    def _send_apply(self, body: Document) -> Document:
-        return self._http.ask("POST", PATH, body, again=body["dryRun"])
+    def _send_apply(self, body: ApplyBody) -> ApplyReport:
+        return cast(ApplyReport, self._http.ask("POST", PATH, dict(body), again=body["dryRun"]))

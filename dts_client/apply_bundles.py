@@ -15,6 +15,7 @@ from typing import Any
 
 from dts_client.apply_files import STANDARD_INPUT, within_size
 from dts_client.apply_text import has_key, has_selection, resembles_definitions
+from dts_client.apply_types import ApplyBody, ApplyReport, FileProblem, Selection, SourceFile
 from dts_client.bundle_changes import changed_files, is_files_field
 from dts_client.bundle_files import Selected, select
 from dts_client.bundles import Bundles
@@ -30,13 +31,13 @@ _EXPOSED = "`files` covers this definition, so viewers can read any URL or heade
 class Prepared:
     """A request that has the ids of its bundles, and no data files."""
 
-    body: Document
+    body: ApplyBody
     bundles: dict[str, Selected] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
     selections: dict[str, list[tuple[list[str], Selected]]] = field(default_factory=dict)
     """By the name of a definition's file: the paths in each of its `files`, and what they have selected."""
 
-    def completed(self, result: Document, stored: Bundles) -> Document:
+    def completed(self, result: ApplyReport, stored: Bundles) -> ApplyReport:
         """Add the warnings about files to a result, and the changed `files` to each field that names a bundle."""
         listed = cache(partial(self._files, stored))
         warnings = [*self.warnings, *result["warnings"]]
@@ -61,14 +62,15 @@ class Prepared:
             return None
 
 
-def prepare(body: Document, send: Callable[[Document], object]) -> Prepared:
+def prepare(body: ApplyBody, send: Callable[[ApplyBody], object]) -> Prepared:
     """Select the files that the definitions name. Raises Rejected, and Refused like the server for errors in files."""
     texts = {file["name"]: _text(file) for file in body["files"]}
     meant = {name for name, text in texts.items() if not _DATA.search(name) and resembles_definitions(text)}
     has_files = any(has_key(texts[name], "files") for name in meant)
     definitions = [file for file in body["files"] if file["name"] in meant]
     wanted = _selections(body | {"files": within_size(definitions)}, send) if has_files else []
-    prepared, errors, covered, ids = Prepared(dict(body)), [], set[Path](), dict[str, list[Document]]()
+    prepared, errors = Prepared(body.copy()), list[FileProblem]()
+    covered, ids = set[Path](), dict[str, list[Document]]()
     select_once = cache(lambda selection, folder: select(json.loads(selection), folder))
     for place in wanted:
         name, line, selection = place["file"], place["line"], place["selection"]
@@ -95,20 +97,21 @@ def prepare(body: Document, send: Callable[[Document], object]) -> Prepared:
     prepared.warnings += [f"{name}: {_EXPOSED}" for name in notifying if _is_below(name, covered)]
     bundled = {name for name in texts if name not in ids and _is_below(name, covered)}
     # Servers before 0.6.0 refuse these fields, even if they are empty.
-    added: Document = {name: {"bundled": True} for name in bundled} | {name: {"bundles": ids[name]} for name in ids}
+    added: dict[str, SourceFile] = {name: {"bundled": True} for name in bundled}
+    added |= {name: {"bundles": ids[name]} for name in ids}
     data = bundled - meant
     kept = [file | added.get(file["name"], {}) for file in body["files"] if file["name"] not in data]
     prepared.body["files"] = within_size(kept)
     return prepared
 
 
-def invalid_files(errors: Sequence[Document], **more: Any) -> Refused:
+def invalid_files(errors: Sequence[FileProblem], **more: Any) -> Refused:
     """Return the refusal that a server has for these errors."""
     lines = ["nothing was changed:", *("{file}:{line}: {message}".format_map(error) for error in errors)]
     return Refused({"code": "INVALID_FILES", "detail": "\n".join(lines), "errors": errors, **more}, 422)
 
 
-def _selections(body: Document, send: Callable[[Document], object]) -> list[Document]:
+def _selections(body: ApplyBody, send: Callable[[ApplyBody], object]) -> list[Selection]:
     try:
         send(body | {"dryRun": True})
     except Refused as refused:
@@ -130,7 +133,7 @@ def _is_below(name: str, paths: set[Path]) -> bool:
     return not paths.isdisjoint([path, *path.parents])
 
 
-def _text(file: Document) -> str:
+def _text(file: SourceFile) -> str:
     if "text" in file:
         return str(file["text"]).removeprefix("\ufeff")
     data = base64.b64decode(file["base64"])

@@ -6,14 +6,18 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
+from typing import Unpack
 
 from dts_client.apply_bundles import Prepared
+from dts_client.apply_types import ApplyBody, ApplyReport
 from dts_client.bundle_files import Selected
 from dts_client.bundle_ignored import git_environment, work_tree
-from dts_client.http import Document, Refused
+from dts_client.http import Refused
 
 
-def send_with_commits(prepared: Prepared, send: Callable[[Document], Document], **more: str) -> Document:
+def send_with_commits(
+    prepared: Prepared, send: Callable[[ApplyBody], ApplyReport], **more: Unpack[ApplyBody]
+) -> ApplyReport:
     """Send the request with the `commit` of each file that has one, and with `more` fields."""
     body, checkout_at, files = prepared.body | more, cache(_checkout), []
     for file in body["files"]:

@@ -12,8 +12,8 @@ import sys
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
+from dts_client.apply_types import ApplyBody, SourceFile
 from dts_client.errors import Rejected
-from dts_client.http import Document
 
 SUFFIXES = (".yaml", ".yml", ".json")
 LARGEST = 10_000_000
@@ -25,7 +25,7 @@ _REMOTE = re.compile(r'^\s*\[remote\s+"([^"]+)"\][^\[]*?^\s*url\s*=\s*"?(.+?)"?\
 _URL = re.compile(r"(?:[\w+]+://(?:[^/]*@)?([^/]+?)(?::\d*)?/|(?:[^/]*@)?([^/:]{2,}):(?!//))(.*)")
 
 
-def files_document(paths: Sequence[str | os.PathLike[str]], source: str | None) -> Document:
+def files_document(paths: Sequence[str | os.PathLike[str]], source: str | None) -> ApplyBody:
     """Return the fields `source`, `paths` and `files` of a request. `-` is standard input. Raises Rejected."""
     given = [os.fspath(path) for path in paths]
     if not given or "" in given:
@@ -50,7 +50,7 @@ def files_document(paths: Sequence[str | os.PathLike[str]], source: str | None) 
     }
 
 
-def within_size(files: list[Document]) -> list[Document]:
+def within_size(files: list[SourceFile]) -> list[SourceFile]:
     """Return the files to send as definitions. Raises Rejected if one was too large to be read."""
     for file in files:
         if "tooLarge" in file:
@@ -58,12 +58,12 @@ def within_size(files: list[Document]) -> list[Document]:
     return files
 
 
-def _read_all(paths: Sequence[str], in_source: Mapping[str, str]) -> list[Document]:
+def _read_all(paths: Sequence[str], in_source: Mapping[str, str]) -> list[SourceFile]:
     """A file that is reached twice, by a link or by two of the paths, counts once."""
-    found: dict[str, Document] = {}
+    found: dict[str, SourceFile] = {}
     for path in paths:
         for file in [Path(path)] if path == "-" else _files(Path(path), frozenset()):
-            where = {"path": _below(in_source[path], file.relative_to(path))} if in_source else {}
+            where: SourceFile = {"path": _below(in_source[path], file.relative_to(path))} if in_source else {}
             if (real := os.path.realpath(file)) not in found:
                 found[real] = _read(file) | where
     return list(found.values())
@@ -85,7 +85,7 @@ def _files(path: Path, above: frozenset[Path]) -> Iterator[Path]:
                 yield from _files(entry, above | {path.resolve()})
 
 
-def _read(file: Path) -> Document:
+def _read(file: Path) -> SourceFile:
     if str(file) == "-":
         name, data = STANDARD_INPUT, sys.stdin.buffer.read(LARGEST + 1)
     else:

@@ -7,7 +7,7 @@ import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import Protocol
+from typing import Protocol, TypedDict, cast
 from urllib.parse import quote
 
 from dts_client.api import TaskOrId, id_of
@@ -16,6 +16,18 @@ from dts_client.http import Document, Http
 
 Progress = Callable[[str, int, int], object]
 """Called with the current file's path, the bytes received so far, and those of all files."""
+
+
+class FileList(TypedDict):
+    """Internal. The files of one attempt."""
+
+    taskId: str
+    attempt: int
+    attempts: list[int]
+    state: str
+    files: list[Document]
+    skipped: list[dict[str, str]]
+    moreSkipped: int
 
 
 class Artifacts:
@@ -31,7 +43,7 @@ class Artifacts:
 
         Files arrive after the task's result. Until then, `state` is "uploading".
         """
-        return ArtifactApi(self._http).files(id_of(task_id), attempt)
+        return dict(ArtifactApi(self._http).files(id_of(task_id), attempt))
 
     def read_artifact(self, task_id: TaskOrId, path: str, attempt: int = 0) -> Iterator[bytes]:
         """Yield the content of one file in pieces. Raises Refused with STILL_UPLOADING if it has not arrived yet."""
@@ -59,7 +71,7 @@ class Artifacts:
 class ArtifactSource(Protocol):
     """Internal. Where files are read."""
 
-    def files(self, task_id: str, attempt: int) -> Document: ...
+    def files(self, task_id: str, attempt: int) -> FileList: ...
     def read(self, task_id: str, path: str, attempt: int) -> Iterator[bytes]: ...
 
 
@@ -69,8 +81,8 @@ class ArtifactApi:
     def __init__(self, http: Http) -> None:
         self._http = http
 
-    def files(self, task_id: str, attempt: int) -> Document:
-        return self._http.ask("GET", _path(task_id), query=[("attempt", str(attempt))])
+    def files(self, task_id: str, attempt: int) -> FileList:
+        return cast(FileList, self._http.ask("GET", _path(task_id), query=[("attempt", str(attempt))]))
 
     def read(self, task_id: str, path: str, attempt: int) -> Iterator[bytes]:
         _names(path)
@@ -78,7 +90,7 @@ class ArtifactApi:
 
 
 def save_files(
-    source: ArtifactSource, listed: Document, directory: Path, *, overwrite: bool, progress: Progress | None = None
+    source: ArtifactSource, listed: FileList, directory: Path, *, overwrite: bool, progress: Progress | None = None
 ) -> list[Path]:
     """Internal. Save the complete files of a list, and return their paths. Raises OSError, Rejected, Unavailable.
 
@@ -89,7 +101,7 @@ def save_files(
 
 def save_lists(
     source: ArtifactSource,
-    lists: Mapping[str, Document],
+    lists: Mapping[str, FileList],
     directory: Path,
     *,
     overwrite: bool,

@@ -10,13 +10,12 @@ from typing import TYPE_CHECKING, Any
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
-from common.features.audit.entry import AuditEntry, AuditQuery
+from common.features.audit.entry import AuditDocument, AuditEntry, AuditQuery
 from common.features.audit.recording import Audited, AuditRecorder, audit_entry
 from common.features.operations import codecs
 from common.features.operations.codecs import many
 from common.features.operations.declarations import (
     AllOperations,
-    Document,
     From,
     Operation,
     Operations,
@@ -132,7 +131,7 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
         forms={"query": codecs.AUDIT_QUERY},
         result=codecs.TUPLE,
     )
-    def audit_page(self, query: AuditQuery, limit: int = 50, cursor: str = "") -> tuple[list[Document], str]:
+    def audit_page(self, query: AuditQuery, limit: int = 50, cursor: str = "") -> tuple[list[AuditDocument], str]:
         """Return up to `limit` entries, newest first, and the next cursor ('' after the last).
 
         A page can be shorter and still be followed by others. Raises InvalidTask for an invalid time or cursor.

@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import cast
 
 from common.domain.attempt import Attempt
 from common.domain.errors import InvalidTask
@@ -18,7 +19,7 @@ from common.features.operations import codecs
 from common.features.operations.codecs import many
 from common.features.operations.declarations import Document, From, Operations, changes, reads
 from common.features.outputs.attempt_logs import full_output
-from common.features.queries.answers import TaskDocument
+from common.features.queries.answers import Explanation, HistoryEntry, TaskDocument
 from common.features.queries.documents import latest_decision, task_document
 from common.features.queries.reader import Progress
 from common.features.stage5.teams.scope import callers_project, scope
@@ -134,12 +135,12 @@ class StoreTaskOperations(Operations):
         return self._store.read_log(task_id, attempt, offset, limit)
 
     @reads(Role.VIEWER, f"GET {PATH}/history", project=From.TASK, first="task")
-    def history(self, task_id: str) -> list[Document]:
+    def history(self, task_id: str) -> list[HistoryEntry]:
         """Return all changes of the task, oldest first; empty if it does not exist."""
-        return self._store.history(task_id)
+        return cast(list[HistoryEntry], self._store.history(task_id))
 
     @reads(Role.VIEWER, f"GET {PATH}/explain", project=From.TASK, first="task")
-    def explain(self, task_id: str) -> Document | None:
+    def explain(self, task_id: str) -> Explanation | None:
         """Return why the task is with its agent, or why it waits; None if it does not exist."""
         task = self._store.get(task_id)
         if task is None:
@@ -149,7 +150,7 @@ class StoreTaskOperations(Operations):
             decision["heldBy"] = holders
         if task.late or (task.late_at and not task.status.final):
             decision["lateSince" if task.late else "lateAt"] = task.late_at
-        return decision
+        return cast(Explanation, decision)
 
     @changes(
         _each_task("task.cancel"),

@@ -1,9 +1,9 @@
 """Routes for a task's history, its attempts, and the last decision on it."""
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 from common.features.operations.declarations import role_of
+from common.features.queries.answers import HistoryEntry
 from common.features.schedules.operations import Document
 from common.service.store_service import StoreService
 from stage4_api.api import models
@@ -33,7 +33,7 @@ def explain_task(context: Context, request: Request) -> Reply:
     return Reply(decision)
 
 
-def attempts_of(history: Sequence[Mapping[str, Any]]) -> list[Document]:
+def attempts_of(history: Sequence[HistoryEntry]) -> list[Document]:
     """Return the attempts in a history, in order."""
     attempts: dict[int, Document] = {}
     for entry in history:
@@ -54,7 +54,7 @@ def attempts_of(history: Sequence[Mapping[str, Any]]) -> list[Document]:
 _MEMBERS = ("agent", "boot", "assignedAt", "startedAt", "endedAt", "ended")
 
 
-def _history(context: Context, request: Request) -> list[Document]:
+def _history(context: Context, request: Request) -> list[HistoryEntry]:
     history = context.service.history(request.path["taskId"])
     if not history:
         raise task_not_found(request.path["taskId"])

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import TypedDict
 
 from dts_client.query import AuditQuery
 
@@ -32,3 +33,20 @@ class AuditEntry:
     """How many equal refusals this entry stands for."""
     projects: tuple[str, ...] = ()
     """Stage 5: the projects whose admins may read it. Where it can, the store takes them from what was changed."""
+
+
+class AuditDocument(TypedDict):
+    """An entry as the operations return it. Internal."""
+
+    entryId: str
+    at: str
+    verb: str
+    ids: list[str]
+    user: str | None
+    via: str
+    address: str | None
+    requestId: str | None
+    problem: str | None
+    tried: str | None
+    count: int
+    project: str | None

@@ -6,14 +6,13 @@ from typing import Any
 from redis import Redis
 
 from common.domain.errors import InvalidTask
-from common.features.audit.entry import AuditEntry, AuditQuery
+from common.features.audit.entry import AuditDocument, AuditEntry, AuditQuery
 from common.features.audit.retention import AuditRetention
 from common.process.plugins import Hook
 from common.store.keys import Keys
 from common.text.phrases import phrase
 from common.text.timestamps import from_ms, to_ms
 from common.transports.redis.client import redis_errors
-from dts_client.json_types import Document
 
 BATCH_SIZE = 1000
 """How many entries one request to Redis reads."""
@@ -44,7 +43,7 @@ class AuditOperations(AuditRetention):
 
     def audit_page(
         self, query: AuditQuery, limit: int = 50, cursor: str = "", project: str = ""
-    ) -> tuple[list[Document], str]:
+    ) -> tuple[list[AuditDocument], str]:
         """Return up to `limit` entries, newest first, and the next cursor ('' after the last).
 
         A page can have fewer entries than `limit`, or none, and still be followed by others, because each call reads a
@@ -53,7 +52,7 @@ class AuditOperations(AuditRetention):
         first = str(bound_ms(query.since)) if query.since else "-"
         last = f"({bound_ms(query.until)}" if query.until else "+"
         last = f"({checked_cursor(cursor)}" if cursor else last
-        found: list[Document] = []
+        found: list[AuditDocument] = []
         size = PROJECT_BATCH if project else BATCH_SIZE
         for _ in range(MAX_SCANNED // BATCH_SIZE):
             with redis_errors():
@@ -102,7 +101,7 @@ def _fields(entry: AuditEntry, projects: str) -> dict[Any, Any]:
     return {**usual, **{name: value for name, value in rest.items() if value}, **count}
 
 
-def entry_document(entry_id: str, fields: Mapping[str, str]) -> Document:
+def entry_document(entry_id: str, fields: Mapping[str, str]) -> AuditDocument:
     """Return an entry of the stream as a JSON object."""
     via, _, user = fields.get("by", "").partition("/")
     return {

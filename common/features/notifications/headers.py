@@ -2,13 +2,21 @@
 
 import re
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, TypedDict, cast
 
 from common.features.notifications.fields import HIDDEN_URL, hidden_headers, missing_value
 from common.features.notifications.receivers import HIDDEN, is_hidden, list_receivers
 from dts_client.json_types import Document
 
-Change = Callable[[str, Document], Document]
+
+class _Receiver(TypedDict, total=False):
+    """The fields of a receiver that can hold secrets."""
+
+    url: str
+    headers: dict[str, str]
+
+
+Change = Callable[[str, _Receiver], _Receiver]
 """Takes the place of a `notify` in its document, and a receiver with headers. Returns the changed receiver."""
 _STRING = r'"(?:\\.|[^"\\])*+"?'
 _HEADERS = re.compile(rf'("headers?"\s*:\s*)(?:[{{\[](?:{_STRING}|[^"}}\]])*+[}}\]]?|{_STRING})', re.IGNORECASE)
@@ -32,12 +40,12 @@ def restore_headers(document: Mapping[str, Any], stored: Mapping[str, Any]) -> D
     """
     known: dict[tuple[str, str, str], list[str]] = {}
 
-    def collect(place: str, one: Document) -> Document:
+    def collect(place: str, one: _Receiver) -> _Receiver:
         for name, value in one["headers"].items():
             known.setdefault((place, one["url"], name), []).append(value)
         return one
 
-    def restore(place: str, one: Document) -> Document:
+    def restore(place: str, one: _Receiver) -> _Receiver:
         headers = dict(one["headers"])
         for name in hidden_headers(one):
             # Several receivers can have one URL; they get their values in order.
@@ -54,7 +62,7 @@ def restore_headers(document: Mapping[str, Any], stored: Mapping[str, Any]) -> D
 def check_urls_given(document: Mapping[str, Any]) -> None:
     """Raise ValueError if a receiver in a task, workflow, schedule or job was copied from a viewer's answer."""
 
-    def check(place: str, one: Document) -> Document:
+    def check(place: str, one: _Receiver) -> _Receiver:
         if is_hidden(one["url"]):
             raise ValueError(f"{place}notify: {HIDDEN_URL}")
         return one
@@ -65,7 +73,7 @@ def check_urls_given(document: Mapping[str, Any]) -> None:
 def _changed(document: Mapping[str, Any], change: Change, place: str = "", having: str = "headers") -> Document:
     found = dict(document)
     if notify := document.get("notify"):
-        each = [change(place, one) if having in one else one for one in list_receivers(notify)]
+        each = [change(place, cast(_Receiver, one)) if having in one else one for one in list_receivers(notify)]
         found["notify"] = each if isinstance(notify, list) else each[0]
     for part in ("task", "workflow", "schedule"):
         if isinstance(document.get(part), Mapping):

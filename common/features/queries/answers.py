@@ -8,6 +8,7 @@ from common.features.stage5.jobs.answers import JobRunDocument
 class OtherFields(TypedDict):
     """Fields from TaskSpec, Family and the REST API. Declare one here only when code reads it by name."""
 
+    name: str
     outputLimit: int
     retries: int
     logs: NotRequired[dict[str, Any]]
@@ -71,3 +72,43 @@ class BulkResult(TypedDict):
     warning: NotRequired[str]
     warnings: NotRequired[list[str]]
     task: NotRequired[TaskDocument]
+
+
+_Transition = TypedDict("_Transition", {"from": str, "to": str}, total=False)
+
+
+class HistoryEntry(_Transition, total=False):
+    """A change of a task. Some verbs have further fields."""
+
+    at: str
+    verb: str
+    by: str
+    attempt: int
+    agent: str
+    boot: str
+
+
+class Explanation(TypedDict, total=False):
+    """Why a task is with its agent, or why it waits. Strategies and features add further fields."""
+
+    because: str
+    chosen: str
+
+
+class MatchDocument(TypedDict):
+    """A task, and the line of its output that has the text from `start` to `end`."""
+
+    task: TaskDocument
+    attempt: int
+    line: str
+    start: int
+    end: int
+
+
+class SearchPage(TypedDict):
+    """A page of a search in output."""
+
+    matches: list[MatchDocument]
+    nextCursor: str | None
+    timedOut: bool
+    unreadable: NotRequired[list[str]]

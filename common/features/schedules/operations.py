@@ -3,7 +3,7 @@
 import json
 from collections.abc import Collection, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, cast
 
 from common.domain.errors import InvalidSchedule, Rejected
 from common.domain.responses import ChangeResult
@@ -18,6 +18,7 @@ from common.features.operations.declarations import Document, From, Operations, 
 from common.features.queries.documents import task_document, with_warnings
 from common.features.schedules import stage5
 from common.features.schedules.admission import admit_schedule, scheduled_run
+from common.features.schedules.answers import ScheduleDocument
 from common.features.schedules.decision import backfill_runs, initial_decision, manual_run
 from common.features.schedules.documents import command_of, outcomes, run_document, schedule_document, written_document
 from common.features.schedules.merging import merged
@@ -164,10 +165,10 @@ class StoreSchedules(Operations):
         states = self._store.run_states(map(run_id_of, runs))
         runs = [run_document(run, last_known_state(states[run_id_of(run)], run, record.fields)) for run in runs]
         # It has no `lastResult`, because 0.2.0 reads this document back as a definition and refuses unknown fields.
-        return _documents(self._store, [record], explained=True)[0] | {"runs": runs}
+        return {**_documents(self._store, [record], explained=True)[0], "runs": runs}
 
     @reads(Role.VIEWER, "GET /api/v1/schedules", project=From.SCOPE, result=TUPLE)
-    def schedules(self, limit: int, cursor: str = "") -> tuple[list[Document], str]:
+    def schedules(self, limit: int, cursor: str = "") -> tuple[list[ScheduleDocument], str]:
         """List the schedules, sorted by id.
 
         Returns up to `limit` of them after `cursor`, and the next cursor ('' after the last one). The `lastResult` of
@@ -341,15 +342,18 @@ class StoreSchedules(Operations):
         return self._store.put_schedule(schedule_id, schedule, decision, by, revision)[0]
 
 
-def _documents(store: TaskStore, stored: Sequence[StoredSchedule], *, explained: bool = False) -> list[Document]:
+def _documents(
+    store: TaskStore, stored: Sequence[StoredSchedule], *, explained: bool = False
+) -> list[ScheduleDocument]:
     # A schedule lists a run until the leader checks it again, which may be long after the run's end.
     now, states = store.now(), store.run_states(run_id for record in stored for run_id in record.runs)
     calendars, names = stage5.stored_calendars(store.redis, store.keys), Names(store)
-    return [
+    documents = [
         schedule_document(record, now, calendars, explained=explained)
         | {"running": [one for one in record.runs if not states[one].ended], **names.field(record.schedule_id)}
         for record in stored
     ]
+    return cast(list[ScheduleDocument], documents)
 
 
 def visible_schedules(store: TaskStore) -> list[str]:
@@ -377,7 +381,7 @@ def matching_schedules(
     return found, bad
 
 
-def listed_schedules(store: TaskStore, stored: Sequence[StoredSchedule]) -> list[Document]:
+def listed_schedules(store: TaskStore, stored: Sequence[StoredSchedule]) -> list[ScheduleDocument]:
     """Return the documents of schedules, each with its `lastResult`. Internal."""
     results = _last_results(store, stored)
     return [

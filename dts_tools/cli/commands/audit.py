@@ -5,7 +5,7 @@ import threading
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, cast
 
 import click
 
@@ -14,7 +14,7 @@ from dts_tools.cli.options import json_option, tasks_option
 from dts_tools.output.console import on_terminal, print_json, print_note
 
 if TYPE_CHECKING:
-    from common.features.audit.entry import AuditQuery
+    from common.features.audit.entry import AuditDocument, AuditQuery
     from dts_tools.cli.connection import TaskConnection
 
 PAGE = 1000
@@ -106,7 +106,7 @@ def audit(
 
 def _entries(
     place: "TaskConnection", query: "AuditQuery", limit: int | None, after: str = ""
-) -> Iterator[dict[str, Any]]:
+) -> Iterator["AuditDocument"]:
     """Yield entries, newest first, up to `limit` or down to the entry `after`."""
     cursor, left = "", limit
     while left is None or left > 0:
@@ -114,7 +114,7 @@ def _entries(
         for entry in page:
             if after and _sort_key(entry["entryId"]) <= _sort_key(after):
                 return
-            yield entry
+            yield cast("AuditDocument", entry)
         left = None if left is None else left - len(page)
         if not cursor:
             return

@@ -1,11 +1,13 @@
 """`dts list --grep`: lists the tasks that have a text in their output."""
 
 from collections.abc import Callable, Sequence
+from typing import cast
 
 import click
 
 from common.clock import Clock
 from common.domain.query import Query
+from common.features.queries.answers import MatchDocument, SearchPage
 from dts_client.api import search_page
 from dts_client.json_types import Document
 from dts_client.search import unreadable_message
@@ -22,11 +24,10 @@ SECONDS = 10.0
 def list_matches(place: TaskConnection, text: str, query: Query, options: Document) -> bool:
     """Print one page of matches. `options` are those of `dts list`. Returns whether all its logs could be read."""
 
-    def request(limit: int, cursor: str) -> Document:
+    def request(limit: int, cursor: str) -> SearchPage:
         page = _request(place, text, query, limit, cursor, quick=options["quick"])
-        return page | {
-            "matches": [match for match in page["matches"] if has_status(match["task"], options["statuses"])]
-        }
+        matches = [match for match in page["matches"] if has_status(match["task"], options["statuses"])]
+        return {**page, "matches": matches}
 
     page = _search(request, place.clock, options["limit"], options["cursor"])
     if options["as_json"]:
@@ -42,7 +43,7 @@ def list_matches(place: TaskConnection, text: str, query: Query, options: Docume
     return not page["unreadable"]
 
 
-def _notes(page: Document, *, quick: bool, as_json: bool) -> list[str]:
+def _notes(page: SearchPage, *, quick: bool, as_json: bool) -> list[str]:
     """Return the reasons why matches may be missing, or that there are no matches."""
     notes = [unreadable_message(page["unreadable"])] if page["unreadable"] else []
     if quick:
@@ -57,30 +58,30 @@ def _notes(page: Document, *, quick: bool, as_json: bool) -> list[str]:
     return notes
 
 
-def _search(request: Callable[[int, str], Document], clock: Clock, limit: int, cursor: str) -> Document:
+def _search(request: Callable[[int, str], SearchPage], clock: Clock, limit: int, cursor: str) -> SearchPage:
     """Return `limit` matches, or fewer if there are no more or the time is over."""
-    matches, unreadable, deadline = dict[str, Document](), set[str](), clock.monotonic() + SECONDS
+    matches, unreadable, deadline = dict[str, MatchDocument](), set[str](), clock.monotonic() + SECONDS
     while True:
         page = request(limit - len(matches), cursor)
         # A task that was running can be on a later page again, once it has ended.
         matches |= {match["task"]["taskId"]: match for match in page["matches"]}
         unreadable.update(page.get("unreadable", ()))
-        cursor = page["nextCursor"]
+        cursor = page["nextCursor"] or ""
         if not cursor or len(matches) >= limit or (page["timedOut"] and clock.monotonic() >= deadline):
             return page | {"matches": list(matches.values()), "unreadable": sorted(unreadable - matches.keys())}
 
 
-def _request(place: TaskConnection, text: str, query: Query, limit: int, cursor: str, *, quick: bool) -> Document:
+def _request(place: TaskConnection, text: str, query: Query, limit: int, cursor: str, *, quick: bool) -> SearchPage:
     if place.api:
-        return search_page(place.api, text, query, limit, cursor, quick=quick)
+        return cast(SearchPage, search_page(place.api, text, query, limit, cursor, quick=quick))
     # An operation of a plug-in, whose types this package can't import.
     search = getattr(place.tasks, "search_excerpts" if quick else "search_output", None)
     if search is None:
         raise click.UsageError("--grep needs the plug-in log_search; install dts again.")
-    return dict(search(text, query, limit, cursor).document())
+    return cast(SearchPage, search(text, query, limit, cursor).document())
 
 
-def _draw(matches: Sequence[Document]) -> None:
+def _draw(matches: Sequence[MatchDocument]) -> None:
     from rich.text import Text
 
     screen = terminal()

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from common.features.queries.documents import Agents
     from common.features.schedules.schedule import Schedule
     from common.service.tasks import Tasks
+    from dts_client.apply_types import ChangedObject
 
 BY = "cli"
 PAGE = 1000
@@ -64,7 +65,7 @@ def print_difference(schedule: "Schedule", stored: dict[str, Any]) -> None:
 
     if fields := diff.changed_fields(*_compared(schedule, stored)):
         change = {"action": "change", "kind": "schedule", "id": stored["scheduleId"], "file": "", "fields": fields}
-        print_changes([change], err=True)
+        print_changes([cast("ChangedObject", change)], err=True)
 
 
 def _compared(schedule: "Schedule", stored: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
@@ -83,10 +84,10 @@ def _compared(schedule: "Schedule", stored: dict[str, Any]) -> tuple[dict[str, A
 
 def all_schedules(schedules: "Tasks") -> list[dict[str, Any]]:
     """Return all schedules, sorted by id."""
-    found, cursor = schedules.schedules(PAGE)
+    found, cursor = cast(tuple[list[dict[str, Any]], str], schedules.schedules(PAGE))
     while cursor:
         page, cursor = schedules.schedules(PAGE, cursor)
-        found += page
+        found += cast(list[dict[str, Any]], page)
     return found
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from dts_client.json_types import Document
+from dts_client.apply_types import ChangedField, ChangedObject, FileLine
 from dts_tools.output.console import colour_wanted, many_lines
 
 SIGNS = {"create": "+", "change": "~", "delete": "-"}
@@ -16,7 +16,7 @@ _COLOURS = {"+": "green", "~": "yellow", "-": "red"}
 MOST_FILES = 50
 
 
-def print_changes(changes: Sequence[Document], *, err: bool = False) -> None:
+def print_changes(changes: Sequence[ChangedObject], *, err: bool = False) -> None:
     """Print a diff: a heading for each object, and the fields that differ."""
     lines: list[str] = []
     for change in changes:
@@ -28,7 +28,7 @@ def print_changes(changes: Sequence[Document], *, err: bool = False) -> None:
         click.echo("\n".join(lines), err=err, color=colour_wanted(sys.stderr if err else sys.stdout))
 
 
-def _lines(change: Document) -> Iterator[str]:
+def _lines(change: ChangedField) -> Iterator[str]:
     name, old, new = change["field"], change["old"], change["new"]
     if files := change.get("files"):
         yield f"{'+' if old is None else '-' if new is None else '~'} {name}:"
@@ -53,7 +53,7 @@ def _text(value: Any, *, whole: bool = False) -> str:
     return json.dumps(value, ensure_ascii=False)
 
 
-def place_of(where: Document) -> str:
+def place_of(where: FileLine) -> str:
     """Return FILE:LINE, or only the file if the line is unknown."""
     return f"{where['file']}:{where['line']}" if where["line"] else str(where["file"])
 

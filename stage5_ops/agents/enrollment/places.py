@@ -3,11 +3,12 @@
 from collections.abc import Mapping, Sequence
 from functools import partial
 from math import ceil
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from common.domain.status import Answer
 from dts_client.agents import TOKENS, Agents
 from dts_client.http import Document, Http, Refused
+from stage5_ops.agents.enrollment.documents import IssuedJoinToken, ListedJoinToken
 
 if TYPE_CHECKING:
     from common.service.tasks import TaskService
@@ -19,8 +20,8 @@ class ApiPlace(Agents):
     def __init__(self, http: Http) -> None:
         self._http, self.api, self.url = http, http, http.urls
 
-    def create_server_token(self, seconds: int) -> Document:
-        return self._http.ask("POST", TOKENS, {"server": True, "seconds": seconds}, again=False)
+    def create_server_token(self, seconds: int) -> IssuedJoinToken:
+        return cast(IssuedJoinToken, self._http.ask("POST", TOKENS, {"server": True, "seconds": seconds}, again=False))
 
     def loans(self) -> list[Document]:
         try:
@@ -43,20 +44,22 @@ class StorePlace:
         self._relabel = partial(operations.relabel, service)
         self.loans = partial(operations.loans_of, service)
 
-    def create_join_token(self, labels: Mapping[str, str] | None, *, expires: float, uses: int, reuse: str) -> Document:
+    def create_join_token(
+        self, labels: Mapping[str, str] | None, *, expires: float, uses: int, reuse: str
+    ) -> IssuedJoinToken:
         from stage5_ops.agents.enrollment.models import NewJoinToken
 
         given = {} if labels is None else {"labels": dict(labels)}
         asked = NewJoinToken(**given, seconds=ceil(expires), uses=uses, reuse=reuse or None, server=False)
-        return dict(self._issue(asked, "cli"))
+        return self._issue(asked, "cli")
 
-    def create_server_token(self, seconds: int) -> Document:
+    def create_server_token(self, seconds: int) -> IssuedJoinToken:
         from stage5_ops.agents.enrollment.models import NewJoinToken
 
-        return dict(self._issue(NewJoinToken(server=True, seconds=seconds, uses=1, reuse=None), "cli"))
+        return self._issue(NewJoinToken(server=True, seconds=seconds, uses=1, reuse=None), "cli")
 
-    def join_tokens(self) -> list[Document]:
-        return [dict(one) for one in self._service.list_join_tokens()]
+    def join_tokens(self) -> list[ListedJoinToken]:
+        return self._service.list_join_tokens()
 
     def revoke_join_token(self, token_id: str) -> bool:
         return self._service.revoke_join_token(token_id, "cli") is not Answer.NOT_FOUND

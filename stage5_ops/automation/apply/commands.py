@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import asdict
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, cast
 
 import click
 
@@ -15,6 +15,7 @@ from dts_tools.output.console import print_json, print_note
 from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
+    from dts_client.apply_types import ApplyBody, ApplyReport
     from dts_client.http import Document, Http
     from stage5_ops.automation.jobs.cli.connection import JobApi
 
@@ -74,7 +75,7 @@ def apply(ctx: click.Context, /, paths: Sequence[str], source: str | None, as_js
             if jobs is None:
                 result = _check_offline(body, quiet=as_json)
             else:
-                result = _apply(jobs, body, dry_run=given["dry_run"] or given["check"], quiet=as_json)
+                result = dict(_apply(jobs, body, dry_run=given["dry_run"] or given["check"], quiet=as_json))
         except Refused as error:
             if error.code != "INVALID_FILES":
                 raise
@@ -87,7 +88,7 @@ def apply(ctx: click.Context, /, paths: Sequence[str], source: str | None, as_js
     ctx.exit(ExitCode.FAILED if given["check"] and result["changes"] else ExitCode.OK)
 
 
-def _apply(jobs: "JobApi", body: "Document", *, dry_run: bool, quiet: bool) -> "Document":
+def _apply(jobs: "JobApi", body: "ApplyBody", *, dry_run: bool, quiet: bool) -> "ApplyReport":
     """Print the changes, then make exactly these."""
     from dts_client.apply_bundles import prepare
     from dts_client.apply_commits import send_with_commits
@@ -115,14 +116,14 @@ def _apply(jobs: "JobApi", body: "Document", *, dry_run: bool, quiet: bool) -> "
     return result
 
 
-def _send(api: "Http", body: dict[str, Any]) -> "Document":
+def _send(api: "Http", body: "ApplyBody") -> "ApplyReport":
     from dts_client.apply import PATH
     from dts_client.http import Refused
     from stage5_ops.automation.apply.views import showing_progress
 
     with showing_progress(lambda: api.ask("GET", PATH)["running"]):
         try:
-            return api.ask("POST", PATH, body, again="dryRun" in body)
+            return cast("ApplyReport", api.ask("POST", PATH, dict(body), again="dryRun" in body))
         except Refused as error:
             if error.code == "NOT_FOUND":
                 raise Rejected("this server has no `apply`; it needs stage 5 of version 0.4.0 or newer") from None
@@ -132,12 +133,12 @@ def _send(api: "Http", body: dict[str, Any]) -> "Document":
             raise Unreachable(f"{error}. {done}") from None
 
 
-def _check_offline(body: "Document", *, quiet: bool) -> "Document":
+def _check_offline(body: "ApplyBody", *, quiet: bool) -> "Document":
     from dts_client.apply_bundles import invalid_files, prepare
     from stage5_ops.automation.apply.models import AppliedFile
     from stage5_ops.automation.apply.reader import read_files, similar_names
 
-    def refuse_unsent(request: "Document") -> None:
+    def refuse_unsent(request: "ApplyBody") -> None:
         definitions, _ = read_files([AppliedFile.model_validate(file) for file in request["files"]])
         if unsent := [place for definition in definitions.values() for place in definition.unsent]:
             raise invalid_files([], selections=unsent)

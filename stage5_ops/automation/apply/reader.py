@@ -19,9 +19,10 @@ from common.text.phrases import find_phrase, id_of, values_of
 from common.text.syntax.values import BadSyntax, LocatedMapping, line_of, to_plain, without_keys
 from common.text.syntax.yaml_reader import parse_yaml
 from common.text.yaml_files import parse_typed_documents
+from dts_client.apply_types import Selection
 from stage5_ops.automation.apply.kinds import KINDS, Key, Kind
 from stage5_ops.automation.apply.models import AppliedFile
-from stage5_ops.automation.apply.selections import Selection, with_sent_bundles
+from stage5_ops.automation.apply.selections import with_sent_bundles
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 

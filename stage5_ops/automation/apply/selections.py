@@ -1,9 +1,10 @@
 """Replaces the paths in a definition's `files` by the bundle ids that the client sent for them. Internal."""
 
 from collections.abc import Mapping
-from typing import Any, TypedDict
+from typing import Any
 
 from common.text.syntax.values import UnquotedScalar, line_of, to_plain
+from dts_client.apply_types import Selection
 from dts_client.selections import with_bundle_ids
 from stage5_ops.automation.apply.models import AppliedFile
 
@@ -12,16 +13,6 @@ NOT_SENT = (
     "`dts docs apply` explains the REST calls"
 )
 _STAND_IN = f"sha256:{'0' * 64}"
-
-
-class Selection(TypedDict):
-    """A value of `files` for which the request has no bundle."""
-
-    file: str
-    line: int
-    selection: Any
-    project: bool
-    """Whether a task with `dependencies: project` gets these files."""
 
 
 def with_sent_bundles(values: Mapping[str, Any], file: AppliedFile) -> tuple[Any, list[Selection]]:

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 
+from dts_client.apply_types import ApplyReport, FileProblem
 from dts_client.errors import DtsError
 from dts_client.json_types import Document
 from dts_tools.cli.errors import print_error
@@ -15,7 +16,7 @@ from dts_tools.output.console import print_note, waiting
 MOST_NAMED = 20
 
 
-def print_summary(result: Document) -> None:
+def print_summary(result: ApplyReport) -> None:
     """Print the warnings and the number of changes, on standard error."""
     for warning in result["warnings"]:
         print_note(f"warning: {warning}")
@@ -28,7 +29,7 @@ def print_summary(result: Document) -> None:
     print_note(f"Source {result['source']}: {', '.join([*parts, str(result['unchanged']) + ' unchanged'])}.{end}")
 
 
-def print_errors(errors: Sequence[Document]) -> None:
+def print_errors(errors: Sequence[FileProblem]) -> None:
     """Print each error as FILE:LINE: MESSAGE, which editors and CI systems turn into links."""
     for error in errors:
         print_note(f"{place_of(error)}: {error['message']}" if error["file"] else error["message"])

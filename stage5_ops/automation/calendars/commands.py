@@ -13,6 +13,7 @@ from dts_tools.cli.options import api_option, json_option
 from dts_tools.output.console import many_lines, on_terminal, print_json, print_note, print_table
 
 if TYPE_CHECKING:
+    from stage5_ops.automation.calendars.documents import CalendarShown
     from stage5_ops.automation.calendars.model import Calendar
     from stage5_ops.automation.calendars.sources.imported import Imported
 
@@ -296,7 +297,7 @@ def _print_yaml(name: str, definition: "Calendar") -> None:
     click.echo(many_lines(yaml_text([{"calendarId": name} | definition.document()])), nl=False)
 
 
-def _print_stored(old: dict[str, Any] | None, new: dict[str, Any], *, as_json: bool) -> None:
+def _print_stored(old: "CalendarShown | None", new: "CalendarShown", *, as_json: bool) -> None:
     from stage5_ops.automation.calendars.terminal import print_warnings
 
     if as_json:

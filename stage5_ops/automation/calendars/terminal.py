@@ -6,16 +6,17 @@ from contextlib import contextmanager
 from datetime import date
 from difflib import get_close_matches
 from itertools import zip_longest
-from typing import Any
+from typing import Any, cast
 
 import click
 from rich.text import Text
 
 from dts_client.calendars import PATH, Calendars
-from dts_client.http import Document, Http
+from dts_client.http import Http
 from dts_client.resources import item_path
 from dts_tools.cli.errors import NotFound, Refused
 from dts_tools.output.console import Cell, on_terminal, print_details, print_line, print_note, print_table, terminal
+from stage5_ops.automation.calendars.documents import CalendarShown
 from stage5_ops.automation.calendars.model import WEEKDAYS, Calendar, check_name
 from stage5_ops.base.refusals import open_api
 
@@ -30,25 +31,25 @@ class CalendarApi(Calendars):
     def __init__(self, api: Http, today: date) -> None:
         self._http, self.today = api, today
 
-    def require(self, name: str) -> Document:
+    def require(self, name: str) -> CalendarShown:
         """Return the calendar. Raises NotFound, which suggests a similar name."""
         if found := self.calendar(check_name(name)):
-            return found
+            return cast(CalendarShown, found)
         near = get_close_matches(name.lower(), [one["calendarId"] for one in self.calendars()], n=1, cutoff=0.5)
         hint = f" Did you mean {near[0]!r}?" if near else ""
         raise NotFound(f"there is no calendar {name!r}.{hint} `dts calendar list` shows the calendars")
 
-    def to_change(self, name: str) -> Document | None:
+    def to_change(self, name: str) -> CalendarShown | None:
         """Return the calendar, or None if it does not exist. Raises Refused if `dts apply` manages it."""
         found = self.calendar(check_name(name))
         if found and found["source"]:
             raise Refused(f"the calendar {name!r} comes from {found['source']}. Change that file, and run `dts apply`")
-        return found
+        return cast(CalendarShown | None, found)
 
-    def replace(self, name: str, calendar: Calendar, old: Document | None) -> Document:
+    def replace(self, name: str, calendar: Calendar, old: CalendarShown | None) -> CalendarShown:
         """Store the calendar, unless somebody has changed it since it was `old`."""
         seen = [("revision", old["revision"] if old else "0")]
-        return self._http.ask("PUT", item_path(PATH, name), calendar.document(), query=seen)
+        return cast(CalendarShown, self._http.ask("PUT", item_path(PATH, name), calendar.document(), query=seen))
 
 
 @contextmanager

@@ -15,7 +15,6 @@ from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.features.audit.entry import REFUSED
 from common.features.audit.recording import AuditRecorder, audit_entry
-from common.features.operations.declarations import Document
 from common.process.failpoints import failpoint
 from common.store.tasks import TaskStore
 from common.text.phrases import id_of, in_sequence, phrase
@@ -30,7 +29,7 @@ from stage5_ops.automation.webhooks.documents import INVALID_PARAMS, HookResult
 from stage5_ops.automation.webhooks.hook_secret import reveal
 from stage5_ops.automation.webhooks.payload import Payload, printable
 from stage5_ops.automation.webhooks.signatures import verified, why_incomplete, why_not_now
-from stage5_ops.automation.webhooks.store import DELIVERIES, Claim, Entry, HookStore, Outcome
+from stage5_ops.automation.webhooks.store import DELIVERIES, Claim, Details, Entry, HookStore, Outcome
 from stage5_ops.base.runs import RunRef
 from stage5_ops.history.runs.reader import RunReader
 
@@ -70,7 +69,7 @@ class HookReceiver:
                 return cast(HookResult, answer)
         raise Unavailable(f"the job was changed {TRIES} times while its run was started")
 
-    def _decide(self, arrival: Arrival) -> Document | None:
+    def _decide(self, arrival: Arrival) -> Details | None:
         """Returns None if the job was changed meanwhile: its new revision may have another hook, or none."""
         hook, parameters, revision = self._hook_of(arrival.job_id)
         if why := why_incomplete(arrival.delivery):
@@ -91,17 +90,17 @@ class HookReceiver:
         start = replace(start, run_id=claim.run_id, revision=revision, digest=digest)
         # An earlier request may have ended between creating its run and settling it.
         if run := claim.run or (claim.run_id != arrival.request and self._runs.find(claim.run_id)):
-            answer: Document | None = self._settle(start, run, arrival.request)
+            answer: Details | None = self._settle(start, run, arrival.request)
         else:
             answer = _why_no_run(hook, payload, claim) or self._start(start, hook, arrival.request)
         if answer:
-            about = {"event": payload.event, "deliveryId": printable(delivery.delivery_id)}
+            about: Details = {"event": payload.event, "deliveryId": printable(delivery.delivery_id)}
             self._record(arrival, f"{answer['outcome']}:{digest}", answer | about)
             if delivery.suspends:
                 self._report(arrival.job_id, digest, answer)
         return answer
 
-    def _report(self, job_id: str, digest: str, answer: Document) -> None:
+    def _report(self, job_id: str, digest: str, answer: Details) -> None:
         """The sender gets 200 for an invalid value, so only the list of problems makes it known."""
         if answer.get("code") == INVALID_PARAMS:
             self._hooks.note_invalid(job_id, digest)
@@ -141,7 +140,7 @@ class HookReceiver:
             return str(error)
         return verified(arrival.delivery, hook.secret, value)
 
-    def _start(self, start: Start, hook: Hook, request: str) -> Document | None:
+    def _start(self, start: Start, hook: Hook, request: str) -> Details | None:
         try:
             run = self._starter.start(start)
         except Rejected as error:
@@ -153,18 +152,18 @@ class HookReceiver:
             return _failed(INVALID_PARAMS, _invalid(hook, run["problems"]))
         return _failed("QUEUE_FULL", run.get("quota", _FULL)) if run["answer"] == Answer.FULL else None
 
-    def _settle(self, start: Start, run: RunRef, request: str) -> Document:
+    def _settle(self, start: Start, run: RunRef, request: str) -> Details:
         answer = self._hooks.settle(start.job_id, start.digest, request, run)
         if answer is Answer.CONFLICT:
             reason = phrase("hook.repeated", "the same delivery has started a run before")
-            return {"outcome": Outcome.REPEATED, "reason": reason, **run.document()}
+            return {"outcome": Outcome.REPEATED, "reason": reason, **cast(Details, run.document())}
         if answer is Answer.OK:
             log.info("%s started as a run of %s by %s", start.run_id, start.job_id, start.by)
             if self._recorder:
                 self._recorder.record([audit_entry("job.run", [start.job_id, start.run_id], start.by)])
-        return {"outcome": Outcome.STARTED, "reason": None, **run.document()}
+        return {"outcome": Outcome.STARTED, "reason": None, **cast(Details, run.document())}
 
-    def _refuse(self, arrival: Arrival, hook: Hook | None, why: str, *, answer: str) -> Document:
+    def _refuse(self, arrival: Arrival, hook: Hook | None, why: str, *, answer: str) -> Details:
         """Nothing that a stranger has written is stored, not even the name in the path unless it is a hook's."""
         if hook:
             key = f"{arrival.delivery.sender}:{id_of(why)}"
@@ -175,12 +174,12 @@ class HookReceiver:
             self._recorder.record([replace(entry, problem="BAD_SIGNATURE", tried=tried, count=count)])
         return {"outcome": Outcome.REFUSED, "reason": answer}
 
-    def _record(self, arrival: Arrival, key: str, details: Document) -> None:
+    def _record(self, arrival: Arrival, key: str, details: Details) -> None:
         details = details | {"sender": arrival.delivery.sender, "address": caller.get().address}
         self._hooks.record(arrival.job_id, Entry(key, arrival.request, details["outcome"], details))
 
 
-def _why_no_run(hook: Hook, payload: Payload, claim: Claim) -> Document | None:
+def _why_no_run(hook: Hook, payload: Payload, claim: Claim) -> Details | None:
     """Return the answer for a signed delivery that starts nothing."""
     if payload.event != claim.event:
         # GitHub does not sign the event. So a ping or a filtered delivery could be sent again as a push.
@@ -197,7 +196,7 @@ def _why_no_run(hook: Hook, payload: Payload, claim: Claim) -> Document | None:
     return {"outcome": Outcome.FILTERED, "reason": why} if why else None
 
 
-def _failed(code: str, reason: str) -> Document:
+def _failed(code: str, reason: str) -> Details:
     return {"outcome": Outcome.FAILED, "reason": reason, "code": code}
 
 

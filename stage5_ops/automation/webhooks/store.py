@@ -5,14 +5,14 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import NamedTuple
+from typing import NamedTuple, TypedDict, cast
 
 from common.domain.status import Answer
-from common.features.operations.declarations import Document
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.phrases import decode_phrases, encode_phrases, with_phrases
 from common.transports.redis.client import redis_errors
+from dts_client.run_names import RunId
 from stage5_ops.automation.webhooks.documents import HookDelivery
 from stage5_ops.automation.webhooks.keys import HookKeys
 from stage5_ops.base.runs import RunRef
@@ -52,6 +52,18 @@ class Claim(NamedTuple):
     key: str
 
 
+class Details(RunId, TypedDict, total=False):
+    """What became of a delivery, and where it came from."""
+
+    outcome: Outcome
+    reason: str | None
+    code: str
+    event: str
+    deliveryId: str
+    sender: str
+    address: str
+
+
 @dataclass(frozen=True, slots=True)
 class Entry:
     """A delivery for the list. Entries with the same `key` become one, with their number."""
@@ -59,7 +71,7 @@ class Entry:
     key: str
     request: str
     outcome: Outcome
-    details: Document
+    details: Details
 
 
 class HookStore:
@@ -100,7 +112,7 @@ class HookStore:
         """Add a delivery to the list. Refused ones have their own, so that strangers can't displace the others."""
         key = self._keys.refused(job_id) if entry.outcome is Outcome.REFUSED else self._keys.deliveries(job_id)
         fields = {"key": entry.key, "request": entry.request, "outcome": entry.outcome}
-        fields |= {name: value for name in _SHOWN if (value := entry.details.get(name))}
+        fields |= {name: cast(str, value) for name in _SHOWN if (value := entry.details.get(name))}
         fields["reasonIds"] = encode_phrases([entry.details.get("reason") or ""])
         self._scripts.call("record", "", [key], [json.dumps(fields), KEPT, REMEMBERED])
 

@@ -5,12 +5,13 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path
+from typing import Literal, cast
 
 import click
 
 from common.text.formatting import format_size
 from dts_client import http
-from dts_client.artifacts import ArtifactApi, ArtifactSource, save_lists
+from dts_client.artifacts import ArtifactApi, ArtifactSource, FileList, save_lists
 from dts_client.http import Document
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound, Refused
@@ -22,7 +23,7 @@ NOTES = {
     "lost": "The agent has stopped sending the files. They will arrive if it comes back with its data directory.",
 }
 NO_ARCHIVE = "files of tasks are kept only with an archive; see `dts docs archive`. If there is one, use the API"
-Lists = dict[str, Document]
+Lists = dict[str, FileList]
 """The list of each task, by the prefix of its paths: "" for a single task, and "NAME/" in a workflow."""
 
 
@@ -68,7 +69,7 @@ def _lists(place: TaskConnection, source: ArtifactSource, run: FoundRun, attempt
     return {f"{task['name']}/": _list(source, task["taskId"], 0) for task in started}
 
 
-def _uploaded(place: TaskConnection, source: ArtifactSource, listed: Document) -> Document:
+def _uploaded(place: TaskConnection, source: ArtifactSource, listed: FileList) -> FileList:
     if listed["state"] == "uploading":
         with waiting("The agent is still uploading the files"):
             while listed["state"] == "uploading":
@@ -77,7 +78,7 @@ def _uploaded(place: TaskConnection, source: ArtifactSource, listed: Document) -
     return listed
 
 
-def _list(source: ArtifactSource, task_id: str, attempt: int) -> Document:
+def _list(source: ArtifactSource, task_id: str, attempt: int) -> FileList:
     try:
         listed = source.files(task_id, attempt)
     except http.Refused as refused:
@@ -89,7 +90,7 @@ def _list(source: ArtifactSource, task_id: str, attempt: int) -> Document:
     return listed
 
 
-def _entries(lists: Lists, kind: str) -> dict[str, Document]:
+def _entries(lists: Lists, kind: Literal["files", "skipped"]) -> dict[str, Document]:
     """Return all `files`, or all `skipped`, by the paths that the command shows."""
     return {prefix + entry["path"]: entry for prefix, listed in lists.items() for entry in listed[kind]}
 
@@ -118,7 +119,8 @@ def _chosen(lists: Lists, wanted: Wanted) -> Lists:
         chosen |= found
     return {
         prefix: listed
-        | {kind: [entry for entry in listed[kind] if prefix + entry["path"] in chosen] for kind in ("files", "skipped")}
+        | {"files": [entry for entry in listed["files"] if prefix + entry["path"] in chosen]}
+        | {"skipped": [entry for entry in listed["skipped"] if prefix + entry["path"] in chosen]}
         for prefix, listed in lists.items()
     }
 
@@ -152,7 +154,7 @@ def _print(lists: Lists, saved: Sequence[Path] | None) -> None:
             print_note(f"{listed['taskId']}: {note}" if prefix else note)
 
 
-def _notes(listed: Document) -> Iterator[str]:
+def _notes(listed: FileList) -> Iterator[str]:
     for entry in listed["skipped"]:
         yield f"{entry['path']} was not kept: {entry['detail']}."
     if listed["moreSkipped"]:
@@ -173,11 +175,11 @@ class _Store:
 
         self._service, self._pieces = StoreArtifacts.on(place.service), file_pieces
 
-    def files(self, task_id: str, attempt: int) -> Document:
+    def files(self, task_id: str, attempt: int) -> FileList:
         listed = self._service.artifacts(task_id, attempt)
         if listed is None:
             raise NotFound(f"there is no task {task_id!r}{f' with an attempt {attempt}' if attempt else ''}")
-        return dict(listed)
+        return cast(FileList, listed)
 
     def read(self, task_id: str, path: str, attempt: int) -> Iterator[bytes]:
         file = self._service.artifact(task_id, path, attempt)

@@ -2,11 +2,11 @@
 
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
-from typing import Self
+from typing import Self, cast
 
 from common.domain.errors import InvalidTask
 from common.domain.task import Task
-from common.features.operations.declarations import Document
+from common.features.queries.answers import MatchDocument, SearchPage
 from common.features.queries.documents import task_document, task_from_document
 from common.text.phrases import phrase
 from stage5_ops.history.archive.sql.search.search_text import MatchingLine
@@ -46,18 +46,18 @@ class MatchPage:
     unreadable: Sequence[str] = ()
     """The ids of the tasks with a log that this request could not search, because it is missing or damaged."""
 
-    def document(self) -> Document:
+    def document(self) -> SearchPage:
         """Return it as the REST API and RPC send it."""
         matches = [{"task": task_document(one.task), **asdict(one.found)} for one in self.matches]
         return {
-            "matches": matches,
+            "matches": cast(list[MatchDocument], matches),
             "nextCursor": self.next_cursor or None,
             "timedOut": self.timed_out,
             "unreadable": list(self.unreadable),
         }
 
     @classmethod
-    def of(cls, document: Document) -> Self:
+    def of(cls, document: SearchPage) -> Self:
         """Read what `document` returned."""
         matches = [
             Match(task_from_document(one["task"]), MatchingLine(one["attempt"], one["line"], one["start"], one["end"]))

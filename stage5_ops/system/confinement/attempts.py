@@ -11,7 +11,8 @@ from flask import request
 from common.domain.errors import NeedsAdmin, UnknownMethod
 from common.domain.status import Status
 from common.domain.task import Submission
-from common.features.operations.declarations import Document, Operation
+from common.features.operations.declarations import Operation
+from common.features.queries.answers import Explanation, HistoryEntry
 from common.features.workflows.workflow import Workflow
 from common.service.store_service import OPERATIONS
 from common.service.tasks import ServiceProxy, TaskService
@@ -56,10 +57,10 @@ class AttemptService(ServiceProxy):
         return self._submitting.submit_child_workflow(self._proof, workflow_id, workflow, by)
 
     # The scheduler's reasons name other machines and tasks, so the token sees as little of them as a runner.
-    def history(self, task_id: str) -> list[Document]:
+    def history(self, task_id: str) -> list[HistoryEntry]:
         return views.history_view(self._read(OPERATIONS["history"], task_id))
 
-    def explain(self, task_id: str) -> Document | None:
+    def explain(self, task_id: str) -> Explanation | None:
         task, decision = self.get(task_id), self._read(OPERATIONS["explain"], task_id)
         return views.decision_view(decision, task) if task and decision else None
 

@@ -6,9 +6,9 @@ from functools import cached_property
 
 from redis import Redis
 
-from common.features.audit.entry import REFUSED, AuditEntry, AuditQuery
+from common.features.audit.entry import REFUSED, AuditDocument, AuditEntry, AuditQuery
 from common.features.audit.store import bound_ms
-from common.features.operations.declarations import Document, From
+from common.features.operations.declarations import From
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
 from common.features.stage5.teams.store import read_projects
 from common.store.keys import Keys
@@ -35,9 +35,9 @@ def with_projects(redis: Redis, keys: Keys, entries: Sequence[AuditEntry]) -> li
 
 def page_of_projects(
     store: TaskStore, projects: Collection[str], query: AuditQuery, limit: int, cursor: str
-) -> tuple[list[Document], str]:
+) -> tuple[list[AuditDocument], str]:
     """Like TaskStore.audit_page, for the entries of some projects. Those of the server count as default's."""
-    entries, cursors = dict[str, Document](), list[str]()
+    entries, cursors = dict[str, AuditDocument](), list[str]()
     for project in read_projects(store.redis, store.keys).values():
         if project.id not in projects:
             continue

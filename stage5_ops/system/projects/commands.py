@@ -1,7 +1,7 @@
 """`dts project add`, `list`, `get`, `set`, `remove`. Internal."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 import click
 
@@ -11,6 +11,10 @@ from dts_tools.cli.options import PROJECT_ID, F, api_url_option, json_option
 from dts_tools.output.console import print_json, print_note
 from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.base.confirmation import confirm
+
+if TYPE_CHECKING:
+    from stage5_ops.system.projects.operations import ProjectShown
+    from stage5_ops.system.projects.routes import ProjectAdded, ProjectRemoved
 
 _SETTINGS = ("notify", "max-running", "max-waiting")
 
@@ -66,7 +70,7 @@ def add(ctx: click.Context, /, name: str, dry_run: bool, yes: bool, as_json: boo
 
     settings = _settings(given) | {"agents": list(given["agents"]), "borrow": list(given["borrow"])}
     with open_projects(ctx) as api:
-        report = result = api.add_project(name, dry_run=True, **settings)
+        report = result = cast("ProjectAdded", api.add_project(name, dry_run=True, **settings))
         print_adoption(report)
         if as_json and report["obstacles"]:
             print_json(report)
@@ -75,7 +79,7 @@ def add(ctx: click.Context, /, name: str, dry_run: bool, yes: bool, as_json: boo
         if not dry_run:
             if report["adopted"] and not yes:
                 confirm(f"Add the project {name}?", "Nothing was changed.", "To adopt these, add --yes.")
-            result = api.add_project(name, **settings)
+            result = cast("ProjectAdded", api.add_project(name, **settings))
     for note in result["notes"]:
         if note not in report["notes"]:
             print_note("warning:", note)
@@ -153,7 +157,7 @@ def set_project(ctx: click.Context, /, name: str, reset: Sequence[str], as_json:
     if not settings:
         raise click.UsageError("give --notify, --max-running, --max-waiting or --reset.")
     with open_projects(ctx) as api:
-        print_project(api.set_project(name, **settings), as_json=as_json)
+        print_project(cast("ProjectShown", api.set_project(name, **settings)), as_json=as_json)
 
 
 @project.command(short_help="Remove an empty project.")
@@ -175,7 +179,7 @@ def remove(ctx: click.Context, name: str, as_json: bool) -> None:
     from stage5_ops.system.projects.terminal import open_projects, print_result
 
     with open_projects(ctx) as api:
-        removed = api.remove_project(name)
+        removed = cast("ProjectRemoved", api.remove_project(name))
     if removed["revokedTokens"]:
         print_note(f"Its tokens are revoked: {', '.join(removed['revokedTokens'])}")
     print_result(removed, "removed", as_json=as_json)

@@ -16,8 +16,8 @@ from common.domain.ids import name_of
 from common.domain.query import Query
 from common.domain.responses import Page
 from common.domain.task import Task
-from common.features.operations.declarations import Document, From, Operation
-from common.features.queries.answers import TaskDocument
+from common.features.operations.declarations import From, Operation
+from common.features.queries.answers import Explanation, HistoryEntry, TaskDocument
 from common.features.queries.documents import task_document
 from common.features.queries.search import matches_query
 from common.features.stage5.flows.budget import is_about_budget
@@ -116,10 +116,10 @@ class RunnerService(ServiceProxy):
         task = self.get(task_id)
         return task_document(task) if task else None
 
-    def history(self, task_id: str) -> list[Document]:
+    def history(self, task_id: str) -> list[HistoryEntry]:
         return views.history_view(self._service.history(task_id))
 
-    def explain(self, task_id: str) -> Document | None:
+    def explain(self, task_id: str) -> Explanation | None:
         task = self.get(task_id)
         decision = self._service.explain(task_id) if task else None
         return views.decision_view(decision, task) if task and decision else None

@@ -10,7 +10,7 @@ from typing import Any, Literal, TypeVar, cast
 from common.domain.result import Reason, Result, exit_result, stopped_result
 from common.domain.status import Status
 from common.domain.task import UNPLACEABLE, Task, TaskSpec
-from common.features.operations.declarations import Document
+from common.features.queries.answers import Explanation, HistoryEntry
 from common.features.stage5.flows.budget import is_about_budget
 from common.features.stage5.run_warnings import (
     ALLOWED_FAILURE,
@@ -118,12 +118,12 @@ def task_view(task: Task, *, own_workflow: bool, own_job: bool = True) -> Task:
     )
 
 
-def history_view(history: Iterable[Document]) -> list[Document]:
+def history_view(history: Iterable[HistoryEntry]) -> list[HistoryEntry]:
     """Return a task's history, without the scheduler's reasons."""
     return [_only(entry, _HISTORY) for entry in history]
 
 
-def decision_view(decision: Document, task: Task) -> Document:
+def decision_view(decision: Explanation, task: Task) -> Explanation:
     """Return the last decision on a task from `task_view`, without the other agents."""
     because = decision["because"]
     if task.status is Status.PENDING or "chosen" not in decision:

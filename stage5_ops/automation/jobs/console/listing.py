@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import Literal, TypedDict
 
 from common.features.operations.declarations import Document, From, Operations, reads
+from common.features.schedules.answers import ScheduleDocument
 from common.features.schedules.documents import command_of, run_document
 from common.features.schedules.operations import listed_schedules, matching_schedules, visible_schedules
 from common.features.schedules.results import last_known_state, run_id_of
@@ -142,7 +143,7 @@ class StoreJobListing(Operations):
         return fired[: WORKFLOWS_SHOWN if any("workflowId" in entry for entry in fired) else RUNS_SHOWN]
 
 
-def _schedule_row(schedule: Document, runs: list[BriefRunDocument]) -> ScheduleRow:
+def _schedule_row(schedule: ScheduleDocument, runs: list[BriefRunDocument]) -> ScheduleRow:
     return {
         "scheduleId": schedule["scheduleId"],
         "source": schedule.get("source"),
@@ -159,7 +160,7 @@ def _schedule_row(schedule: Document, runs: list[BriefRunDocument]) -> ScheduleR
     }
 
 
-def _timing_of(schedule: Document) -> TimingFields:
+def _timing_of(schedule: ScheduleDocument) -> TimingFields:
     return {
         "cron": schedule.get("cron"),
         "every": schedule.get("every"),

@@ -19,7 +19,7 @@ from common.domain.query import Query
 from common.domain.responses import LogPage, Page
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
-from common.features.audit.entry import AuditQuery
+from common.features.audit.entry import AuditDocument, AuditQuery
 from common.features.audit.store import entry_document
 from common.features.queries.reader import Progress
 from common.features.queries.search import TaskFinder
@@ -35,7 +35,6 @@ from common.store.base import Limits, ScriptObserver, decode_answers
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_ms_or_zero
-from dts_client.json_types import Document
 from dts_client.status import Submitted
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
@@ -155,7 +154,7 @@ class ReadingStore(TaskStore):
 
     def audit_page(
         self, query: AuditQuery, limit: int = 50, cursor: str = "", project: str = ""
-    ) -> tuple[list[Document], str]:
+    ) -> tuple[list[AuditDocument], str]:
         """While the archive is away, a page ends with the last entry in Redis, and the next one is an error."""
         found, following = super().audit_page(query, limit, cursor, project)
         if following or not self._live.audit_may_have_left(to_ms_or_zero(query.since)):
