@@ -28,7 +28,7 @@ CLIENT = re.compile(r"(redis|pipe|pipeline)(\(.*\))?$", re.IGNORECASE)
 
 OWNERS = {
     "common/features/stage5/flows/phases.py": {"unresolved"},
-    "common/features/stage5/stored_run.py": {"stub", "jobNumber", "jobRevision", "jobRequest", "jobStartedBy"},
+    "common/features/stage5/teams/stored_run.py": {"stub", "jobNumber", "jobRevision", "jobRequest", "jobStartedBy"},
     "common/features/workflows/store.py": {"parentRound"},
     "common/features/schedules/store.py": {"ranEarly", "troubleId"},
     "stage5_ops/base/store/tasks.py": {
