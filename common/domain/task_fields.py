@@ -52,13 +52,18 @@ class Since:
     stage: Literal[1, 5] = 1
     """With 5, earlier stages refuse it, and the code that builds it into an agent adds it to `AgentProcess.fields`."""
     read_by: Literal["all", "agents", "servers", "nobody"] = "all"
-    """Who must know it. A task waits for such an agent, and is refused until all schedulers and task-managers do."""
+    """Who must know it. The leader chooses only such agents, and a task is refused until all servers know it."""
     child: Literal["refused", "free", "inherited"] = "refused"
     """Whether a task that another task submits may set it, or gets its parent's value (dts_client.inheritance)."""
 
 
 FIRST = Since("0.1.0", child="free")
-"""The declaration of the fields that have none."""
+_FIRST_FIELDS = dict.fromkeys((
+    "name", "type", "content", "args", "env", "timeout", "retries", "retry_delay", "max_retry_delay", "backoff",
+    "output_limit", "on_agent_lost", "strategy", "tags", "priority", "start_at", "delay", "start_by", "start_within",
+    "memory", "processes",
+), FIRST)  # fmt: skip
+"""Only these fields need no declaration."""
 
 
 class BaseFields(BaseModel):
@@ -168,10 +173,11 @@ class BaseFields(BaseModel):
 
 def declarations(model: type[BaseFields]) -> dict[str, Since]:
     """Return the declaration of each field, by its name in Python. Internal."""
-    return {
-        name: next((mark for mark in field.metadata if isinstance(mark, Since)), FIRST)
-        for name, field in model.model_fields.items()
-    }
+    fields = model.model_fields
+    found = _FIRST_FIELDS | {name: mark for name in fields for mark in fields[name].metadata if isinstance(mark, Since)}
+    for name in fields.keys() - found.keys():
+        raise TypeError(f'{name}: declare this field of a task as `Annotated[its whole type, Since("VERSION")]`')
+    return {name: found[name] for name in fields}
 
 
 def sorted_by_key(values: dict[str, Any]) -> dict[str, Any]:

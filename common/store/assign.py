@@ -8,7 +8,7 @@ from common.domain.attempt import Attempt
 from common.domain.status import ANSWERS, Answer, Status
 from common.domain.task import Task
 from common.store import BATCH
-from common.store.base import BaseWriter, decode_answers, decode_valid_tasks, encode_epoch
+from common.store.base import BaseWriter, decode_answers, encode_epoch
 from common.store.codec import BRIEF, decode_brief
 from common.store.reasons import encode_choice_id
 from common.text.phrases import encode_phrases, values_of
@@ -57,11 +57,6 @@ class AssignOperations(BaseWriter):
         answers = self._scripts.call("ready", "", keys, [limit, *BRIEF])
         missing = [""] * len(BRIEF)
         return [decode_brief(task_id, [value or "" for value in values] or missing) for task_id, *values in answers]
-
-    def in_detail(self, tasks: Sequence[Task]) -> list[Task]:
-        """Return these ready tasks with all their fields, shortened as in lists. Unreadable tasks stay as they are."""
-        found = {task.task_id: task for task in decode_valid_tasks(self._listed([task.task_id for task in tasks]))}
-        return [found.get(task.task_id, task) for task in tasks]
 
     def assign(self, assignments: Sequence[Assignment], by: str, epoch: int) -> list[tuple[Answer, int]]:
         """Give tasks to agents: PENDING -> SCHEDULED. Only the leader calls this.

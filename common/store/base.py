@@ -115,6 +115,11 @@ class BaseReader:
         found = decode_valid_tasks(self._hashes([str(task_id) for task_id in ids if task_id not in but]))
         return [task for task in found if task.agent == agent_id and task.status in IN_PROGRESS]
 
+    def in_detail(self, tasks: Sequence[Task]) -> list[Task]:
+        """Return these ready tasks with all their fields, shortened as in lists. Unreadable tasks stay as they are."""
+        found = {task.task_id: task for task in decode_valid_tasks(self._listed([task.task_id for task in tasks]))}
+        return [found.get(task.task_id, task) for task in tasks]
+
     def with_cancel_request(self, task_ids: Sequence[str]) -> list[str]:
         """Return the ids of the given tasks that have a cancel request.
 

@@ -4,8 +4,7 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from operator import itemgetter
-from types import NoneType, UnionType
-from typing import Annotated, Any, Literal, Union, get_args, get_origin
+from typing import Any
 
 from pydantic.alias_generators import to_camel
 from pydantic_core import from_json
@@ -18,6 +17,7 @@ from common.domain.task import DEFAULTS, OUTPUT_LIMIT, Submission, Task, TaskSpe
 from common.domain.tracing import caller, remember_trace, trace_id_of
 from common.features import store_hooks
 from common.store.dependencies import ENDED, decode_dependency_results, limit_text, needs_text
+from common.store.stored_types import stored_type
 from common.text.formatting import compact_json
 from common.text.phrases import decode_phrases, with_phrases
 from dts_client.status import exception_of
@@ -271,18 +271,11 @@ def _number(value: float) -> str:
     return str(int(value)) if value == int(value) else repr(value)
 
 
-def _type_of(annotation: Any) -> type:
-    """Return the type that all values of a field have except None; `object` if they have several."""
-    origin, parts = get_origin(annotation), get_args(annotation)
-    if origin in (Union, UnionType):
-        types = set(map(_type_of, parts)) - {NoneType}
-        return types.pop() if len(types) == 1 else object
-    if origin is Literal:
-        return type(parts[0])
-    return _type_of(parts[0]) if origin is Annotated else origin or annotation
-
-
-_TYPES = {name: _type_of(field.annotation) for name, field in TaskSpec.model_fields.items() if name != "content"}
+_TYPES = {
+    name: stored_type(name, field)
+    for name, field in TaskSpec.model_fields.items()
+    if name not in ("name", "type", "content")
+}
 _WRITERS: dict[type, Callable[[Any], str]] = {str: str, int: str, float: _number}
 """Texts and numbers are stored as they are, and all other values as JSON."""
 _KINDS: dict[str, Callable[[str], object]] = {
