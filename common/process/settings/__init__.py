@@ -191,4 +191,5 @@ def full_redis_url(settings: Settings) -> str:
 
 def _error_message(where: tuple[int | str, ...], message: str) -> str:
     message = message.removeprefix("Value error, ")
+    message = message.replace(", unable to parse string as a number", " without a unit; times are in seconds")
     return f"{PREFIX}{str(where[0]).upper()}: {message[0].lower()}{message[1:]}"

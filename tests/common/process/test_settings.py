@@ -231,3 +231,8 @@ def test_an_invalid_value_with_a_secret_is_not_shown() -> None:
 )
 def test_the_number_of_replicas_becomes_part_of_the_url(environ: dict[str, str], url: str) -> None:
     assert load(**environ).redis_url == url
+
+
+def test_a_time_with_a_unit_is_refused_with_the_right_form() -> None:
+    with pytest.raises(BadSetting, match=r"DTS_ARCHIVE_RETENTION: .* without a unit; times are in seconds"):
+        Settings.load({"DTS_ARCHIVE_RETENTION": "30d"})
