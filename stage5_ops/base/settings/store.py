@@ -1,6 +1,7 @@
 """SharedSettings: the records of all servers, what the store remembers, and the values that follow. Internal."""
 
 import json
+import logging
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -14,6 +15,8 @@ from common.text.formatting import json_object
 from common.transports.redis.client import redis_errors
 from stage5_ops.base.settings.record import SettingsRecord
 from stage5_ops.base.store.when_full import write_when_full
+
+log = logging.getLogger("dts.settings")
 
 RECORDS, REMEMBERED, SERVERS = "settings:processes", "settings:remembered", "problems:servers"
 UNKNOWN = 10**12 + 1
@@ -60,6 +63,8 @@ class SharedSettings:
             with_history = has_older(longest + MARGIN)
             with suppress(Unavailable):
                 self.remember(name, UNKNOWN if with_history else 0)
+                if with_history:
+                    log.warning("DTS_%s is not set; its default would delete old data, so it is not used", name.upper())
         return max(longest, self._chosen(name))
 
     def values(self, name: str) -> dict[str, tuple[float, bool]]:

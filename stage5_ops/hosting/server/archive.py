@@ -20,7 +20,7 @@ from common.transports.redis.client import connect
 from stage5_ops.base.children import supervise_fork
 from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.base.settings.record import SettingsRecord, with_default
-from stage5_ops.base.settings.store import SharedSettings
+from stage5_ops.base.settings.store import UNKNOWN, SharedSettings
 from stage5_ops.history.archive.opening import Archive, opened_archive
 from stage5_ops.history.archive.store.binding import bound_id, check_binding, check_whole
 from stage5_ops.history.archive.store.place import check_place
@@ -88,13 +88,19 @@ def log_archive(directory: DataDirectory, settings: Settings, store: TaskStore, 
     if not settings.archive_url:
         shared = SharedSettings(store, f"scheduler {settings.scheduler}", SettingsRecord.of_scheduler(settings))
         how = "; `dts docs archive` says how to keep more" if shared_store else ""
-        log.warning("no archive: ended tasks are deleted after %g days%s", shared.retention("retention") / 86_400, how)
+        if (seconds := shared.retention("retention")) == UNKNOWN:
+            log.warning("no archive: ended tasks stay in the store until you set DTS_RETENTION")
+        else:
+            log.warning("no archive: ended tasks are deleted after %g days%s", seconds / 86_400, how)
     elif own and shared_store:
         log.warning("the archive is in %s, so no other server can use this Redis", directory.archive)
     else:
         shared = SharedSettings(store, f"manager {settings.manager}", SettingsRecord.of_manager(settings))
         place = directory.archive if own else "DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES"
-        log.info("ended tasks are archived in %s for %g days", place, shared.retention("archive_retention") / 86_400)
+        if (seconds := shared.retention("archive_retention")) == UNKNOWN:
+            log.warning("ended tasks are archived in %s; nothing is deleted until you set DTS_ARCHIVE_RETENTION", place)
+        else:
+            log.info("ended tasks are archived in %s for %g days", place, seconds / 86_400)
 
 
 def _check_own(directory: DataDirectory) -> None:

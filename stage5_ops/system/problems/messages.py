@@ -76,12 +76,15 @@ class ProblemMessages:
         return replace(entry, notified=list(notified.values())), messages
 
     def resolved(self, entry: Entry) -> list[Message]:
-        """Return the messages about the end of a problem, for those who were notified of it."""
+        """Return the messages about the end of a problem, for those who were notified of it.
+
+        That includes a default receiver that was removed. If it returns, it gets the messages that still wait.
+        """
         problem = replace(entry.problem, runs=(), schedules=(), jobs=())
         return [
             _message(recipient, problem, RESOLVED, entry.ended_at)
             for recipient in entry.notified
-            if RESOLVED in recipient.events and (recipient.url or recipient.default < len(self._defaults))
+            if RESOLVED in recipient.events
         ]
 
     def _audience(self, problem: Problem) -> Iterator[tuple[Recipient, Problem]]:

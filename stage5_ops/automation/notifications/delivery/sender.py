@@ -102,7 +102,7 @@ class NotificationSender:
         if url:
             return self._send(webhook_id, Receiver(url, headers or {}, project=project_in(body)), body, job)
         if not self._defaults:
-            raise NotSent("there is no default receiver: DTS_NOTIFY_URL is not set")
+            raise NotSent("there is no default receiver: DTS_NOTIFY_URL is not set on this server")
         if body["type"] == TEST and len(self._defaults) > 1:
             return self._test_defaults(webhook_id, body)
         if default >= len(self._defaults):

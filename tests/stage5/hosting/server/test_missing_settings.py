@@ -85,6 +85,9 @@ def test_a_restore_without_the_retention_keeps_the_archive_even_if_nothing_is_re
         restart(server)
         advice = problem(server, "setting-missing:DTS_ARCHIVE_RETENTION")["advice"]
         assert sql(server, "SELECT task_id FROM tasks") == [kept]
+        assert "DTS_ARCHIVE_RETENTION is not set" in server.log
+        restart(server)
+        assert "nothing is deleted until you set DTS_ARCHIVE_RETENTION" in server.log
         restart(server, advice)
         until(lambda: not sql(server, "SELECT task_id FROM tasks"), within=60)
         becomes_clean(server)
@@ -112,19 +115,28 @@ def test_each_failure_is_sent_although_two_of_three_servers_lack_the_url(own_red
         becomes_clean(first)
 
 
-def test_messages_wait_for_a_lost_url_until_it_is_removed_on_purpose(tmp_path: Path) -> None:
-    with receiving() as receiver, ServerProcess(tmp_path, env={"DTS_NOTIFY_NETWORKS": "127.0.0.1"}) as server:
+def test_messages_wait_for_a_lost_url_and_the_last_one_is_true(tmp_path: Path) -> None:
+    env = {"DTS_NOTIFY_NETWORKS": "127.0.0.1", "DTS_PROBLEM_AFTER": "1"}
+    with receiving() as receiver, ServerProcess(tmp_path, env=env) as server:
         server.env["DTS_NOTIFY_URL"] = receiver.url
         log_in(server.start())
         del server.env["DTS_NOTIFY_URL"]
         restart(server)
         server.run("submit", "--wait", "false")
-        advice = problem(server, "setting-missing:DTS_NOTIFY_URL")["advice"]
-        problem(server, "notifications-failing:DTS_NOTIFY_URL")
-        restart(server, DTS_NOTIFY_URL=receiver.url)
-        assert until(lambda: receiver.said, within=90)[0]["type"] == "task.failed"
-        restart(server, advice)
+        missing = "setting-missing:DTS_NOTIFY_URL"
+        until(lambda: server.run("notify", "list").stdout.count("is not set on this server") == 2, within=30)
+        assert "notifications-failing" not in server.run("status").stdout
+
+        restart(server, problem(server, missing)["advice"])
         becomes_clean(server)
+        until(lambda: f"system.resolved\t{missing}" in server.run("notify", "list").stdout, within=30)
+
+        def events() -> list[str]:
+            return [body["type"] for body in receiver.said if body["data"].get("problemId") == missing]
+
+        restart(server, DTS_NOTIFY_URL=receiver.url)
+        until(lambda: events() == ["system.problem", "system.resolved"], within=180)
+        until(lambda: any(body["type"] == "task.failed" for body in receiver.said), within=180)
 
 
 def test_another_place_for_files_is_refused_until_they_have_moved(
