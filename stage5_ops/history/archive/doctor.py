@@ -30,7 +30,10 @@ def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
         return
     archive = open_archive(settings)
     if archive is None:
-        advice = "name the server's directory with --data, or set DTS_ARCHIVE_* as for the task-managers"
+        advice = (
+            "name the server's directory with --data, or set DTS_ARCHIVE_* as for the task-managers. "
+            f"If archive/archive.db is missing from that directory, {RUNBOOK}"
+        )
         yield warn("archive database", "not checked, because DTS_ARCHIVE_URL is not set", advice)
         return
     with closing(archive):

@@ -80,6 +80,11 @@ def test_it_finds_lost_output_a_backlog_and_another_archive(
     assert not (tmp_path / "none.db").exists()
 
 
+def test_an_archive_that_is_not_found_may_be_missing_from_the_data_directory(system: ArchivedSystem) -> None:
+    (found,) = archive_doctor.checks(system.store, Settings.load({}))
+    assert "archive/archive.db is missing" in found.advice
+
+
 def test_a_disk_with_little_room_is_a_problem(system: ArchivedSystem, monkeypatch: pytest.MonkeyPatch) -> None:
     for limit in ("LITTLE", "TOO_LITTLE"):
         monkeypatch.setattr(archive_doctor, limit, 1 << 70)

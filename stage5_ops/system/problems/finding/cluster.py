@@ -16,7 +16,8 @@ def hold(survey: Survey) -> Iterator[Problem]:
         return
     if held.complete:
         summary = phrase("found.hold", "This system was restored from a backup, and starts no task or schedule.")
-        advice = phrase("found.hold-do", "Make sure that the old system is off, then run `dts server resume`.")
+        text = "Make sure that the old system is off, then run `dts server resume` on the server, with its --data."
+        advice = phrase("found.hold-do", text)
     else:
         summary = phrase("found.restore", "A restore has not finished, so data is missing.")
         advice = phrase("found.restore-do", "Stop dts, and run `dts restore` again.")
@@ -57,7 +58,10 @@ def archive(survey: Survey) -> Iterator[Problem]:
         yield from survey.reported(ProblemKind.ARCHIVE_BEHIND)
     elif state["seconds"] > (CAUGHT_UP if survey.earlier(ProblemKind.ARCHIVE_BEHIND) else BEHIND):
         summary = phrase("found.behind", "The archive is behind; ended tasks that wait for it: {}.", state["waiting"])
-        text = "Check the load of its database and disk. Nothing is lost, but these tasks use the store's memory."
+        text = (
+            "Check the load of its database and disk. If they are idle, restart `dts server` or the task-managers. "
+            "Nothing is lost, but these tasks use the store's memory."
+        )
         yield Problem(ProblemKind.ARCHIVE_BEHIND, "", summary, phrase("found.behind-do", text), page="/system")
     if state["failed"]:
         text = "Tasks that can't be archived: {} ({})."

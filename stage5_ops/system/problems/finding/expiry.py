@@ -81,7 +81,10 @@ def calendars(survey: Survey) -> Iterator[Problem]:
             summary = phrase("found.calendar-over", text, name, until)
         else:
             summary = phrase("found.calendar", "The calendar {} is valid only until {}.", name, until)
-        text = "Import it again, or add the later days: `dts calendar set {} --holiday DAY --valid-until DAY`."
+        text = (
+            "Import it again, or add the later days: `dts calendar set {} --holiday DAY --valid-until DAY`. "
+            "If `dts apply` manages it, change its file instead."
+        )
         advice = phrase("found.calendar-do", text, name)
         yield Problem(ProblemKind.CALENDAR_EXPIRES, name, summary, advice, page=f"/calendars/{name}")
 

@@ -39,6 +39,13 @@ def test_a_calendar_is_reported_while_a_schedule_uses_it(
     assert seen() == (None, [])
 
 
+def test_the_advice_also_fits_a_calendar_that_only_its_file_can_change(system: System) -> None:
+    system.put_calendar(validUntil="2027-10-24")
+    system.put_schedule()
+    (found,) = problem_checks(system.store, Settings.load({}))
+    assert "If `dts apply` manages it, change its file" in found.advice
+
+
 def test_the_doctor_names_a_schedule_that_leaves_out_a_working_saturday(system: System) -> None:
     system.put_schedule(cron="0 9 * * 0-5")
     assert [check.verdict for check in checks(system.store, Settings.load({}))] == ["ok"]

@@ -108,7 +108,7 @@ def test_a_hold_explains_the_missing_leader_and_agents(system: Watched) -> None:
     system.cut_off()
     system.cluster["leader"] = None
     system.redis.hset(system.keys.hold, "since", PAST)
-    assert "`dts server resume`" in system.only("on-hold").advice
+    assert "`dts server resume` on the server, with its --data" in system.only("on-hold").advice
 
 
 def test_a_registry_that_is_down_explains_the_missing_leader(system: Watched) -> None:
@@ -124,6 +124,7 @@ def test_the_archive_is_behind_until_it_has_caught_up(system: Watched) -> None:
     for seconds, behind in [(299, False), (301, True), (299, True), (5, False)]:
         state["seconds"] = seconds
         assert system.problems() == ["archive-behind"] * behind
+        assert not behind or "restart `dts server`" in system.only("archive-behind").advice
     state.update({"seconds": 900, "why": "its disk is full", "failed": 1})
     assert system.problems() == ["archive-failing", "archive-failing:tasks"]
 
