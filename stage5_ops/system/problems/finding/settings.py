@@ -43,10 +43,13 @@ def _difference(shared: SharedSettings, name: str, values: Mapping[str, object])
     if len(servers) < 2:
         return
     variable, odd = f"DTS_{name.upper()}", servers.get("") or min(servers.values(), key=len)
-    names = ", ".join(odd), ", ".join(server for group in servers.values() if group is not odd for server in group)
-    summary: str = phrase("found.differs", "{} has another value on {} than on {}.", variable, *names)
+    here, others = (
+        ", ".join(odd),
+        ", ".join(server for group in servers.values() if group is not odd for server in group),
+    )
+    summary: str = phrase("found.differs", "{} has another value on {} than on {}.", variable, here, others)
     if "" in servers:
-        summary = phrase("found.unset", "{} is missing on {}, but set on {}.", variable, *names)
+        summary = phrase("found.unset", "{} is missing on {}, but set on {}.", variable, here, others)
     if name in RETENTIONS:
         longest = f"{shared.retention(name):.0f}"
         summary = sentences(summary, phrase("found.longest", "Meanwhile the largest value counts: {}.", longest))
