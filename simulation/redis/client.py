@@ -131,6 +131,15 @@ class RedisCommands:
     def hvals(self, key: str) -> Any:
         return self._do(("HGETALL", key), lambda flat: flat[1::2])
 
+    def xlen(self, key: str) -> Any:
+        return self._do(("XRANGE", key, "(0-0", "+"), len)
+
+    def xrange(self, key: str, max: int, count: int) -> Any:  # noqa: A002
+        def oldest(found: list[Any]) -> Any:
+            return [entry for entry in _entries(found) if int(entry[0].partition("-")[0]) <= max][:count]
+
+        return self._do(("XRANGE", key, "(0-0", "+"), oldest)
+
     def xrevrange(self, key: str, count: int) -> Any:
         return self._do(("XRANGE", key, "(0-0", "+"), lambda found: _entries(found)[::-1][:count])
 
@@ -213,9 +222,9 @@ class SimulatedRedis(RedisCommands):
     def pipeline(self, transaction: bool = True) -> "Pipeline":
         return Pipeline(self)
 
-    def execute_command(self, _: str, key: str, timeout: float) -> Any:
-        """Run BRPOP, the only command that dts passes like this."""
-        return self.brpop([key], timeout)
+    def execute_command(self, command: str, key: str, *values: Any) -> Any:
+        """Run a command that dts passes by its name."""
+        return self.brpop([key], *values) if command == "BRPOP" else self._do((command, key, *values))
 
     def brpop(self, keys: Sequence[str], timeout: float = 0) -> Any:
         (key,) = keys
