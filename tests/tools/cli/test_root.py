@@ -137,6 +137,7 @@ def test_each_command_of_stage_5_is_found_without_loading_all_plugins() -> None:
     modules = [module for module in plugin_modules("commands") if module.__name__.startswith("stage5_ops.")]
     offered = {command.name: command for module in modules for command in getattr(module, "COMMANDS", ())}
     listed = {name: entry.load() for name, entry in OWN.items() if entry.value.startswith("stage5_ops.")}
+    del listed["monitor"]  # It belongs to no plug-in.
     assert listed == offered, "list it in dts_tools/cli/commands/__init__.py"
 
 

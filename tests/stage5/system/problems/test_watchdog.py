@@ -167,6 +167,8 @@ def test_a_server_reports_its_full_disk_once_although_its_parts_and_itself_resta
         until(lambda: receiver.pings and (server.data / "outage.json").exists())
         assert "key=private" not in server.log
         server.kill()
+        # With its reserve, it would start on the full disk.
+        (server.data / "archive" / "dts-reserve").unlink(missing_ok=True)
         disk.fill()
         server.env["DTS_PROBLEM_AFTER"] = "1"
         server.launch("--no-agent")

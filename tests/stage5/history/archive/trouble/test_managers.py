@@ -62,7 +62,7 @@ def test_a_manager_that_is_killed_while_it_deletes_leaves_exact_counts_and_no_ob
         # It repairs what the last kill left, so that only the next manager can repair what this one leaves.
         system.move_all()
         system.redis.xadd(system.store.keys.audit, {"verb": "task.submit", "ids": point, "by": "test"})
-        system.manager(f"{point}:kill").wait_for_failpoint()
+        system.manager(f"{point}:kill", DTS_ARCHIVE_RETENTION=str(400 * 86_400)).wait_for_failpoint()
         assert system.violations() == []
         system.expire_lock()
     del system.statuses["old"], system.printed[Attempt("old", 1, AGENT, BOOT)]
