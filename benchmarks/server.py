@@ -29,10 +29,10 @@ import click
 import psutil
 
 from common.process.environment import without_settings
+from common.startup.waker import LONGEST_REST
 from dts_client import submittable
 from dts_tools.bench.server import BenchServer
 from dts_tools.bench.server_speed import CALL, COMMAND, PAUSE
-from stage5_ops.hosting.server.rest import TICKS
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.stage5.processes import run_dts
 from tests.upgrade.releases import unpack
@@ -59,7 +59,7 @@ def restart(server: ServerProcess, _scale: float) -> Rows:
 def idle(server: ServerProcess, scale: float) -> Rows:
     _pause(AFTER_WORK)
     woken, began, before = _wake_ups(server), time.monotonic(), _processor_seconds(server)
-    _pause(max(TICKS.values()) * max(1, round(scale)))
+    _pause(LONGEST_REST * max(1, round(scale)))
     seconds = time.monotonic() - began
     yield from _by_part("idle: % of a core", _used_since(before, server), 100 / seconds)
     yield "idle: wake-ups a second", sum(n - woken.get(thread, 0) for thread, n in _wake_ups(server).items()) / seconds

@@ -1,4 +1,4 @@
-"""Classes of version 0.1.0 that have no successor with the same arguments. dts itself doesn't use them."""
+"""Classes of older versions that have no successor with the same arguments. dts itself doesn't use them."""
 
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -12,7 +12,7 @@ from common.clock import Clock
 from common.contracts import Queue, Report, Strategy
 from common.domain.attempt import Attempt
 from common.domain.messages import Dispatch
-from common.domain.status import Answer
+from common.domain.status import IN_PROGRESS, Answer, Status
 from common.domain.term import Term
 from common.process.service import Service
 from common.process.settings import Settings
@@ -25,6 +25,7 @@ from common.strategies.lookup import check_strategy, load_strategies
 from stage1_mvp.agent.reporter import StoreReport
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox, QueuedAssignments
 from stage2_zk.agent.registration import return_assigned
+from stage2_zk.scheduler.scans.due import DueTaskScans
 from stage2_zk.scheduler.scans.redis_failover import RedisFailoverScan
 from stage2_zk.scheduler.scheduler import Scheduler
 
@@ -188,3 +189,43 @@ class SchedulerBoot(MemberBoot):
 
         scheduler = Scheduler(self.registry, self.resources.member, services, self.clock)
         self.run("scheduler", [*always, scheduler], "runs for election")
+
+
+POLL_INTERVAL = 0.2
+
+
+class Activity:
+    """Never reports a quiet cluster, so its services keep their own pace. Use `Leader.resting` instead."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self.under_way = threading.Event()
+        self.under_way.set()
+        self.begin = self.stir = self.under_way.set
+        self.look, self.quiet = partial(store.any_in, [Status.PENDING, *IN_PROGRESS]), lambda: False
+
+
+class SlowWhenQuiet(Service):
+    """Runs the service at its own pace. Use `Leader.slowed` instead."""
+
+    def __init__(self, service: Service, activity: Activity, rest: float) -> None:
+        self.name, self.wakeup, self._service = service.name, service.wakeup, service
+
+    def step(self) -> float:
+        return self._service.step()
+
+    def close(self) -> None:
+        self._service.close()
+
+
+class SkipWhenIdle(SlowWhenQuiet):
+    """Runs the scan at its own pace. Use `Leader.resting` instead."""
+
+    def __init__(self, scan: Service, activity: Activity, rest: float) -> None:
+        super().__init__(scan, activity, rest)
+
+
+class WaitingTaskScans(DueTaskScans):
+    """Runs the promotion and expiry scans."""
+
+    def __init__(self, activity: Activity, promote: Service, expire: Service) -> None:
+        super().__init__(promote, expire)

@@ -61,8 +61,8 @@ from stage5_ops.automation.jobs.flows.run_variables import add_run_variables
 from stage5_ops.base.overview import full_cluster
 from stage5_ops.base.settings.record import SettingsRecord
 from stage5_ops.base.settings.sync import SettingsSync
-from stage5_ops.base.work_watch import WorkWatch
 from stage5_ops.history.archive.handle import archive_of
+from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.parts import parts_of
 from stage5_ops.history.archive.reading.store import manager_store
 from stage5_ops.history.archive.services import announce_features
@@ -133,20 +133,20 @@ def compose_scheduler(
         rebalance = leader.resting(
             RebalanceScan(
                 leader.store, term, agents=live.agents, taking_back=leader.take_back, narrow=SecretLabels(leader.store)
-            ),
-            0.4,
+            )
         )
-        services = [
-            *(leader.slowed(scan) for scan in joined.scans(leader.store, term)),
+        absence, *scans = joined.scans(leader.store, term)
+        return [
+            leader.activity.wakes(absence, 4, alone=4),
+            *map(leader.slowed, scans),
             *bus_services(leader, joined.orders, term, live, pulse),
             rebalance,
-            leader.slowed(seen.of_term(term, live.agents), 2.0),
+            leader.activity.wakes(seen.of_term(term, live.agents), 2, alone=8),
             *([Ping(settings.ping_url, leader.store, resources.registry, term)] if settings.ping_url else []),
         ]
-        return [resources.paced(service) for service in services]
 
     sync = SettingsSync(leader.store, f"scheduler {resources.member}", SettingsRecord.of_scheduler(settings))
-    return scheduler_process(resources, duties, sync, *first).announcing(STAGE_5_FEATURES)
+    return scheduler_process(resources, duties, leader.slowed(sync, 0), *first).announcing(STAGE_5_FEATURES)
 
 
 def compose_manager(
@@ -190,6 +190,7 @@ def compose_manager(
     vitals = full_cluster(cluster.vitals)
     if archive := archive_of(store):
         monitor = ArchiveMonitor(metrics, store, parts_of(archive, settings), resources.clock)
+        resources.waker.work(ArchiveKeys(store.keys).queue).wakes(monitor, 4, alone=8)
         first, state, vitals = [*first, monitor], monitor.added_to(state), monitor.added_to(vitals)
     sentinels = sentinel_poller(settings, resources.clock)
     finder = ProblemFinder(store, settings, vitals, resources.registry, sentinels)
@@ -199,15 +200,19 @@ def compose_manager(
     service = StoreService(
         store, resources.ids, finder.with_disks(problems.added_to(state)), name, letters, groups=groups
     )
+    sync = SettingsSync(store, f"manager {name}", SettingsRecord.of_manager(settings, default_receivers(settings)))
+    tasks = resources.waker.tasks
     services = [
-        SettingsSync(store, f"manager {name}", SettingsRecord.of_manager(settings, default_receivers(settings))),
+        tasks.wakes(sync, 0),
         *first,
-        MetricsRecorder(store),
-        keyring,
+        tasks.wakes(MetricsRecorder(store), 0, alone=16),
+        tasks.wakes(keyring, 0, alone=2),
         *([StoreWatchdog(store, settings, resources.clock)] if watchdog and settings.notify_url else []),
         SystemCollector(metrics, store, resources.bus, resources.clock),
-        LogWriter(resources.bus.logs(name), store, name),
-        Manager(MeteredQueue(resources.bus.status(name), metrics), store, name, resources.clock, gated=True),
+        tasks.wakes(LogWriter(resources.bus.logs(name), store, name), 0),
+        tasks.wakes(
+            Manager(MeteredQueue(resources.bus.status(name), metrics), store, name, resources.clock, gated=True), 0
+        ),
         *cluster.pollers,
         *([sentinels] if sentinels else []),
         problems,
@@ -217,7 +222,6 @@ def compose_manager(
             resources, {**RpcMetrics(metrics).measured(methods(service)), **(exchange.methods() if exchange else {})}
         ),
     ]
-    services.insert(0, WorkWatch(store.redis, services))
     manager = RegisteredProcess(resources, "manager", services, "answers calls, and stores what agents report")
     return announce_features(manager, services)
 

@@ -857,7 +857,7 @@ RENAMED = {
         "READ_EVERY": "stage2_zk.scheduler.batching:READ_EVERY",
         "Given": "stage2_zk.compatibility:Given",
     },
-    "stage2_zk.scheduler.idle": {"Due": "WaitingTaskScans", "LOOK_EVERY": "POLL_INTERVAL", "Resting": "SkipWhenIdle"},
+    "stage2_zk.compatibility": {"Due": "WaitingTaskScans", "LOOK_EVERY": "POLL_INTERVAL", "Resting": "SkipWhenIdle"},
     "stage2_zk.scheduler.leader": {
         "SchedulerBoot": "stage2_zk.compatibility:SchedulerBoot",
         "scheduler_boot": "scheduler_process",

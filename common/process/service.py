@@ -2,6 +2,7 @@
 
 import logging
 import threading
+import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -33,12 +34,16 @@ class Service(ABC):
     """Setting it ends the rest after a step. If it is set during a step, the next one follows at once."""
     interrupt: Callable[[], None] | None = None
     """Ends a wait within `step`. A stopping host calls it from its own thread, until that step has returned."""
-    aligned = False
-    """Whether a rest ends early, at the next multiple of its length. Threads that wake together cost much less."""
+    idle_rest: Callable[[], float] | None = None
+    """Returns a longer rest while the store has no work for the service, otherwise 0. New work then sets `wakeup`."""
 
     @abstractmethod
     def step(self) -> float:
         """Do a small part of the work. Must not block for more than a second or two."""
+
+    def may_idle(self) -> bool:
+        """Return False while the service has work that the store does not show. `idle_rest` is ignored then."""
+        return True
 
     def close(self) -> None:  # noqa: B027 - most duties have nothing to finish
         """Finish started work. May block for as long as the service's settings allow."""
@@ -48,8 +53,13 @@ class Service(ABC):
 
 
 def until_tick(period: float, now: float) -> float:
-    """Return the seconds from `now` until the next multiple of `period`. Internal."""
+    """Return the seconds until the next multiple of `period`. Threads that wake together cost much less. Internal."""
     return period - now % period
+
+
+def next_tick(period: float) -> float:
+    """Return the rest of a step that is due every `period` seconds, together with others. Internal."""
+    return until_tick(period, time.monotonic())
 
 
 def interrupt_of(source: object) -> Callable[[], None] | None:
@@ -154,16 +164,22 @@ class _Runner:
                 rest = self._service.step()
                 health.step_ended(None, self._clock.monotonic())
                 self._log_recovery()
-                if rest > 0 and self._service.aligned:
-                    rest = until_tick(rest, self._clock.monotonic())
-                if rest > 0 and self._clock.wait(self._woken, rest):
-                    self._woken.clear()
+                self._rest(rest)
             except Exception as error:  # noqa: BLE001
                 # The outermost loop: the service continues after any error.
                 health.step_ended(error, self._clock.monotonic())
                 self._log_error(error)
                 self._clock.wait(self.stopping, PAUSE_AFTER_ERROR)
         self._running.remove(health)
+
+    def _rest(self, seconds: float) -> None:
+        service = self._service
+        idle = service.idle_rest() if service.idle_rest and service.may_idle() else 0
+        # A step that returns 0 has more to do, unless it is one that waits for work itself.
+        if idle and idle >= seconds and (seconds or service.interrupt):
+            seconds = until_tick(idle, self._clock.monotonic())
+        if seconds > 0 and self._clock.wait(self._woken, seconds):
+            self._woken.clear()
 
     def _log_error(self, error: Exception) -> None:
         # Log a repeated error only once, because two lines a second would hide all others.

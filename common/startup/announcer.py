@@ -43,8 +43,6 @@ class FeatureAnnouncer(Service):
         """The features of this process. Add to them before `admit`."""
         self.used: set[str] = set()
         """Gets the features that are in use."""
-        self.wakeups: list[threading.Event] = []
-        """Set when `used` has grown."""
 
     def admit(self) -> None:
         """Raise Outdated if this process lacks a feature that is in use. If Redis is away, `step` checks it later.
@@ -75,10 +73,7 @@ class FeatureAnnouncer(Service):
             silent = None
         asked = self._clock.monotonic()
         used, reading = self._store.announce_and_watch_clock(self._process, self.features, silent, VALID_FOR)
-        if used - self.used:
-            self.used.update(used)
-            for wakeup in self.wakeups:
-                wakeup.set()
+        self.used.update(used)
         if used - self.features:
             self._lost.set()
         if used and silent and silent != self._logged:

@@ -30,9 +30,8 @@ class RegisteredProcess:
             self._announcer = FeatureAnnouncer(
                 resources.store(), resources.registry, f"{role} {resources.member}", self.lost, resources.clock
             )
-            self._announcer.used, self._announcer.wakeups = resources.used_features, resources.feature_wakeups
-            services = [self._announcer, *services]
-        services = [resources.paced(service) for service in services]
+            self._announcer.used = resources.used_features
+            services = [resources.waker.tasks.wakes(self._announcer, 0, alone=8), resources.waker, *services]
         self.resources, self.host = resources, ServiceHost(services, resources.clock, resources.health)
 
     def announcing(self, features: Iterable[str]) -> Self:

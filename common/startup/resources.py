@@ -1,6 +1,5 @@
 """Resources: the connections of a process, and the objects that its parts share."""
 
-import threading
 from collections.abc import Callable
 from contextlib import ExitStack, closing
 from functools import cached_property
@@ -9,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 from common.clock import SystemClock
 from common.contracts import Bus, Queue, Registry
 from common.domain.ids import IdGenerator
-from common.process.service import Service, ServiceHealth
+from common.process.service import ServiceHealth
 from common.process.settings import Settings
 from common.store.keys import Keys
 
@@ -17,6 +16,7 @@ if TYPE_CHECKING:
     from redis import Redis
 
     from common.domain.messages import StatusUpdate
+    from common.startup.waker import Waker
     from common.store.base import ScriptObserver
     from common.store.tasks import TaskStore
 
@@ -45,13 +45,9 @@ class Resources:
         self.ids = IdGenerator(self.clock)
         self.boot = self.ids.new()
         self.used_features: set[str] = set()
-        """The features in use, as a scheduler or task-manager saw them last. Services can rest until theirs is."""
-        self.feature_wakeups: list[threading.Event] = []
-        """The `wakeup` of each such service. They are set when another feature comes into use."""
+        """The features in use, as a scheduler or task-manager saw them last."""
         self.health: list[ServiceHealth] = []
         """An entry for each running service of this boot."""
-        self.paced: Callable[[Service], Service] = lambda service: service
-        """Wraps each service of a scheduler, task-manager or task-api. `dts server` uses it to let them rest."""
         self._client, self._opened = client, ExitStack()
 
     def redis(self, **options: Any) -> "Redis":
@@ -71,6 +67,14 @@ class Resources:
         from common.registries.factory import create_registry
 
         return self.opened(create_registry(self.settings, self._client, self.clock))
+
+    @cached_property
+    def waker(self) -> "Waker":
+        """Lets the services of a scheduler or task-manager rest until they have work. Internal."""
+        from common.startup.waker import Waker
+        from common.store.key_watch import KeyWatch
+
+        return Waker(KeyWatch(self.redis(), self.clock), self.keys, self.clock)
 
     @cached_property
     def bus(self) -> Bus:

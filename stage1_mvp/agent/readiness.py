@@ -4,7 +4,7 @@ import logging
 import threading
 from collections.abc import Callable
 
-from common.process.service import Service
+from common.process.service import Service, next_tick
 from stage1_mvp.agent.safety.lease import LeaseStore
 
 log = logging.getLogger("dts.agent")
@@ -29,7 +29,6 @@ class Readiness(Service):
     """
 
     name = "readiness"
-    aligned = True
 
     def __init__(self, leases: LeaseStore, agent: str, boot: str, slots: int) -> None:
         self._leases, self._agent, self._boot, self._slots = leases, agent, boot, slots
@@ -60,7 +59,7 @@ class Readiness(Service):
         self.checked.set()
         if reason:
             self.return_waiting()
-        return SOON if reason is None else EVERY
+        return SOON if reason is None else next_tick(EVERY)
 
     def _log(self, reason: str | None) -> None:
         if reason is None or reason == self._logged:

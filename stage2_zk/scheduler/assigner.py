@@ -17,10 +17,10 @@ from common.domain.term import Term
 from common.process.failpoints import failpoint
 from common.process.logs import task_fields
 from common.process.service import Service
+from common.startup.waker import Work
 from common.store.assign import Assignment
 from common.store.tasks import TaskStore
 from stage2_zk.scheduler.batching import ReadyBatches
-from stage2_zk.scheduler.idle import Activity
 from stage2_zk.scheduler.placement import Placement
 
 log = logging.getLogger("dts.assigner")
@@ -41,12 +41,12 @@ class Assigner(Service):
         bell: Callable[[float], bool],
         clock: Clock,
         assigned: Callable[[], None] = lambda: None,
-        activity: Activity | None = None,
+        activity: Work | None = None,
     ) -> None:
         """`assigned` is called whenever agents may have got tasks. `activity.stir` is called when the bell rings."""
         self._store, self._dispatches, self._term = store, dispatches, term
         self._choices, self._assigned = choices, assigned
-        self.batches = ReadyBatches(store, term, choices, bell=bell, clock=clock, activity=activity or Activity(store))
+        self.batches = ReadyBatches(store, term, choices, bell=bell, clock=clock, activity=activity)
         self._unsent: list[Attempt] = []
 
     def step(self) -> float:

@@ -8,9 +8,9 @@ from common.domain.status import Answer
 from common.domain.task import Task
 from common.domain.term import Term
 from common.process.service import LONG_WAIT
+from common.startup.waker import Work
 from common.store.assign import Deferral
 from common.store.tasks import TaskStore
-from stage2_zk.scheduler.idle import Activity
 from stage2_zk.scheduler.overtaking import Overtaking
 from stage2_zk.scheduler.placement import Placement
 
@@ -22,7 +22,7 @@ Each agent gets one message per step, and sending a message costs as much as add
 LISTEN = 0.25
 """How long one step waits for the bell, in seconds.
 
-The step waits longer if the cluster is quiet (see idle.py) and the wait can be interrupted.
+The step waits longer if there have been no tasks for a while and the wait can be interrupted.
 """
 READ_ANYWAY = 0.5
 """Seconds after which an empty queue is read again even if the bell has not rung.
@@ -62,7 +62,7 @@ class ReadyBatches:
         *,
         bell: Callable[[float], bool],
         clock: Clock,
-        activity: Activity,
+        activity: Work | None = None,
     ) -> None:
         self._store, self._term, self._choices = store, term, choices
         self._bell, self._clock, self._activity = bell, clock, activity
@@ -78,9 +78,9 @@ class ReadyBatches:
 
     def offer_next(self, assign: Assign, *, interruptible: bool) -> float:
         """Wait for ready tasks, and call `assign` if there are any. Returns the seconds to rest afterwards."""
-        quiet = interruptible and self._activity.quiet()
+        quiet = interruptible and self._activity and self._activity.quiet()
         listens = quiet or self._clock.monotonic() < self._empty_until
-        if listens and not self._bell(LONG_WAIT if quiet else LISTEN) and not (quiet and self._activity.look()):
+        if listens and not self._bell(LONG_WAIT if quiet else LISTEN):
             return 0
         self._empty_until = 0.0
         try:
@@ -88,7 +88,7 @@ class ReadyBatches:
         finally:
             # Stir only after the assignment, so that the first task after a quiet time doesn't wait for the scans that
             # `stir` wakes.
-            if listens or not self._empty_until:
+            if self._activity and (listens or not self._empty_until):
                 self._activity.stir()
 
     def mark_later(self, sent: list[Attempt]) -> None:

@@ -6,7 +6,7 @@ from common.contracts import Candidate, Dispatches
 from common.domain.task import Task
 from common.domain.term import Term
 from common.features.upgrades.agents import STORED_BY_AGENT
-from common.process.service import UNTIL_WOKEN, Service
+from common.process.service import Service
 from common.startup.member import RegisteredProcess
 from common.startup.resources import Resources
 from common.store.base import ScriptObserver
@@ -18,10 +18,10 @@ from stage1_mvp.agent.intake import Intake, pushed_tasks
 from stage1_mvp.agent.scans import DependencyScan, ExpiryScan, PromotionScan, PurgeScan
 from stage2_zk.scheduler.assigner import Assigner
 from stage2_zk.scheduler.foreign_epoch import ForeignEpoch
-from stage2_zk.scheduler.idle import QUIET_INTERVAL, QUIET_REST, Activity, SkipWhenIdle, SlowWhenQuiet, WaitingTaskScans
 from stage2_zk.scheduler.live_agents import LiveAgents
 from stage2_zk.scheduler.placement import Narrow, Placement
 from stage2_zk.scheduler.scans.crash_loops import CrashLoopScan
+from stage2_zk.scheduler.scans.due import DueTaskScans
 from stage2_zk.scheduler.scans.lost_agents import LostAgentScan
 from stage2_zk.scheduler.scans.overdue import OverdueTaskScan
 from stage2_zk.scheduler.scans.pinned import PinnedTaskScan
@@ -67,7 +67,10 @@ class Leader:
         )
         self._choices: Placement | None = None
         self._narrow = narrow(self.store) if narrow else None
-        self.activity = Activity(self.store)
+        keys, waker = resources.keys, resources.waker
+        self.activity = waker.tasks
+        self._unplaceable = waker.work(keys.unplaceable)
+        self._due = waker.work(*self.activity.keys, keys.ended, due=[keys.delayed, keys.expiring], margin=0.2)
 
     def live(self) -> LiveAgents:
         """Return a new service that lists the live agents. Each term needs its own."""
@@ -79,12 +82,15 @@ class Leader:
             self._choices.take_back(agent)
 
     def resting(self, scan: Service, rest: float = 1.0) -> Service:
-        """Wrap a scan so that it runs only while agents have tasks. Otherwise it rests `rest` seconds at a time."""
-        return self.slowed(SkipWhenIdle(scan, self.activity, rest), UNTIL_WOKEN)
+        """Let a scan rest while no task is ready or with an agent. `rest` is ignored."""
+        return self.activity.wakes(scan)
 
-    def slowed(self, service: Service, rest: float = QUIET_REST) -> Service:
-        """Wrap a service so that it rests at least `rest` seconds between steps while the cluster is quiet."""
-        return SlowWhenQuiet(service, self.activity, rest)
+    def slowed(self, service: Service, rest: float = 4.0) -> Service:
+        """Like `resting`, for a service that also has to look after other processes every `rest` seconds.
+
+        With 0, it rests only in a server that is alone.
+        """
+        return self.activity.wakes(service, rest)
 
     def duties(
         self,
@@ -99,16 +105,13 @@ class Leader:
         `busy` is passed to Placement, `spare` to StuckTaskScan, and `settled` to LostAgentScan.
         """
         resources, store, dispatches, settings = self.resources, self.store, self._dispatches, self.resources.settings
-        # Another leader may have assigned tasks.
-        self.activity.begin()
-        self.activity.stir()
         # Create new strategies for each term, because a strategy may keep data about its term.
         strategies = load_strategies(settings.strategies)
         self._choices = choices = Placement(
             store, live.agents, strategies, settings.strategy, resources.clock, busy=busy, narrow=self._narrow
         )
         judge = DependencyScan(store, term.leader, self._wait_for_needs)
-        due = WaitingTaskScans(self.activity, PromotionScan(store, term.leader), ExpiryScan(store, term.leader))
+        due = DueTaskScans(PromotionScan(store, term.leader), ExpiryScan(store, term.leader))
         schedules = ScheduleScan(store, term, resources.clock, self._schedules_bell.wait)
         assigner = Assigner(
             store,
@@ -117,34 +120,31 @@ class Leader:
             choices=choices,
             bell=self._bell.wait,
             clock=resources.clock,
-            assigned=self.activity.begin,
             activity=self.activity,
         )
         assigner.batches.marks_late, assigner.batches.pause_after = self._marks_late, self.pause_after
         judge.interrupt, schedules.interrupt = self._needs_bell.interrupt, self._schedules_bell.interrupt
         assigner.interrupt = self._bell.interrupt
         return [
-            self.slowed(RedisFailoverScan(self._leases, term), QUIET_INTERVAL),
-            self.slowed(live),
+            self.slowed(RedisFailoverScan(self._leases, term), 2),
+            self.activity.wakes(live, 4, alone=4),
             self.resting(LostAgentScan(store, resources.registry, term, agents=live.agents, settled=settled)),
             self.resting(StuckTaskScan(store, dispatches, term, spare=spare)),
             self.resting(OverdueTaskScan(store, term, grace=settings.grace)),
-            CrashLoopScan(store, term, agents=live.agents, clock=resources.clock),
-            self.slowed(PinnedTaskScan(store, term, agents=live.agents, clock=resources.clock), UNTIL_WOKEN),
-            judge,
-            # While the cluster is quiet, an assigner that can be interrupted checks the store after each of its long
-            # waits. So this scan can sleep until it is woken.
-            self.slowed(due, UNTIL_WOKEN if assigner.interrupt else QUIET_INTERVAL),
-            schedules,
-            PurgeScan(store, term.leader),
-            Intake(pushed_tasks(resources, self._pushed, "leader"), store, term.leader, resources.ids),
-            assigner,
+            self.slowed(CrashLoopScan(store, term, agents=live.agents, clock=resources.clock), 0),
+            self._unplaceable.wakes(PinnedTaskScan(store, term, agents=live.agents, clock=resources.clock)),
+            self.slowed(judge, 0),
+            self._due.wakes(due, 4, alone=8),
+            self.slowed(schedules, 0),
+            self.activity.wakes(PurgeScan(store, term.leader), 0, alone=16),
+            self.slowed(Intake(pushed_tasks(resources, self._pushed, "leader"), store, term.leader, resources.ids), 0),
+            self.slowed(assigner, 0),
         ]
 
     def _wait_for_needs(self, seconds: float) -> bool:
         """Wait for `bell:needs`, and return whether it rang. It also rings when the first delayed task is added."""
         if rung := self._needs_bell.wait(seconds):
-            self.activity.stir()
+            self._due.stir()
         return rung
 
 

@@ -23,8 +23,8 @@ def bus_services(leader: Leader, orders: Orders, term: Term, live: LiveAgents, p
         # often.
         leader.slowed(pulse, 1.0 if resources.settings.kafka else 3.0),
         leader.slowed(QueueWarmer(orders, agents=live.agents), 2.0),
-        ReconciliationScan(store, orders, term, pulse, clock),
-        leader.slowed(CommandSender(store, orders, pulse, clock, leader.activity.under_way), 2.0),
+        leader.slowed(ReconciliationScan(store, orders, term, pulse, clock), 0),
+        leader.slowed(CommandSender(store, orders, pulse, clock), 2.0),
         leader.slowed(SilentAgentScan(store, term, pulse, agents=live.agents, clock=clock), 2.0),
         QueueJanitor(resources.bus, store, agents=live.agents, after=resources.settings.forget, clock=clock),
     ]

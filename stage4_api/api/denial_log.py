@@ -9,7 +9,7 @@ from flask import g, has_request_context, request
 from common.clock import Clock
 from common.domain.errors import DtsError
 from common.features.audit.entry import REFUSED, AuditEntry
-from common.process.service import Service
+from common.process.service import Service, next_tick
 from common.service.tasks import TaskService
 
 PERIOD = 300.0
@@ -35,7 +35,6 @@ class DenialLog(Service):
     """
 
     name = "refusals"
-    aligned = True
 
     def __init__(self, service: TaskService, api: str, clock: Clock) -> None:
         self._service, self._api, self._clock = service, api, clock
@@ -63,7 +62,7 @@ class DenialLog(Service):
 
     def step(self) -> float:
         self._write(self._clock.monotonic())
-        return 1.0
+        return next_tick(1.0)
 
     def close(self) -> None:
         """Write the remaining refusals, unless the store is unavailable."""

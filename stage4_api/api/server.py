@@ -26,7 +26,7 @@ from gunicorn.http.errors import LimitRequestHeaders, LimitRequestLine, ParseExc
 from gunicorn.workers.gthread import _DEFER, ThreadWorker
 
 from common.domain.errors import BadSetting
-from common.process.service import Service
+from common.process.service import Service, next_tick
 from common.process.settings import Settings
 from stage4_api.api.access import listen_address
 from stage4_api.api.app import STREAMS_FOR_THREAD, Api
@@ -60,7 +60,6 @@ class ApiServer(Service):
     """
 
     name = "api"
-    aligned = True
 
     def __init__(self, app: Api, settings: Settings) -> None:
         self._app = app
@@ -90,7 +89,7 @@ class ApiServer(Service):
             )
             self._thread = threading.Thread(target=self._worker.init_process, name="api-worker", daemon=True)
             self._thread.start()
-        return 1.0
+        return next_tick(1.0)
 
     def leave(self) -> None:
         """Let clients switch to another API: /readyz fails, and connections are closed after each answer."""

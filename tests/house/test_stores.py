@@ -10,9 +10,7 @@ from redis.commands.core import CoreCommands
 
 from tests.support.doc_pages import ROOT
 
-EXCEPTIONS = {
-    "stage5_ops/base/work_watch.py": "it reads no record, and only asks whether the keys of other services exist",
-}
+EXCEPTIONS = {}
 """The modules that send commands although they are no stores, and why."""
 
 SENDERS = {"Scripts", "read_hashes", "read_fields", "read_row", "scan_members"}

@@ -1,6 +1,7 @@
 """A leader without tasks leaves the store alone, and wakes for each new task."""
 
 from collections.abc import Iterator
+from typing import Any
 
 import pytest
 
@@ -10,26 +11,39 @@ from common.domain.term import Term
 from common.process.service import ServiceHost
 from common.process.settings import Settings
 from common.startup.resources import Resources
+from common.store.key_watch import KeyWatch
 from common.store.leases import Leases
-from common.store.wakeup import WakeupSignal
 from dts_tools.lab.until import until
 from stage2_zk.scheduler.leader import Leader
 from stage2_zk.scheduler.live_agents import GROUP
+from stage5_ops.hosting.server.rest import Rest
 from tests.stage2.conftest import EPOCH, RecordingDispatch
 from tests.support.servers import RedisServer
 
 
-@pytest.fixture
-def leader(redis_at: RedisServer, monkeypatch: pytest.MonkeyPatch) -> Iterator[Leader]:
-    """A quiet leader with one agent."""
-    monkeypatch.setattr("stage2_zk.scheduler.idle.QUIET_AFTER", 0.0)
+@pytest.fixture(params=["hints", "alone", "lost hints", "no hints"])
+def leader(redis_at: RedisServer, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> Iterator[Leader]:
+    """A quiet leader with one agent, and a task for tomorrow. Its services rest until they are woken."""
+    monkeypatch.setattr("common.startup.waker.MARGIN", 0.05)
+    monkeypatch.setattr("common.startup.waker.POLL_WITHOUT_HINTS", 0.05)
+    monkeypatch.setattr("common.process.service.until_tick", lambda *_: 3600)
     monkeypatch.setattr("stage2_zk.scheduler.batching.LONG_WAIT", 0.1)
-    resources = Resources(Settings(), redis_at.client, "scheduler-1")
+    if request.param == "lost hints":
+        monkeypatch.setattr("common.store.key_watch.on_invalidation", lambda *_: None)
+        monkeypatch.setattr("common.startup.waker.POLL", 0.2)
+    elif request.param == "no hints":
+        monkeypatch.setattr(KeyWatch, "watch", lambda *_: None)
+    else:
+        monkeypatch.setattr("common.startup.waker.until_tick", lambda *_: 3600)
+    create = Resources if request.param == "hints" else Rest().resources
+    resources = create(Settings(), redis_at.client, "scheduler-1")
+    resources.waker.tasks.margin = 0.05
     Leases(resources.redis(), resources.keys).take("agent-1", "b", 600.0, {})
     resources.registry.register(GROUP, "agent-1", {"boot": "b", "slots": 1, "types": ["SHELL"]})
     leader = Leader(resources, RecordingDispatch())
     live = leader.live()
-    host = ServiceHost(leader.duties(Term("scheduler-1", EPOCH), live), resources.clock)
+    submit(leader, delay=86_400)
+    host = ServiceHost([resources.waker, *leader.duties(Term("scheduler-1", EPOCH), live)], resources.clock)
     host.start()
     try:
         until(lambda: live.agents() and leader.activity.quiet())
@@ -40,21 +54,17 @@ def leader(redis_at: RedisServer, monkeypatch: pytest.MonkeyPatch) -> Iterator[L
         resources.close()
 
 
-@pytest.mark.parametrize("delay", [0, 0.2])
-def test_the_first_task_wakes_a_quiet_leader(leader: Leader, delay: float, monkeypatch: pytest.MonkeyPatch) -> None:
-    look = leader.activity.look
-    # Only a bell can end the quiet.
-    monkeypatch.setattr(leader.activity, "look", lambda: not leader.activity.quiet() and look())
-    leader.store.submit([Submission.of(content="true", delay=delay)], "test", leader.resources.ids)
+def submit(leader: Leader, **fields: Any) -> None:
+    leader.store.submit([Submission.of(content="true", **fields)], "test", leader.resources.ids)
+
+
+@pytest.mark.parametrize("delay", [0, 0.8])
+def test_a_task_wakes_a_quiet_leader(leader: Leader, delay: float) -> None:
+    submit(leader, delay=delay)
     until(lambda: leader.store.counts()[Status.DISPATCHED] and not leader.activity.quiet())
 
 
-@pytest.mark.parametrize("delay", [0, 0.2])
-def test_a_quiet_leader_finds_a_task_whose_ring_was_lost(
-    delay: float, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest
-) -> None:
-    wait = WakeupSignal.wait
-    monkeypatch.setattr(WakeupSignal, "wait", lambda bell, seconds: wait(bell, seconds) is None)
-    leader = request.getfixturevalue("leader")
-    leader.store.submit([Submission.of(content="true", delay=delay)], "test", leader.resources.ids)
-    until(lambda: leader.store.counts()[Status.DISPATCHED], within=30)
+def test_a_quiet_leader_finds_a_task_whose_ring_was_lost(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(leader.store.keys, "bell", "unheard")
+    submit(leader)
+    until(lambda: leader.store.counts()[Status.DISPATCHED])

@@ -76,6 +76,6 @@ class FirstErrorRetry(Retry):
             raise
 
 
-def return_invalidations(connection: Any) -> None:
-    """Let `read_response(push_request=True)` return the messages of CLIENT TRACKING, which it drops otherwise."""
-    connection._parser.set_invalidation_push_handler(lambda message: message)  # noqa: SLF001
+def on_invalidation(connection: Any, note: Callable[[list[str]], None]) -> None:
+    """Let `read_response` call `note` with the keys in each message of CLIENT TRACKING, which it drops otherwise."""
+    connection._parser.set_invalidation_push_handler(lambda message: note(message[1] or []))  # noqa: SLF001

@@ -73,9 +73,8 @@ class ScheduleScan(Service):
         self._bell(min(listen, left - INEXACT))
         return 0
 
-    def is_reviewing(self) -> bool:
-        """Return whether some next times have not been computed again since the election. Internal."""
-        return bool(self._unreviewed)
+    def may_idle(self) -> bool:
+        return not self._unreviewed
 
     def _act(self, all_due: Sequence[DueSchedule], now: float) -> None:
         self._learn(all_due)

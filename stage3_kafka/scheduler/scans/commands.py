@@ -16,8 +16,6 @@ EVERY = 0.1
 """Seconds between two checks."""
 DRAINS_EVERY = 0.5
 """Seconds between two checks for drained agents, which are less urgent."""
-IDLE = 0.25
-"""How long one step waits for an agent to get a task, in seconds, while no agent has any."""
 AGAIN = 1.0
 """After how many seconds to send an order again, in case it was lost."""
 
@@ -33,22 +31,19 @@ class CommandSender(Service):
         dispatches: Dispatches,
         pulse: HeartbeatReader,
         clock: Clock,
-        under_way: threading.Event | None = None,
+        under_way: threading.Event | None = None,  # ignored; older programs pass it
     ) -> None:
-        """`under_way` is set while agents may have tasks. Without tasks, there is nothing to cancel."""
-        self._under_way = under_way
         self._store, self._dispatches, self._heartbeats, self._clock = store, dispatches, pulse, clock
         self._sent: dict[tuple[str, int] | str, float] = {}
         self._drains_at = 0.0
 
     def step(self) -> float:
-        idle = self._under_way is not None and not self._clock.wait(self._under_way, IDLE)
         now = self._clock.monotonic()
-        orders = [*([] if idle else self._cancels(now)), *self._drains(now)]
+        orders = [*self._cancels(now), *self._drains(now)]
         if orders:
             self._dispatches.publish(orders)
         self._sent = {what: at for what, at in self._sent.items() if now < at + AGAIN}
-        return 0 if idle else EVERY
+        return EVERY
 
     def _cancels(self, now: float) -> list[Order]:
         due = [task for task in self._store.cancelling(BATCH) if self._due((task.task_id, task.attempt), now)]

@@ -10,7 +10,7 @@ from common.domain.errors import Unavailable
 from common.process.events import forward
 from common.process.failpoints import failpoint
 from common.process.logs import task_fields
-from common.process.service import Service
+from common.process.service import Service, next_tick
 from stage1_mvp.agent.running_tasks import RunningTasks
 from stage2_zk.agent.inbox import AssignedAttempts
 from stage5_ops.agents.joined.client import GatewayClient, Revoked
@@ -41,7 +41,6 @@ class Orders(Service):
     """
 
     name = "orders"
-    aligned = True
 
     def __init__(self, assigned: AssignedAttempts, runs: RunningTasks, report: Report, stop: threading.Event) -> None:
         self._assigned, self._runs, self._report, self._stop = assigned, runs, report, stop
@@ -80,7 +79,7 @@ class Orders(Service):
         if self.draining or self._stop.is_set():
             self.return_waiting()
             return REST
-        return REST if self._cancel else self._idle_rest
+        return REST if self._cancel else next_tick(self._idle_rest)
 
     def return_waiting(self) -> None:
         """Return the attempts that have not started."""

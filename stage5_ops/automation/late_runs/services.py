@@ -4,20 +4,19 @@ Task-managers do it, not the leading scheduler, because a missing leader is one 
 """
 
 import logging
-import threading
-from collections.abc import Container, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 
 from common.domain.errors import CorruptTask, InvalidSchedule
 from common.domain.status import Answer
 from common.features.stage5.teams.stored_run import StoredRun
-from common.features.upgrades.versions import LATE_AFTER
 from common.process.failpoints import failpoint
-from common.process.service import UNTIL_WOKEN, Service
+from common.process.service import Service
 from common.startup.resources import Resources
 from common.store import BATCH
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
+from stage5_ops.automation.late_runs.keys import LateKeys
 from stage5_ops.automation.late_runs.model import Check, LateRun
 from stage5_ops.automation.late_runs.runs import FIELDS, details, ended_by, late_run
 from stage5_ops.automation.late_runs.schedules import ScheduleChecks
@@ -40,15 +39,11 @@ class LateScan(Service):
 
     name = "late"
 
-    def __init__(self, store: TaskStore, by: str, used: Container[str] = (LATE_AFTER,)) -> None:
-        """`used` has the features in use. Until lateAfter is among them, it sends no command and waits for `wakeup`."""
-        self._store, self._used, self._late = store, used, LateStore(store, by)
-        self.wakeup: threading.Event = threading.Event()
+    def __init__(self, store: TaskStore, by: str) -> None:
+        self._store, self._late = store, LateStore(store, by)
         self._runs, self._schedules = RunReader(store), ScheduleChecks(store, self._late)
 
     def step(self) -> float:
-        if LATE_AFTER not in self._used:
-            return UNTIL_WOKEN
         now, checks = self._late.due(BATCH)
         if not checks or self._store.hold():
             return EVERY
@@ -111,6 +106,4 @@ class LateScan(Service):
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
     """Return the services of this plug-in."""
-    scan = LateScan(store, resources.member, resources.used_features)
-    resources.feature_wakeups.append(scan.wakeup)
-    return [scan]
+    return [resources.waker.work(due=[LateKeys(store.keys).watched]).wakes(LateScan(store, resources.member))]

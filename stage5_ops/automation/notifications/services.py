@@ -15,7 +15,6 @@ from stage5_ops.automation.notifications.rate_limiter import ChatRateLimiter
 from stage5_ops.automation.notifications.store import NotificationStore
 from stage5_ops.base.settings.record import SettingsRecord
 from stage5_ops.base.settings.store import SharedSettings
-from stage5_ops.base.work_watch import WatchedService
 
 log = logging.getLogger("dts.notifications")
 
@@ -38,6 +37,7 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
         return not shared.has_better_sender()
 
     service.takes_turn = takes_turn
+    resources.waker.work(*notifications.work_keys()).wakes(service)
     return [service, ReceiverCheck(store, sender)] if settings.notify_url else [service]
 
 
@@ -59,21 +59,18 @@ class ReceiverCheck(Service):
         return UNTIL_WOKEN
 
 
-class Notifications(WatchedService):
+class Notifications(Service):
     """Runs the planner and then the notifier, if one command shows that either may have work."""
 
     name = "notifications"
 
     def __init__(self, store: NotificationStore, planner: NotificationPlanner, notifier: Notifier) -> None:
-        super().__init__(*store.work_keys())
         self._store, self._planner, self._notifier = store, planner, notifier
         self.takes_turn: Callable[[], bool] = lambda: True
         """Called before each round with work. False leaves that work to another task-manager."""
 
     def step(self) -> float:
-        if not self._store.any_work():
-            return UNTIL_WOKEN if self.may_rest else REST
-        if not self.takes_turn():
+        if not self._store.any_work() or not self.takes_turn():
             return REST
         try:
             rest = self._planner.step()

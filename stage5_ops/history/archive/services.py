@@ -12,6 +12,7 @@ from common.store.tasks import TaskStore
 from stage5_ops.base.settings.record import SettingsRecord
 from stage5_ops.base.settings.store import SharedSettings
 from stage5_ops.history.archive.handle import archive_of
+from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.moving.archiver import Archiver
 from stage5_ops.history.archive.reading.needs import NeedsRestorer
 from stage5_ops.history.archive.store.binding import check_binding
@@ -38,7 +39,11 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
 
     archiver = Archiver(mover, resources.clock)
     archiver.follow_settings = follow_settings
-    return [archiver, NeedsRestorer(store, archive)]
+    restorer, work = NeedsRestorer(store, archive), resources.waker.work
+    return [
+        work(ArchiveKeys(store.keys).queue).wakes(archiver, archiver.scan_every, alone=min(8, 2 * archiver.scan_every)),
+        work(restorer.work_key).wakes(restorer),
+    ]
 
 
 def announce_features(manager: RegisteredProcess, services: Sequence[Service]) -> RegisteredProcess:

@@ -1,7 +1,5 @@
 """FormatMarker: raises the format of a data directory when its store gets the first project. Internal."""
 
-import threading
-
 from common.features.upgrades.versions import PROJECTS
 from common.process.service import UNTIL_WOKEN, Service
 from common.startup.resources import Resources
@@ -15,10 +13,10 @@ class FormatMarker(Service):
 
     def __init__(self, directory: DataDirectory, resources: Resources) -> None:
         self._directory, self._used = directory, resources.used_features
-        self.wakeup = threading.Event()
-        resources.feature_wakeups.append(self.wakeup)
+        resources.waker.tasks.wakes(self, 0, alone=8)
 
     def step(self) -> float:
-        if PROJECTS in self._used:
-            self._directory.update(format=PROJECTS_FORMAT)
+        if PROJECTS not in self._used:
+            return 0.5
+        self._directory.update(format=PROJECTS_FORMAT)
         return UNTIL_WOKEN

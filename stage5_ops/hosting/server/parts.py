@@ -41,7 +41,7 @@ from stage5_ops.hosting.server.format_marker import FormatMarker
 from stage5_ops.hosting.server.local_agent.files import LocalIdentity
 from stage5_ops.hosting.server.local_agent.run import run_local_agent
 from stage5_ops.hosting.server.member.key_exchange import KeyExchange
-from stage5_ops.hosting.server.rest import SESSION, Rest, RestWatch
+from stage5_ops.hosting.server.rest import SESSION, Rest, RestWatch, with_long_sessions
 from stage5_ops.hosting.server.rest_store import RestStore
 from stage5_ops.hosting.server.store import ServerStore
 from stage5_ops.hosting.server.store_client import embedded_client
@@ -136,7 +136,7 @@ def _run_api(settings: Settings, client: Client, data: Path | None, host: Host) 
     api = partial(compose_api, settings, client, beside, task_service=DirectWaiting, unlisted=joining)
     if host.rests:
         _end_old_sessions(settings, client, signals, "api")
-        api = partial(api, create_resources=Rest().resources)
+        api = partial(api, create_resources=with_long_sessions)
     running.run(api, signals)
 
 

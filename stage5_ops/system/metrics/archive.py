@@ -9,18 +9,15 @@ from prometheus_client import CollectorRegistry, Gauge
 from common.clock import Clock
 from common.domain.tracing import as_server
 from common.features.queries.overview import Health
+from common.process.service import Service
 from common.store.tasks import TaskStore
 from stage5_ops.base.failing_services import describe
 from stage5_ops.base.overview import ArchiveState, FullCluster
-from stage5_ops.base.work_watch import WatchedService
-from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.parts import Part
 from stage5_ops.history.archive.store.backlog import Backlog, read_backlog
 
 LOOK_EVERY = 2.0
 """Seconds between two reads of the backlog, and between two probes."""
-IDLE = 5.0
-"""The same while the archive works, and no task waits for it."""
 ANSWER_WITHIN = 10.0
 """After so many seconds without an answer, a part counts as unavailable."""
 
@@ -59,13 +56,12 @@ class Prober:
         self._state = self._state | {"why": why, "took": took, "free": self.part.free_bytes()}
 
 
-class ArchiveMonitor(WatchedService):
+class ArchiveMonitor(Service):
     """Reads the backlog, which is the same for all task-managers, and probes the parts from this one."""
 
     name = "archive-monitor"
 
     def __init__(self, own: CollectorRegistry, store: TaskStore, parts: Sequence[Part], clock: Clock) -> None:
-        super().__init__(ArchiveKeys(store.keys).queue)
         self._store, self._probers = store, [Prober(part, clock) for part in parts]
         self._backlog: Backlog | None = None
         gauge = partial(Gauge, registry=own)
@@ -91,8 +87,10 @@ class ArchiveMonitor(WatchedService):
             self._failed.set(backlog.failed)
             self._written.set(backlog.archived)
         self._backlog = backlog
-        works = all(prober.health()["ok"] for prober in self._probers)
-        return IDLE if self.may_rest and works else LOOK_EVERY
+        return LOOK_EVERY
+
+    def may_idle(self) -> bool:
+        return all(prober.health()["ok"] for prober in self._probers)
 
     def latest(self) -> ArchiveState:
         """Return the `archive` of an overview. Thread-safe; does not block."""

@@ -9,7 +9,7 @@ import logging
 from prometheus_client import CollectorRegistry, Counter, GCCollector, Info, ProcessCollector, disable_created_metrics
 
 from common.process.release import release
-from common.process.service import Service
+from common.process.service import Service, next_tick
 
 SECONDS = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1800, 7200)
 """The buckets of histograms for durations."""
@@ -40,7 +40,7 @@ class LogMetrics(Service):
     def step(self) -> float:
         if self._handler and self._handler not in logging.getLogger().handlers:
             logging.getLogger().addHandler(self._handler)
-        return 5.0
+        return next_tick(8.0)
 
     def close(self) -> None:
         if self._handler:

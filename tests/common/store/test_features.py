@@ -126,22 +126,6 @@ def test_processes_that_announce_nothing_are_found_in_the_registry(store: TaskSt
         use(store)
 
 
-def test_a_resting_service_is_woken_once_when_a_feature_comes_into_use(
-    store: TaskStore, registry: MemoryRegistry
-) -> None:
-    announcer, wakeup = FeatureAnnouncer(store, registry, "manager m1", threading.Event()), threading.Event()
-    announcer.wakeups.append(wakeup)
-    announcer.step()
-    assert not wakeup.is_set()
-
-    use(store)
-    announcer.step()
-    assert wakeup.is_set()
-    wakeup.clear()
-    announcer.step()
-    assert not wakeup.is_set()
-
-
 def test_a_process_that_lacks_a_used_feature_ends_and_does_not_start_again(
     store: TaskStore, redis: Redis, registry: MemoryRegistry
 ) -> None:

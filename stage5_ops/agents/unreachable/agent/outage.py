@@ -22,7 +22,7 @@ from common.domain.status import Answer
 from common.domain.task import TaskSpec
 from common.executors.containment.orphans import kill_marked
 from common.features.stage5.run_limit import TO_FILL_NEEDS, TO_START
-from common.process.service import Service
+from common.process.service import Service, next_tick
 from stage1_mvp.agent.process import AgentProcess
 from stage1_mvp.agent.running_tasks import RunningTask
 from stage2_zk.agent.inbox import Start
@@ -45,7 +45,6 @@ class OutageGuard(Service):
     """
 
     name = "outage"
-    aligned = True
 
     def __init__(self, process: AgentProcess, start: Start, suspended: Callable[[], float]) -> None:
         self._process, self._start, self._suspended = process, start, suspended
@@ -137,12 +136,12 @@ class OutageGuard(Service):
         with self._lock:
             self._check()
             if not (self._limits or self._outage):
-                return IDLE
+                return next_tick(IDLE)
             self._tell_fence()
             overdue = [*self._lost, *self._stop_overdue()] if self._outage else []
         # A second request to stop has no effect, so an attempt may still be in the grace period of its first.
         _kill(overdue)
-        return BUSY
+        return next_tick(BUSY)
 
     def to_confirm(self) -> tuple[int, list[RunningTask]] | None:
         """If an outage can end, return a number for `confirm`, and the attempts to ask the store about."""

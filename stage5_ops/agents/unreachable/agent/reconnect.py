@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 
 from common.domain.attempt import Attempt
 from common.domain.status import Answer
-from common.process.service import Service
+from common.process.service import Service, next_tick
 from stage5_ops.agents.unreachable.agent.outage import OutageGuard
 
 log = logging.getLogger("dts.outage")
@@ -23,7 +23,6 @@ class Reconnection(Service):
     """
 
     name = "reconnection"
-    aligned = True
 
     def __init__(self, guard: OutageGuard, confirm: Confirm, agent: str, boot: str) -> None:
         self._guard, self._confirm, self._agent, self._boot = guard, confirm, agent, boot
@@ -31,7 +30,7 @@ class Reconnection(Service):
 
     def step(self) -> float:
         if (found := self._guard.to_confirm()) is None:
-            return EVERY
+            return next_tick(EVERY)
         losses, runs = found
         asked = [Attempt.of(run.task) for run in runs]
         answers = self._confirm(asked, self._agent, self._boot) if runs else []
@@ -39,10 +38,10 @@ class Reconnection(Service):
         if self._fenced and not fenced_before:
             # The gate also says this if the lease has ended once more. Ask again after the next renewal.
             self._guard.survives()
-            return EVERY
+            return next_tick(EVERY)
         given_up = [run for run, answer in zip(runs, answers, strict=True) if not answer.done]
         for run in given_up:
             about = {"task_id": run.task.task_id, "attempt": run.task.attempt}
             log.warning("ended, because it was given up while this agent was unreachable", extra=about)
         self._guard.confirm(losses, given_up)
-        return EVERY
+        return next_tick(EVERY)

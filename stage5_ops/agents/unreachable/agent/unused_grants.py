@@ -14,7 +14,7 @@ from common.contracts import Report
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.result import Reason, failure
 from common.domain.status import Answer
-from common.process.service import Service
+from common.process.service import Service, next_tick
 from stage2_zk.agent.inbox import AssignedAttempts, Start
 
 EVERY = 1.0
@@ -30,7 +30,6 @@ class UnusedGrants(Service):
     """Use its `start` for the start gate. `held` returns the attempts that run or are not reported yet. Thread-safe."""
 
     name = "unused-grants"
-    aligned = True
     _report: Report
 
     def __init__(
@@ -61,14 +60,14 @@ class UnusedGrants(Service):
         with self._lock:
             due = [attempt for attempt, at in self._in_doubt.items() if at <= now]
         if not due:
-            return EVERY
+            return next_tick(EVERY)
         held = self._held()
         if unused := self._assigned.give_up(one for one in due if one not in held):
             # Those that are not granted go back first, so that no late request gets them. A result ends the others.
             self._report.returned(unused)
             self._report.finished([FinishedAttempt(one, NOT_STARTED, LogChunk(one, 0, "")) for one in unused])
         self._note([*unused, *held.intersection(due)], in_doubt=())
-        return EVERY
+        return next_tick(EVERY)
 
     def _note(self, attempts: Sequence[Attempt], in_doubt: Sequence[Attempt]) -> None:
         """Forget these attempts, except those in doubt."""

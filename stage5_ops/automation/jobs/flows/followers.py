@@ -6,8 +6,6 @@ The script that ends a run adds its followers to after:due, and the script that 
 
 import json
 import logging
-import threading
-from collections.abc import Container
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Self
@@ -15,9 +13,8 @@ from typing import Any, Self
 from common.domain.errors import DtsError, InvalidJob
 from common.domain.status import Answer
 from common.features.stage5.flows.references import BadValue, Reference
-from common.features.upgrades.versions import AFTER
 from common.process.failpoints import failpoint
-from common.process.service import UNTIL_WOKEN, Service
+from common.process.service import Service
 from common.store.tasks import TaskStore
 from common.text.phrases import find_phrase, phrase
 from common.text.timestamps import from_seconds, to_seconds
@@ -79,15 +76,11 @@ class Followers(Service):
 
     name = "followers"
 
-    def __init__(self, store: TaskStore, by: str, used: Container[str] = (AFTER,)) -> None:
-        """`used` has the features in use. Until `after` is among them, it sends no command and waits for `wakeup`."""
-        self._store, self._used, self._starts = store, used, FollowerStore(store, by)
+    def __init__(self, store: TaskStore, by: str) -> None:
+        self._store, self._starts = store, FollowerStore(store, by)
         self._jobs, self._starter = JobStore(store), JobStarter(store)
-        self.wakeup: threading.Event = threading.Event()
 
     def step(self) -> float:
-        if AFTER not in self._used:
-            return UNTIL_WOKEN
         if not self._starts.any_waiting() or self._store.hold():
             return REST
         now = self._store.now()

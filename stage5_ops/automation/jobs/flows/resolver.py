@@ -1,8 +1,7 @@
 """StepResolver: the service of every task-manager that decides on steps whose needs have ended. Internal."""
 
 import logging
-import threading
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from functools import cache
 
 from common.clock import Clock, SystemClock
@@ -12,9 +11,8 @@ from common.domain.status import Status
 from common.features.stage5.flows.phases import OPEN
 from common.features.stage5.flows.references import BadValue, Reference, reference_in
 from common.features.stage5.flows.steps import FOR_EACH
-from common.features.upgrades.versions import STEPS
 from common.process.failpoints import failpoint
-from common.process.service import LONG_WAIT, UNTIL_WOKEN, Service, interrupt_of
+from common.process.service import LONG_WAIT, Service, interrupt_of
 from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal
 from common.text.formatting import compact_json
@@ -45,33 +43,26 @@ class StepResolver(Service):
 
     name = "steps"
 
-    def __init__(
-        self,
-        store: TaskStore,
-        by: str,
-        kinds: Mapping[str, Kind],
-        bell: WakeupSignal | None = None,
-        used: Collection[str] = (STEPS,),
-    ) -> None:
-        """It sends no command until STEPS is among the `used` features. Without a bell, `step` never blocks."""
+    def __init__(self, store: TaskStore, by: str, kinds: Mapping[str, Kind], bell: WakeupSignal | None = None) -> None:
+        """Without a bell, `step` never blocks."""
         self._store, self._steps, self._kinds = store, StepStore(store, by), kinds
-        self._bell, self._used, self._busy = bell, used, True
+        self._bell, self._busy = bell, True
         self._sharing, self._skips = Sharing(store), Skips(store)
         self.clock: Clock = SystemClock()
         self._large_from = 0.0
         """The monotonic time until which large runs pause."""
-        self.wakeup: threading.Event = threading.Event()
         self.interrupt = interrupt_of(bell)
 
     def step(self) -> float:
-        if STEPS not in self._used:
-            return UNTIL_WOKEN
-        if self._busy or not self._bell or self._bell.wait(LONG_WAIT):
+        if self._busy or not self._bell or self._bell.wait(LONG_WAIT if self.interrupt else LONG_WAIT / 4):
             pausing = self.clock.monotonic() < self._large_from
             self._busy = self.resolve_due(only_small=pausing)
             if pausing:
                 return LOOK_AGAIN
         return 0 if self._busy or self._bell else LONG_WAIT
+
+    def may_idle(self) -> bool:
+        return not self._busy
 
     def resolve_due(self, *, only_small: bool = False) -> bool:
         """Decide on some of the steps that are due. Returns whether there may be more."""

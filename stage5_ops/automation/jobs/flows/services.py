@@ -13,6 +13,7 @@ from stage5_ops.automation.jobs.flows.items import ForEach
 from stage5_ops.automation.jobs.flows.keys import BELL
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
 from stage5_ops.automation.jobs.flows.steps import Kind
+from stage5_ops.automation.jobs.keys import JobKeys
 
 KINDS: Mapping[str, Callable[[TaskStore, str], Kind]] = {FOR_EACH: ForEach, JOB: ChildRuns}
 
@@ -26,7 +27,8 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
     """Return the services of this plug-in."""
     bell = WakeupSignal(resources.redis(blocking=True), store.keys, store.keys.namespace + BELL)
     kinds = create_kinds(store, resources.member)
-    resolver = StepResolver(store, resources.member, kinds, bell, resources.used_features)
-    followers = Followers(store, resources.member, resources.used_features)
-    resources.feature_wakeups.extend([resolver.wakeup, followers.wakeup])
-    return [resolver, followers]
+    steps = resources.waker.work(store.keys.namespace + BELL, *resources.waker.tasks.keys)
+    return [
+        steps.wakes(StepResolver(store, resources.member, kinds, bell), 0),
+        resources.waker.work(JobKeys(store.keys).after_due).wakes(Followers(store, resources.member)),
+    ]

@@ -8,8 +8,7 @@ from typing import TYPE_CHECKING
 
 from common.clock import Clock
 from common.domain.errors import DtsError
-from stage5_ops.base.work_watch import WatchedService
-from stage5_ops.history.archive.keys import ArchiveKeys
+from common.process.service import Service
 from stage5_ops.history.archive.moving.link import BATCH
 from stage5_ops.history.archive.store.binding import OtherArchive, keep_others_out
 
@@ -39,19 +38,18 @@ class _Duty:
     error: str = ""
 
 
-class Archiver(WatchedService):
+class Archiver(Service):
     """A step that fails pauses for longer each time, while the others go on. An outage is logged once."""
 
     name = "archiver"
 
     def __init__(self, mover: "Mover", clock: Clock) -> None:
-        super().__init__(ArchiveKeys(mover.link.store.keys).queue)
         self._mover, self._clock = mover, clock
         self.refused: Callable[[], object] = lambda: None
         """Called if the archive turns out not to be the store's, so that the process can stop."""
         self.follow_settings: Callable[[], bool] = lambda: False
         """Called with each check of the archive, so before any deletion. Returns whether a retention has changed."""
-        self._scan = scan = max(0.1, min(LOCK_SECONDS / 2, mover.timing.retention / 2))
+        self.scan_every = scan = max(0.1, min(LOCK_SECONDS / 2, mover.timing.retention / 2))
         self._attach = _Duty(self._check_archive, 30.0)
         self._count = _Duty(lambda: mover.count() > 0, 0.0)
         self._write = _Duty(lambda: mover.writer.write_batch()[1], min(EVERY, scan))
@@ -68,11 +66,12 @@ class Archiver(WatchedService):
             self._delete_objects,
             _Duty(lambda: mover.delete_orphans() > 0, 600.0, deletes=True),
         ]
-        self._attached = False
+        self._attached = self._caught_up = False
         self._logged = False
         self._stored: str | None = None
 
     def step(self) -> float:
+        self._caught_up = False
         self._run(self._attach)
         lock = self._mover.lock(LOCK_SECONDS) if self._attached else None
         if lock is None:
@@ -94,8 +93,12 @@ class Archiver(WatchedService):
         if not rest or any(duty.failures for duty in duties):
             # Archiving a task takes several times as long as cancelling it, so a backlog waits for a large cancel.
             return EVERY if lock.large_cancel else rest
+        self._caught_up = True
         # Without a backlog or an error, duties that are due at nearly the same time share one renewal of the lock.
-        return self._scan if self.may_rest else self._write.every
+        return self._write.every
+
+    def may_idle(self) -> bool:
+        return self._caught_up
 
     def close(self) -> None:
         if self._attached:

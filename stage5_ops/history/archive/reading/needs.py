@@ -7,9 +7,8 @@ version, a task waits until its needs are back (stage5/archive.lua). They stay u
 import logging
 
 from common.domain.errors import CorruptTask, Unavailable
-from common.process.service import UNTIL_WOKEN
+from common.process.service import Service
 from common.store.tasks import TaskStore
-from stage5_ops.base.work_watch import WatchedService
 from stage5_ops.history.archive.moving.link import Link
 from stage5_ops.history.archive.moving.restorer import Restorer
 from stage5_ops.history.archive.opening import Archive
@@ -27,19 +26,19 @@ PIECE = 1_048_576
 """How many bytes to write with one command, so that Redis serves other clients in between."""
 
 
-class NeedsRestorer(WatchedService):
+class NeedsRestorer(Service):
     """All task-managers run it; doing the same twice is harmless."""
 
     name = "archive-needs"
 
     def __init__(self, store: TaskStore, archive: Archive) -> None:
         self._store, self._wanted = store, WantedStore(store)
-        super().__init__(self._wanted.work_key)
+        self.work_key = self._wanted.work_key
         self._source, self._restorer = ArchiveSource(store, archive), Restorer(Link(store, archive, ""))
 
     def step(self) -> float:
         if not self._wanted.any_wanted():
-            return UNTIL_WOKEN if self.may_rest else IDLE
+            return IDLE
         done = [self._try(task_id) for task_id in self._wanted.wanted(BATCH)]
         return 0 if "OK" in done else AFTER_ERROR if "FAILED" in done else IDLE
 

@@ -11,7 +11,6 @@ from common.domain.status import Answer
 from common.domain.task import Submission
 from common.features.workflows.workflow import Workflow
 from common.process.settings import Settings
-from stage5_ops.automation.late_runs.services import LateScan
 from stage5_ops.automation.notifications.delivery.formats import FORMATS, message_lines, render_body
 from stage5_ops.system.problems.doctor import checks as problem_checks
 from tests.stage5.automation.late_runs.conftest import HOOK, HOUR, MINUTE, LateHarness
@@ -178,13 +177,6 @@ def test_a_restored_system_marks_nothing_until_it_is_resumed(harness: LateHarnes
     harness.redis.delete("restore:hold")
     harness.looks()
     assert len(harness.messages()) == 1
-
-
-def test_the_scan_does_nothing_until_the_feature_is_used(harness: LateHarness) -> None:
-    harness.life.submit("backup", **LATE)
-    harness.now += HOUR
-    LateScan(harness.store, "manager-1", used=()).step()
-    assert harness.listed() == []
 
 
 def test_earlier_stages_refuse_the_field(harness: LateHarness) -> None:

@@ -23,7 +23,7 @@ def make_breakable(service: Any, switch: Path) -> None:
             raise TypeError(f"{switch.name} is broken")
         return float(min(step(), 0.5))
 
-    service.step = breakable_step
+    service.step, service.idle_rest = breakable_step, None
 
 
 def main() -> None:

@@ -9,7 +9,6 @@ from common.domain.status import Answer
 from common.domain.task import Task
 from common.domain.term import Term
 from stage2_zk.scheduler.batching import ReadyBatches
-from stage2_zk.scheduler.idle import Activity
 from stage2_zk.scheduler.overtaking import Overtaking
 from stage2_zk.scheduler.placement import PrefetchCredits
 from tests.stage5.agents.ownership import conftest
@@ -59,9 +58,7 @@ def test_the_owner_of_a_lent_machine_does_not_wait_for_its_guests_backlog(teams:
         return []
 
     # Nothing is stored, so each round draws anew which project gets the one free slot.
-    batches = ReadyBatches(
-        store, Term("leader", 1), placement, bell=bool, clock=SystemClock(), activity=Activity(store)
-    )
+    batches = ReadyBatches(store, Term("leader", 1), placement, bell=bool, clock=SystemClock())
     for _ in range(30):
         placement._credits = PrefetchCredits()
         batches.offer_next(choose, interruptible=False)

@@ -6,8 +6,6 @@ import pytest
 from redis import Redis
 
 from common.domain.status import Answer, Status
-from common.features.upgrades.versions import STEPS
-from common.process.service import UNTIL_WOKEN
 from common.store.assign import Assignment
 from common.store.keys import Keys
 from common.store.wakeup import WakeupSignal
@@ -133,10 +131,7 @@ def test_a_damaged_step_fails_alone(flows: Flows) -> None:
 
 def test_the_resolver_reads_the_store_only_when_its_bell_rings(flows: Flows, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stage5_ops.automation.jobs.flows.resolver.LONG_WAIT", 0.01)
-    used: set[str] = set()
-    resolver = StepResolver(flows.store, "manager-2", {}, WakeupSignal(flows.redis, flows.keys, BELL), used)
-    assert resolver.step() == UNTIL_WOKEN
-    used.add(STEPS)
+    resolver = StepResolver(flows.store, "manager-2", {}, WakeupSignal(flows.redis, flows.keys, BELL))
     resolver.step()
     unresolved(flows)
     flows.redis.delete(BELL)

@@ -1,0 +1,162 @@
+"""Lets services rest while the store has no work for them, and wakes them when it has. Internal.
+
+    waker.work(keys.unreachable).wakes(scan)
+
+While that key exists, the scan runs at its own pace. Otherwise its host lets it rest. See decision 33.
+"""
+
+import math
+import threading
+from collections.abc import Sequence
+from weakref import WeakSet
+
+from common.clock import Clock
+from common.domain.status import IN_PROGRESS
+from common.process.service import Service, until_tick
+from common.store.key_watch import KeyWatch
+from common.store.keys import Keys
+
+POLL, POLL_WITHOUT_HINTS = 4.0, 0.5
+"""Seconds between two checks of the store. A lost hint delays work for at most POLL seconds."""
+LONGEST_REST = 32.0
+"""Seconds between two steps of a service without work. Shorter rests divide it, so that services wake together."""
+MARGIN = 3.0
+"""For how many seconds services stay awake after their work. So a busy system wakes nobody, and is rarely checked."""
+HEAD_START = 0.1
+"""For how many seconds the services that take work run alone after a rest, so that the scans don't delay a run."""
+
+
+class Work:
+    """One kind of work in the store, and the services that wait for it. Thread-safe.
+
+    There is work while one of `keys` exists, around each time (ms) in the sorted sets `due`, and after a change of any
+    of these or of `changes`. Only hints report changes. Services are awake for `margin` seconds around such moments.
+    """
+
+    def __init__(self, waker: "Waker", keys: Sequence[str], due: Sequence[str], margin: float) -> None:
+        self._waker, self.keys, self.due, self.margin = waker, [*keys], [*due], margin
+        self.changes: list[str] = []
+        self._quiet, self.awake_until = False, 0.0
+        self._lock = threading.Lock()
+        self._services: WeakSet[Service] = WeakSet()
+
+    def wakes(self, service: Service, rest: float = LONGEST_REST, *, alone: float = LONGEST_REST) -> Service:
+        """Let the service rest for `rest` seconds at a time while there is no such work, and return it.
+
+        `alone` replaces `rest` in a server that is alone with its own store, because it has no others to look after.
+        """
+        waker = self._waker
+
+        def idle_rest() -> float:
+            if not self._quiet:
+                return 0
+            return alone if waker.alone and waker.store.has_hints else rest
+
+        if rest or waker.alone:
+            service.wakeup = service.wakeup or threading.Event()
+            service.idle_rest = idle_rest
+            with self._lock:
+                self._services.add(service)
+            self.stir(MARGIN)
+        return service
+
+    def quiet(self) -> bool:
+        """Return whether the services may rest."""
+        return self._quiet
+
+    def services(self) -> list[Service]:
+        with self._lock:
+            return list(self._services)
+
+    def stir(self, seconds: float = 0.0) -> None:
+        """Wake the services if they rest, and keep them awake for these seconds or for the margin."""
+        _wake(self.end_quiet(seconds))
+
+    def end_quiet(self, seconds: float = 0.0) -> list[Service]:
+        """Like `stir`, but returns the services that the caller has to wake."""
+        with self._lock:
+            self.awake_until = max(self.awake_until, self._waker.clock.monotonic() + (seconds or self.margin))
+            was_quiet, self._quiet = self._quiet, False
+            return list(self._services) if was_quiet else []
+
+    def begin_quiet(self, checked_at: float) -> None:
+        """Let the services rest, unless they were stirred during the check that found no work."""
+        with self._lock:
+            self._quiet = self.awake_until <= checked_at
+
+    def watched(self) -> set[str]:
+        return {*self.keys, *self.due, *self.changes}
+
+
+class Waker(Service):
+    """Looks for the work of all services of a process. No service rests unless this one runs and reaches the store."""
+
+    name = "waker"
+
+    def __init__(self, store: KeyWatch, keys: Keys, clock: Clock) -> None:
+        self.store, self.clock, self.interrupt = store, clock, store.interrupt
+        self.alone = False
+        """Whether this is a server that is alone with its own store. Set it before any service is added."""
+        self._works: list[Work] = []
+        self.tasks = self.work(keys.pending, *sorted(map(keys.index, IN_PROGRESS)))
+        """Tasks that are ready or with an agent."""
+
+    def work(self, *keys: str, due: Sequence[str] = (), margin: float = MARGIN) -> Work:
+        """Return a new kind of work."""
+        self._works.append(work := Work(self, keys, due, margin))
+        return work
+
+    def wake_all(self) -> None:
+        for work in self._works:
+            work.stir(MARGIN)
+
+    def step(self) -> float:
+        had_hints = self.store.has_hints
+        try:
+            next_check = self._check()
+            changed = self.store.changed(within=max(0.0, next_check - self.clock.monotonic()))
+        except Exception:
+            self.wake_all()
+            raise
+        if had_hints and not self.store.has_hints:
+            self.wake_all()
+        woken = [service for work in self._works if changed & work.watched() for service in work.end_quiet()]
+        if takers := [service for service in woken if service.interrupt]:
+            _wake(takers)
+            self.clock.wait(threading.Event(), HEAD_START)
+        _wake(woken)
+        return 0 if self.store.has_hints else POLL_WITHOUT_HINTS
+
+    def close(self) -> None:
+        self.store.close()
+
+    after_crash = close
+
+    def _check(self) -> float:
+        """Decide which services may rest. Returns the monotonic time of the next check."""
+        now = self.clock.monotonic()
+        works = [work for work in self._works if work.services()]
+        unsure = [work for work in works if work.awake_until <= now]
+        # Ask for hints first, so that no change falls between the check and the wait.
+        self.store.watch({key for work in unsure for key in work.watched()})
+        hints, times = self.store.has_hints, [now + until_tick(POLL, now)]
+        # Without hints, an earlier time could be added unnoticed. So any time counts as work.
+        signs = {work: work.keys if hints else work.keys + work.due for work in unsure}
+        some = self.store.any_exists([key for keys in signs.values() for key in keys])
+        left = self.store.seconds_until([key for work in unsure for key in work.due if hints])
+        for work in unsure:
+            rest = min((left[key] for key in work.due if key in left), default=math.inf) - work.margin
+            if some and self.store.any_exists(signs[work]):
+                work.stir(MARGIN)
+            elif rest <= 0:
+                work.stir()
+            else:
+                work.begin_quiet(now)
+                times.append(self.clock.monotonic() + rest)
+        return min(times + [work.awake_until for work in works if not work.quiet()])
+
+
+def _wake(services: Sequence[Service]) -> None:
+    for service in services:
+        if service.wakeup:
+            service.wakeup.set()

@@ -1,0 +1,99 @@
+"""Services rest until the store has work for them."""
+
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from typing import Any
+
+import pytest
+from fakeredis import FakeRedis, FakeServer
+from redis import Redis
+
+from common.clock import SystemClock
+from common.domain.errors import Unavailable
+from common.process.service import Service
+from common.startup.waker import LONGEST_REST, MARGIN, Waker
+from common.store.key_watch import AFTER_LOSS, KeyWatch
+from common.store.keys import Keys
+from common.transports.redis.client import connect
+from dts_tools.lab.until import until
+
+
+class SteppedClock(SystemClock):
+    now = 0.0
+
+    def monotonic(self) -> float:
+        return self.now
+
+
+class Scan(Service):
+    def __init__(self, redis: Redis) -> None:
+        self.clock = SteppedClock()
+        self.waker = Waker(KeyWatch(redis, self.clock), Keys(), self.clock)
+        self.waker.work("work", due=["times"]).wakes(self)
+
+    def step(self) -> float:
+        return 1.0
+
+    def rests_after(self, seconds: float) -> bool:
+        self.clock.now += seconds
+        self.waker.step()
+        return bool(self.idle_rest and self.idle_rest() == LONGEST_REST)
+
+    def was_woken(self) -> bool:
+        return bool(self.wakeup and self.wakeup.is_set())
+
+
+@pytest.fixture(autouse=True)
+def _short_polls(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("common.startup.waker.POLL", 0.01)
+
+
+@contextmanager
+def resting(redis: Redis) -> Iterator[Scan]:
+    scan = Scan(redis)
+    with redis, closing(scan.waker):
+        assert scan.rests_after(MARGIN)
+        assert not scan.was_woken()
+        yield scan
+
+
+def test_a_busy_store_sends_one_hint_and_is_not_checked(own_redis: Callable[..., Any]) -> None:
+    with resting(redis := connect(own_redis().url)) as scan:
+        redis.set("other", 1)
+        redis.set("work", 1)
+        assert scan.waker.store.changed(within=60) == {"work"}
+        redis.set("work", 2)
+        assert not scan.waker.store.changed(within=0.01)
+        assert not scan.rests_after(0)
+        redis.config_resetstat()
+        assert not scan.rests_after(MARGIN / 2)
+        assert "cmdstat_exists" not in redis.info("commandstats")
+
+
+def test_lost_hints_wake_all_services_and_come_back(own_redis: Callable[..., Any]) -> None:
+    with resting(redis := connect(own_redis().url)) as scan:
+        redis.client_kill_filter(_type="normal", skipme=True)
+        assert (scan.rests_after(0), scan.was_woken()) == (False, True)
+        assert scan.rests_after(AFTER_LOSS)
+        redis.set("work", 1)
+        redis.delete("work")
+        until(lambda: not scan.rests_after(0))
+
+
+@pytest.mark.parametrize("options", ["", "?protocol=2"])
+def test_without_hints_any_time_counts_as_work(own_redis: Callable[..., Any], options: str) -> None:
+    redis: Any = connect(own_redis().url + options)
+    if not options:
+        redis.execute_command("ACL", "SETUSER", "default", "-client")
+    with resting(redis) as scan:
+        redis.zadd("times", {"much later": 9e12})
+        assert (scan.rests_after(0), scan.was_woken()) == (False, True)
+
+
+def test_no_service_rests_while_redis_is_away() -> None:
+    server = FakeServer()
+    with resting(FakeRedis(server=server)) as scan:
+        server.connected = False
+        with pytest.raises(Unavailable):
+            scan.waker.step()
+        assert scan.was_woken()
