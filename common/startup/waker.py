@@ -8,7 +8,7 @@ While that key exists, the scan runs at its own pace. Otherwise its host lets it
 import math
 import threading
 from collections.abc import Sequence
-from weakref import WeakSet
+from weakref import ref
 
 from common.clock import Clock
 from common.domain.status import IN_PROGRESS
@@ -38,7 +38,8 @@ class Work:
         self.changes: list[str] = []
         self._quiet, self.awake_until = False, 0.0
         self._lock = threading.Lock()
-        self._services: WeakSet[Service] = WeakSet()
+        self.services: list[ref[Service]] = []
+        """Weak references, because each term of a leader has new services."""
 
     def wakes(self, service: Service, rest: float = LONGEST_REST, *, alone: float = LONGEST_REST) -> Service:
         """Let the service rest for `rest` seconds at a time while there is no such work, and return it.
@@ -56,17 +57,13 @@ class Work:
             service.wakeup = service.wakeup or threading.Event()
             service.idle_rest = idle_rest
             with self._lock:
-                self._services.add(service)
+                self.services = [*(known for known in self.services if known()), ref(service)]
             self.stir(MARGIN)
         return service
 
     def quiet(self) -> bool:
         """Return whether the services may rest."""
         return self._quiet
-
-    def services(self) -> list[Service]:
-        with self._lock:
-            return list(self._services)
 
     def stir(self, seconds: float = 0.0) -> None:
         """Wake the services if they rest, and keep them awake for these seconds or for the margin."""
@@ -77,7 +74,7 @@ class Work:
         with self._lock:
             self.awake_until = max(self.awake_until, self._waker.clock.monotonic() + (seconds or self.margin))
             was_quiet, self._quiet = self._quiet, False
-            return list(self._services) if was_quiet else []
+            return [service for known in self.services if (service := known())] if was_quiet else []
 
     def begin_quiet(self, checked_at: float) -> None:
         """Let the services rest, unless they were stirred during the check that found no work."""
@@ -135,7 +132,7 @@ class Waker(Service):
     def _check(self) -> float:
         """Decide which services may rest. Returns the monotonic time of the next check."""
         now = self.clock.monotonic()
-        works = [work for work in self._works if work.services()]
+        works = [work for work in self._works if work.services]
         unsure = [work for work in works if work.awake_until <= now]
         # Ask for hints first, so that no change falls between the check and the wait.
         self.store.watch({key for work in unsure for key in work.watched()})

@@ -25,12 +25,13 @@ class KeyWatch:
 
     def __init__(self, redis: Redis, clock: Clock) -> None:
         self._redis, self._clock, self._ask_at = redis, clock, 0.0
-        self.interrupt, self.has_hints = Interruption(), False
+        self._interruption, self.has_hints = Interruption(), False
         self._changed: set[str] = set()
         self._hints: Any = None
         # The clients of fakeredis and of the simulation have no sockets, and the older protocol has no such messages.
         if isinstance(redis, ReplicatedClient) and str(redis.get_connection_kwargs().get("protocol")) == "3":
             self._hints = redis.connection_pool.connection_class(**redis.get_connection_kwargs())
+        self.interrupt = self._interruption if self._hints else None
 
     def any_exists(self, keys: Sequence[str]) -> bool:
         with redis_errors():
@@ -79,7 +80,7 @@ class KeyWatch:
 
     @contextmanager
     def _listening(self) -> Iterator[None]:
-        with self.interrupt.of(self._hints):
+        with self._interruption.of(self._hints):
             try:
                 yield
             except (RedisError, OSError) as error:

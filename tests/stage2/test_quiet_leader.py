@@ -68,3 +68,8 @@ def test_a_quiet_leader_finds_a_task_whose_ring_was_lost(leader: Leader, monkeyp
     monkeypatch.setattr(leader.store.keys, "bell", "unheard")
     submit(leader)
     until(lambda: leader.store.counts()[Status.DISPATCHED])
+
+
+def test_a_task_that_is_pushed_by_hand_wakes_a_quiet_leader(leader: Leader) -> None:
+    leader.store.redis.lpush(leader.store.keys.tasks_queue, '{"content": "true"}')
+    until(lambda: leader.store.counts()[Status.DISPATCHED])
