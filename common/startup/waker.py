@@ -118,10 +118,10 @@ class Waker(Service):
         if had_hints and not self.store.has_hints:
             self.wake_all()
         woken = [service for work in self._works if changed & work.watched() for service in work.end_quiet()]
-        if takers := [service for service in woken if service.interrupt]:
-            _wake(takers)
+        if woken:
+            _wake([service for service in woken if service.interrupt])
             self.clock.wait(threading.Event(), HEAD_START)
-        _wake(woken)
+            _wake(woken)
         return 0 if self.store.has_hints else POLL_WITHOUT_HINTS
 
     def close(self) -> None:

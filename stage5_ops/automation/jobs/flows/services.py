@@ -27,8 +27,8 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
     """Return the services of this plug-in."""
     bell = WakeupSignal(resources.redis(blocking=True), store.keys, store.keys.namespace + BELL)
     kinds = create_kinds(store, resources.member)
-    steps = resources.waker.work(store.keys.namespace + BELL, *resources.waker.tasks.keys)
+    resources.waker.tasks.keys.append(store.keys.namespace + BELL)
     return [
-        steps.wakes(StepResolver(store, resources.member, kinds, bell), 0),
+        resources.waker.tasks.wakes(StepResolver(store, resources.member, kinds, bell), 0),
         resources.waker.work(JobKeys(store.keys).after_due).wakes(Followers(store, resources.member)),
     ]
