@@ -56,7 +56,7 @@ def test_a_broken_guard_fails_the_replay_of_its_stage(broken: tuple[str, ...], t
         shutil.copytree(ROOT / package, tmp_path / package)
     Guard(claim, file, ((code, replacement),), ()).switch_off(tmp_path)
 
-    done = _dts("replay", number, PYTHONPATH=str(tmp_path))
+    done = _dts("replay", number, PYTHONPATH=f"{tmp_path}:{ROOT}")
 
     assert done.returncode == 1, done.stdout + done.stderr
     assert "    ✗ " in done.stdout
