@@ -847,6 +847,7 @@ RENAMED = {
         "Told": "stage2_zk.compatibility:Told",
     },
     "stage2_zk.agent.registration": {"HandBack": "stage2_zk.compatibility:HandBack", "Presence": "AgentRegistration"},
+    "stage2_zk.compatibility": {"Due": "WaitingTaskScans", "LOOK_EVERY": "POLL_INTERVAL", "Resting": "SkipWhenIdle"},
     "stage2_zk.scheduler.assigner": {
         "FEW": "stage2_zk.scheduler.batching:FEW",
         "LIMIT": "stage2_zk.scheduler.batching:LIMIT",
@@ -857,7 +858,6 @@ RENAMED = {
         "READ_EVERY": "stage2_zk.scheduler.batching:READ_EVERY",
         "Given": "stage2_zk.compatibility:Given",
     },
-    "stage2_zk.compatibility": {"Due": "WaitingTaskScans", "LOOK_EVERY": "POLL_INTERVAL", "Resting": "SkipWhenIdle"},
     "stage2_zk.scheduler.leader": {
         "SchedulerBoot": "stage2_zk.compatibility:SchedulerBoot",
         "scheduler_boot": "scheduler_process",

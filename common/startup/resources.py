@@ -72,7 +72,7 @@ class Resources:
     def waker(self) -> "Waker":
         """Lets the services of a scheduler or task-manager rest until they have work. Internal."""
         from common.startup.waker import Waker
-        from common.store.key_watch import KeyWatch
+        from common.transports.redis.key_watch import KeyWatch
 
         return Waker(KeyWatch(self.redis(), self.clock), self.keys, self.clock)
 

@@ -13,8 +13,8 @@ from weakref import ref
 from common.clock import Clock
 from common.domain.status import IN_PROGRESS
 from common.process.service import Service, until_tick
-from common.store.key_watch import KeyWatch
 from common.store.keys import Keys
+from common.transports.redis.key_watch import KeyWatch
 
 POLL, POLL_WITHOUT_HINTS = 4.0, 0.5
 """Seconds between two checks of the store. A lost hint delays work for at most POLL seconds."""

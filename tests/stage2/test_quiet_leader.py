@@ -11,8 +11,8 @@ from common.domain.term import Term
 from common.process.service import ServiceHost
 from common.process.settings import Settings
 from common.startup.resources import Resources
-from common.store.key_watch import KeyWatch
 from common.store.leases import Leases
+from common.transports.redis.key_watch import KeyWatch
 from dts_tools.lab.until import until
 from stage2_zk.scheduler.leader import Leader
 from stage2_zk.scheduler.live_agents import GROUP
@@ -29,7 +29,7 @@ def leader(redis_at: RedisServer, monkeypatch: pytest.MonkeyPatch, request: pyte
     monkeypatch.setattr("common.process.service.until_tick", lambda *_: 3600)
     monkeypatch.setattr("stage2_zk.scheduler.batching.LONG_WAIT", 0.1)
     if request.param == "lost hints":
-        monkeypatch.setattr("common.store.key_watch.on_invalidation", lambda *_: None)
+        monkeypatch.setattr("common.transports.redis.key_watch.on_invalidation", lambda *_: None)
         monkeypatch.setattr("common.startup.waker.POLL", 0.2)
     elif request.param == "no hints":
         monkeypatch.setattr(KeyWatch, "watch", lambda *_: None)

@@ -12,9 +12,9 @@ from common.clock import SystemClock
 from common.domain.errors import Unavailable
 from common.process.service import Service
 from common.startup.waker import LONGEST_REST, MARGIN, Waker
-from common.store.key_watch import AFTER_LOSS, KeyWatch
 from common.store.keys import Keys
 from common.transports.redis.client import connect
+from common.transports.redis.key_watch import AFTER_LOSS, KeyWatch
 from dts_tools.lab.until import until
 
 
