@@ -3,14 +3,12 @@
 import json
 from dataclasses import dataclass
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any, cast
+from typing import Any
 
 from redis import Redis
 
 from common.clock import SystemClock
 from common.domain.attempt import Attempt
-from common.domain.ids import IdGenerator
 from common.domain.result import Reason, failure
 from common.domain.status import Answer
 from common.domain.term import Term
@@ -127,9 +125,9 @@ class Office(Team):
 
     def notifies(self) -> list[str]:
         """Send the notifications that are due, and return the event and the state of all so far, oldest first."""
-        settings, clock = Settings.load({}, notify_networks=("127.0.0.1",)), SystemClock()
-        resources = SimpleNamespace(settings=settings, clock=clock, member="m1", ids=IdGenerator(clock))
-        (service,) = manager_services(cast(Resources, resources), self.store)
+        settings = Settings.load({}, notify_networks=("127.0.0.1",))
+        resources = Resources(settings, lambda: self.store.redis, "m1")
+        (service,) = manager_services(resources, self.store)
         service.step()
         until(lambda: all(one["triedAt"] for one in self.get("notifications")["notifications"]), within=60)
         service.close()

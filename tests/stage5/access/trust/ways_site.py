@@ -4,8 +4,7 @@ from base64 import b64encode
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any, cast
+from typing import Any
 
 from redis import Redis
 
@@ -125,9 +124,9 @@ class Site(Team):
     def notify(self) -> list[Any]:
         """Send the notifications that are due, and return all so far, newest first."""
         self._start_caused_runs()
-        settings, clock = Settings.load({}, notify_networks=("127.0.0.1",)), SystemClock()
-        resources = SimpleNamespace(settings=settings, clock=clock, member="m1", ids=IdGenerator(clock))
-        (service,) = manager_services(cast(Resources, resources), self.store)
+        settings = Settings.load({}, notify_networks=("127.0.0.1",))
+        resources = Resources(settings, lambda: self.store.redis, "m1")
+        (service,) = manager_services(resources, self.store)
 
         def listed() -> list[Any]:
             service.step()
