@@ -19,7 +19,7 @@ from tests.stage1.test_spool import ENDS, replayed
 from tests.support.journal import Journal
 from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
-from tests.support.small_disk import SmallDisk, small_disk
+from tests.support.small_disk import PAGE, SmallDisk, small_disk
 
 pytestmark = pytest.mark.long
 
@@ -52,8 +52,9 @@ def test_tasks_without_disk_space_wait_for_it(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent, disk: SmallDisk
 ) -> None:
     agent = agents(server.url, home=disk.path, max_lost=100).ready()
-    disk.fill()
-    task_id = real_client.push("print('room')", type="PYTHON")
+    # With no room at all, the agent would notice that within a second, and take no task.
+    disk.fill(room=16 * PAGE)
+    task_id = real_client.push("print('room')  # " + "x" * 20 * PAGE, type="PYTHON")
 
     until(lambda: "report" in real_client.verbs(task_id))
     report = next(entry for entry in real_client.store.history(task_id) if entry["verb"] == "report")
