@@ -55,7 +55,7 @@ STAGE_5_FIELDS: Mapping[str, Callable[[AllFields], object]] = {
     **{
         to_camel(name): attrgetter(name)
         for name, since in DECLARED.items()
-        if (since.stage, since.read_by) == (5, "all")
+        if since.stage == 5 and since.read_by != "servers"
     },
     **STAGE_5_VALUES,
 }

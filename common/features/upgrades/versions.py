@@ -21,9 +21,9 @@ from common.features.task_hooks import DECLARED, STAGE_5_FIELDS, stage_5_fields_
 
 USER, MAX_LOST = "user", "maxLost"
 SECRETS, SECRET_FILES = "secrets", "secretFiles"
-REUSE, DEPENDENCIES, SANDBOX = "reuse", "dependencies", "sandbox"
+DEPENDENCIES, SANDBOX = "dependencies", "sandbox"
 FILES, RETURNS, SUBMITS = "files", "returns", "submits"
-RETRY_ON, ENCODED = "retryOn", "encoded"
+ENCODED = "encoded"
 LATE_AFTER, CALENDAR, AFTER = "lateAfter", "calendar", "after"
 SERVER_FIELDS = {
     **{to_camel(name): name for name, since in DECLARED.items() if (since.stage, since.read_by) == (5, "servers")},

@@ -1,4 +1,4 @@
-"""A parent that runs again gets its cancelled children back, and one that blocks its children is told so."""
+"""A retried parent runs its cancelled children again. A parent that blocks its children gets an error."""
 
 from collections.abc import Callable
 from typing import Any
