@@ -1,6 +1,5 @@
 """The generators of the blocks in docs/. Each returns Markdown, and has the name of its block."""
 
-import ast
 import re
 from collections.abc import Callable
 
@@ -47,23 +46,13 @@ def metrics() -> str:
 
 
 def rules() -> str:
-    rows = [(rule.name, rule.holds, rule.verdict, rule.repair or "–", rule.advice) for rule in RULES]
-    return table(("check", "rule", "if broken", "`--repair`", "notes"), rows)
+    rows = [(rule.name, rule.holds, rule.verdict, rule.repair or "–") for rule in RULES]
+    return table(("check", "rule", "if broken", "`--repair`"), rows)
 
 
 def invariants() -> str:
     rows = [(rule.name, rule.holds, RECORDS[rule.needs], RECORDS[rule.more]) for rule in INVARIANTS]
     return table(("", "what holds", "the check needs", "it is stricter with"), rows)
-
-
-def benchmarks() -> str:
-    sources = {path.stem: path.read_text(encoding="utf-8") for path in sorted(ROOT.glob("benchmarks/*.py"))}
-    rows = [
-        (f"`{name}`", (ast.get_docstring(ast.parse(source)) or "").partition("\n")[0])
-        for name, source in sources.items()
-        if re.search(rf"python -m benchmarks\.{name}\b", source)
-    ]
-    return table(("name", "subject"), rows)
 
 
 def decisions() -> str:
@@ -76,5 +65,5 @@ def decisions() -> str:
 
 GENERATORS: dict[str, Callable[..., str]] = {
     generator.__name__: generator
-    for generator in (benchmarks, commands, decisions, invariants, keys, metrics, options, routes, rules, settings)
+    for generator in (commands, decisions, invariants, keys, metrics, options, routes, rules, settings)
 }
