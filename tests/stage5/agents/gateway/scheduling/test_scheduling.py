@@ -147,7 +147,8 @@ def test_an_agent_that_renews_but_starts_nothing_is_unready_for_a_while(leader: 
     leader.step()
     leader.after(11.5)
     leader.renew("db1")
-    leader.after(0)
+    # The API must be reachable later than the renewal, which the note of the stall moves by a millisecond.
+    leader.after(0.1)
     leader.step()
     assert (leader.place(task), leader.store.shut()) == ("PENDING", {})
     leader.renew("db1")
