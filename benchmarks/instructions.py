@@ -15,6 +15,7 @@ from pathlib import Path
 
 import click
 from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.domain.workflows.workflow import Workflow
 from common.store.attempts import Assignment
 from redis import Redis
 
@@ -28,11 +29,13 @@ from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
+from stage5_ops.automation.jobs.flows.resolver import StepResolver
+from stage5_ops.automation.jobs.flows.services import create_kinds
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 
 TASKS = 200
-CASES = {"a plain task": 1, "one of a batch of 50": 50, "a job's run": 1}
+CASES = {"a plain task": 1, "one of a batch of 50": 50, "a job's run": 1, "an item of forEach": 50}
 """With the number of tasks in each call."""
 
 
@@ -73,8 +76,15 @@ def _run_tasks(redis: Redis, case: str) -> None:
     jobs = StoreJobs.on(StoreService(store, ids))
     if "job" in case:
         jobs.put_job("report", Job.of({"task": {"content": "true"}}), "ann")
+    if "item" in case:
+        each = {"content": "true", "forEach": list(range(TASKS)), "atOnce": CASES[case]}
+        store.put_workflow("many", Workflow.of({"tasks": {"each": each}}), "ann")
+    resolver = StepResolver(store, "manager", create_kinds(store, "manager"))
     for _ in range(TASKS // CASES[case]):
-        if "job" in case:
+        if "item" in case:
+            while store.promote("leader") or resolver.resolve_due():
+                pass
+        elif "job" in case:
             jobs.run_job("report", {}, "ann", "", f"report-{ids.new()}")
         else:
             store.submit([Submission.of(content="true")] * CASES[case], "ann", ids)
