@@ -166,7 +166,7 @@ local function judge(id, hint)
   local waits = task.status == 'PENDING' and task.waitsFor
   if not waits or hint and hint ~= task.waitsFor or not Hooks.may_queue.before_judging(task) then
     return
-  elseif not hint then
+  elseif not hint and task.waitsFor ~= '' then
     -- Most checks without a hint come too early, so first check only the task that this task waits for.
     local how, again = ended_as(task.waitsFor)
     if not how then

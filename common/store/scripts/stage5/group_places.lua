@@ -18,6 +18,25 @@ local function repair_group(group, free)
   end
 end
 
+-- Lets a held member wait until the end of another one wakes it.
+local function wait_for_place(task, id)
+  redis.call('HSET', task, 'waitsFor', '')
+  -- These looks are only for repairs, and there may be 10,000 members.
+  Queue.check_later(id, 12 * Queue.LOOK_AGAIN)
+end
+
+-- Returns whether `judge` would only let this new member wait. It is the last of the held ones.
+local full = {}
+local function is_full_for(member)
+  local group = member.group
+  if not full[group] and member.atOnce and not member.waves then
+    local held, placed = Groups.group_keys(group)
+    full[group] = redis.call('ZCARD', held) + redis.call('SCARD', placed) > tonumber(member.atOnce)
+      and not Groups.stopped_by(group)
+  end
+  return full[group]
+end
+
 -- Called by `judge` with a member whose needs are met. Returns true if it has a place now; false and the causes if it is
 -- to be skipped; false if it waits. `repaired` has the groups that this call of the script has repaired.
 local repaired = {}
@@ -30,17 +49,19 @@ local function take_group_place(task, id, group)
   if cause or causes then
     return false, cause and { failure = cause } or causes
   end
-  Groups.hold_member(task, id, group)
+  local rank = redis.call('ZRANK', held, id)
+  if not rank then
+    Groups.hold_member(task, id, group)
+    rank = redis.call('ZRANK', held, id)
+  end
   local free = unproven and 0 or not next_wave and at_once and tonumber(at_once) - redis.call('SCARD', placed)
-  if not free or redis.call('ZRANK', held, id) < free then
+  if not free or rank < free then
     redis.call('ZREM', held, id)
     redis.call('SADD', placed, id)
     redis.call('HDEL', task, 'held')
     return true
   end
-  redis.call('HSET', task, 'waitsFor', '')
-  -- An end wakes it. These looks are only for repairs, and there may be 10,000 members.
-  Queue.check_later(id, 12 * Queue.LOOK_AGAIN)
+  wait_for_place(task, id)
   if not repaired[group] then
     repaired[group] = true
     repair_group(group, free)
@@ -89,5 +110,5 @@ end
 
 return {
   repair_group = repair_group, take_group_place = take_group_place, skipped_by_stop = skipped_by_stop,
-  resume_group = resume_group,
+  resume_group = resume_group, is_full_for = is_full_for, wait_for_place = wait_for_place,
 }

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.task import Submission
@@ -36,6 +36,21 @@ def admit_bound(store: TaskStore, tasks: Sequence[Submission]) -> None:
     admit(store, tasks, Way.TIME)
 
 
+def fields_of(task: Submission) -> dict[str, str]:
+    """Return the hash of a new task."""
+    flat = encode_submission(task)
+    return dict(zip(flat[::2], flat[1::2], strict=True))
+
+
+class Bound(NamedTuple):
+    """A step's task with its parameters."""
+
+    task: Submission
+    """For `admit_bound`."""
+    changes: dict[str, str]
+    """The fields of its hash that differ from those of the step."""
+
+
 class Binder:
     """Builds the task of one step, for any number of values."""
 
@@ -49,27 +64,19 @@ class Binder:
         self._job = Job.parse(step.plan.named) if step.plan.named else None
         self._template = task.as_submission().with_trust(task.trust)
 
-    def bind(self, values: Mapping[str, Any]) -> Submission:
-        """Return the task with these parameters, for `admit`. Raises InvalidWorkflow."""
+    def bind(self, values: Mapping[str, Any]) -> Bound:
+        """Return the task with these parameters. Raises InvalidWorkflow."""
         task = self._template
         if self._job and task.job_run:
-            return self._run_of(self._job, task.job_run, values)
-        changes = self._delivered(values)
-        names = changes.keys() & {"env", "kwargs", ENCODED}
-        return task.model_copy(update={name: json.loads(changes[name]) for name in names})
-
-    def fields(self, values: Mapping[str, Any]) -> dict[str, str]:
-        """Return the fields of the step's hash that differ with these parameters. Raises InvalidWorkflow."""
-        if not self._job:
-            return {**self._shared, **self._delivered(values)}
-        flat = encode_submission(self.bind(values))
-        return {name: value for name, value in zip(flat[::2], flat[1::2], strict=True) if name in BOUND}
-
-    def _delivered(self, values: Mapping[str, Any]) -> dict[str, str]:
+            task = self._run_of(self._job, task.job_run, values)
+            return Bound(task, {name: value for name, value in fields_of(task).items() if name in BOUND})
         try:
-            return delivery_fields(self._stored, values)
+            changes = delivery_fields(self._stored, values)
         except BadValue as error:
             raise InvalidWorkflow(*error.args) from None
+        names = changes.keys() & {"env", "kwargs", ENCODED}
+        task = task.model_copy(update={name: json.loads(changes[name]) for name in names})
+        return Bound(task, {**self._shared, **changes})
 
     def _run_of(self, job: Job, run: JobRun, values: Mapping[str, Any]) -> Submission:
         task, known = self._template, run.params.keys() - values.keys()

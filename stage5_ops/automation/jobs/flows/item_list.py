@@ -4,6 +4,8 @@ import hashlib
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from functools import cached_property
+from itertools import chain
 from typing import Any, NamedTuple
 
 from common.domain.errors import InvalidWorkflow, Rejected
@@ -15,12 +17,11 @@ from common.features.stage5.jobs.parameter_values import as_text
 from common.features.workflows.rollouts import turn_fields
 from common.features.workflows.step_spec import MAX_ITEMS
 from common.features.workflows.store import StoredWorkflow
-from common.store.codec import encode_submission
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
 from common.text.phrases import phrase
 from common.transports.redis.fields import names_of
-from stage5_ops.automation.jobs.flows.binding import Binder, admit_bound
+from stage5_ops.automation.jobs.flows.binding import Binder, admit_bound, fields_of
 from stage5_ops.automation.jobs.flows.sources import Source, value_for, with_advice
 from stage5_ops.automation.jobs.flows.steps import Step, Wait
 from stage5_ops.automation.jobs.flows.usage import references_of
@@ -137,22 +138,32 @@ class ItemList:
             (step,) = read_tasks(self._store, [run.parent], StoredTask.when, StoredTask.workflow_id, strict=False)
         return True
 
+    @cached_property
+    def _fields_without_values(self) -> dict[str, str]:
+        return _fields_of_item(_without_approval(self._binder.bind({}).task))
+
     def _item(self, number: int) -> Item:
         item, job, marks = self._list.part(number), self._step.plan.job, self._step.takes_marks
         of_item = {name: value_for(to, lambda _: item, marks=marks) for name, to in self._references.items()}
         values = {**self._params, **of_item}
-        task = self._binder.bind({} if job else values)
-        if task.job_run and task.job_run.approval:
-            # The script gives it the approval of its step.
-            task = task.as_run(replace(task.job_run, approval=None))
-        flat = encode_submission(task)
-        own = dict(zip(flat[::2], flat[1::2], strict=True)) | self._binder.fields({} if job else values)
-        fields = [text for pair in own.items() if pair[0] not in _OF_STEP_ONLY for text in pair]
-        fields += [*self._shared, StoredTask.title.name, _title(item.as_plain().value)]
+        task, changes = self._binder.bind({} if job else values)
+        task = _without_approval(task)
+        own = _fields_of_item(task) if self._step.plan.named else self._fields_without_values | changes
+        fields = [*chain(*own.items()), *self._shared, StoredTask.title.name, _title(item.as_plain().value)]
         if job:
             # Not in the plan's `params`, where an item could look like a reference.
             fields += [*StepPlan(JOB, job).fields(), StoredTask.values_json.name, compact_json(values)]
         return Item(task, fields, sum(map(len, fields)) + len(self._step.stored.needs_json))
+
+
+def _without_approval(task: Submission) -> Submission:
+    """The script gives an item the approval of its step."""
+    run = task.job_run
+    return task.as_run(replace(run, approval=None)) if run and run.approval else task
+
+
+def _fields_of_item(task: Submission) -> dict[str, str]:
+    return {name: value for name, value in fields_of(task).items() if name not in _OF_STEP_ONLY}
 
 
 def _read_list(step: Step, values: Values) -> Source:

@@ -107,9 +107,9 @@ class StepResolver(Service):
             return Resolved({StoredTask.values_json.name: compact_json(pinned()), **of_list})
         # The run of a named job has its constants already, with `today` as a date.
         shared, names = ({}, list(_late(step))) if step.plan.named else values.share(step)
-        binder, params = Binder(step, shared), values.params(step, names)
-        admit_bound(self._store, [binder.bind(params)])
-        return Resolved(binder.fields(params))
+        task, changes = Binder(step, shared).bind(values.params(step, names))
+        admit_bound(self._store, [task])
+        return Resolved(changes)
 
 
 def _late(step: Step) -> dict[str, Reference]:
