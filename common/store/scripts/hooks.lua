@@ -348,7 +348,7 @@ function Hooks.may_assign.task(task)
   local first_of_job = task.job and Used.uses_approvals() and not hmget(task.key, 'startedAt')
   if (task.unapproved or first_of_job) and ApprovalRules.keeps_waiting(task.id, task.unapproved) then
     return false
-  elseif (task.ancestry or string.find(task.id, '.', 1, true)) and Cancels.leave_to_cancel(task.id, task.ancestry) then
+  elseif (task.ancestry or string.find(task.id, '.', 1, true)) and Cancels.keep_from_agents(task) then
     return false
   elseif task.group and Groups.lacks_group_place(task.key, task.id, task.group) then
     return false

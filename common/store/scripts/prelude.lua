@@ -12,6 +12,6 @@ end
 
 -- Decodes a field that is JSON. Returns an empty table if the field is missing or invalid.
 local function decoded(text)
-  local sound, value = pcall(cjson.decode, text or '')
+  local sound, value = pcall(cjson.decode, text or '{}') -- An error would take much longer.
   return sound and type(value) == 'table' and value or {}
 end

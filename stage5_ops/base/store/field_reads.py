@@ -23,12 +23,13 @@ def read_fields(
 
     A key of another type raises CorruptTask if `strict` is true, and otherwise counts as missing.
     """
-    names = names_of(fields)
-    if not strict and isinstance(redis, ReplicatedClient):
-        # The start gate reads this way, and a pipeline takes more processor time.
-        commands = [("HMGET", as_bytes(key), *names) for key in keys]
+    names, keys = names_of(fields), list(keys)
+    if isinstance(redis, ReplicatedClient):
+        # A pipeline takes more processor time, but only its errors name the key.
         with redis_errors():
-            return [decode_row(fields, row) for row in redis.execute_all(commands)] if commands else []
+            rows = redis.execute_all([("HMGET", as_bytes(key), *names) for key in keys]) if keys else []
+        if not (strict and any(isinstance(row, Exception) for row in rows)):
+            return [decode_row(fields, row) for row in rows]
     with redis_errors(), redis.pipeline(transaction=False) as pipe:
         for key in keys:
             pipe.hmget(key, names)

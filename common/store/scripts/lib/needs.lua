@@ -31,7 +31,7 @@ local function wait_for_needs(delayed, task, id, needs, workflow)
     Queue.check_later(id, Queue.LOOK_AGAIN)
   else
     -- The needed task has ended or is gone, so no hint may come any more. Check this task at once.
-    redis.call('ZADD', delayed, Time.now, id)
+    redis.call('ZADD', delayed, Time.now_text, id)
     Queue.ring('bell:needs')
   end
 end

@@ -55,7 +55,7 @@ local LOOK_AGAIN = 5000
 
 -- Has `promote` check a waiting task after `ms` or later, in case the hint that should wake it is lost.
 local function check_later(id, ms)
-  redis.call('ZADD', space .. 'queue:delayed', Time.now + Hooks.turn.check(id, ms), id)
+  redis.call('ZADD', space .. 'queue:delayed', string.format('%d', Time.now + Hooks.turn.check(id, ms)), id)
 end
 
 -- Postpones `due` if one of the further values is set.

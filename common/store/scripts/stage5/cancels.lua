@@ -24,14 +24,13 @@ end
 
 -- Returns whether a cancel is on its way to this task, from a step around it. Task-managers pass a cancel inwards, one
 -- child run at a time. It does not reach a step with `when: always`, or anything inside such a step.
--- A script that changes nothing can pass a table `known`, which keeps the answers for the steps around tasks.
+-- A script that cancels nothing can pass a table `known`, which keeps the answers for the steps around tasks.
 local function cancel_comes(id, known)
-  local nesting = Nesting.nesting_of(id)
-  if not nesting then
+  if not string.find(id, '.', 1, true) then
     return false
   end
   local step, when = hmget(space .. 'task:' .. id, 'itemOf', 'when')
-  local outer = step or when ~= 'always' and nesting.parent
+  local outer = step or when ~= 'always' and (Nesting.nesting_of(id) or {}).parent
   known = known or {}
   if outer and known[outer] == nil then
     local phase, cancelled = hmget(space .. 'task:' .. outer, 'unresolved', 'cancelRequested')
@@ -42,9 +41,15 @@ end
 
 -- Returns `cancel_comes` for a task that was taken from a queue, and then sets the task aside. With the task's `ancestry`
 -- as `path`, the cancel of an ancestor counts too.
-local function leave_to_cancel(id, path)
-  return (cancel_comes(id) or path and family_cancel_comes(path))
+local function leave_to_cancel(id, path, known)
+  return (cancel_comes(id, known) or path and family_cancel_comes(path))
     and redis.call('ZADD', space .. 'queue:delayed', Time.now + Lanes.repair_after(id, Queue.LOOK_AGAIN), id)
+end
+
+-- The same for `assign`, during which no step is cancelled.
+local known_to_assign = {}
+local function keep_from_agents(task)
+  return leave_to_cancel(task.id, task.ancestry, known_to_assign)
 end
 
 -- Removes an ended task from descendants:open (descendants.lua), so that no cancel has to reach it.
@@ -54,5 +59,5 @@ end
 
 return {
   family_cancel_comes = family_cancel_comes, cancelled_in_family = cancelled_in_family, cancel_comes = cancel_comes,
-  leave_to_cancel = leave_to_cancel, close_descendant = close_descendant,
+  leave_to_cancel = leave_to_cancel, keep_from_agents = keep_from_agents, close_descendant = close_descendant,
 }

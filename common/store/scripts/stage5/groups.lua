@@ -39,7 +39,7 @@ end
 -- Lets a new or retried member wait for a place. Its `startWithin` counts from when it has one.
 local function hold_member(task, id, group)
   local held, placed = group_keys(group)
-  redis.call('HSET', task, 'held', 1)
+  redis.call('HSET', task, 'held', '1')
   redis.call('ZADD', held, string.match(id, '%d+$'), id)
   redis.call('SREM', placed, id)
   if hmget(task, 'startWithin') then
@@ -157,15 +157,16 @@ local function leave_group(task, id, after, group, on_ended)
       hold_again(task, id, group)
     end
     return
-  elseif redis.call('SREM', placed, id) + redis.call('ZREM', held, id) == 0 then
+  elseif redis.call('SREM', placed, id) == 0 and redis.call('ZREM', held, id) == 0 then
     return
   end
   redis.call('HDEL', task, 'held', 'despiteStop')
-  if not group_is_open(group) then
+  local taken = redis.call('SCARD', placed)
+  if taken == 0 and not group_is_open(group) then
     Steps.wake_step(group)
   end
   local at_once, stop_after, waves = hmget(task, 'atOnce', 'stopAfter', 'waves')
-  local free = at_once and tonumber(at_once) - redis.call('SCARD', placed) or 0
+  local free = at_once and tonumber(at_once) - taken or 0
   if after == 'FAILED' and stop_after and count_failure(group, id, stop_after) then
     for _, other in ipairs(redis.call('SMEMBERS', placed)) do
       withdraw_member(other, id, on_ended)
@@ -175,7 +176,7 @@ local function leave_group(task, id, after, group, on_ended)
     wake_held(held, 0, -1)
   elseif free > 0 then
     -- Those before it were woken by earlier ends. While hundreds have a place, the next ones get theirs in batches.
-    wake_held(held, free - 1, free - 1, free < 50 and tonumber(at_once) - free >= 500)
+    wake_held(held, free - 1, free - 1, free < 50 and taken >= 500)
   end
 end
 

@@ -191,4 +191,6 @@ def _title(value: object) -> str:
     text = as_text(value)
     if len(text) > TITLE_LENGTH:
         text = f"{text[: TITLE_LENGTH // 2 - 3]}...{text[-TITLE_LENGTH // 2 :]}"
+    if text.isprintable():
+        return text
     return "".join(character if character.isprintable() else " " for character in text)

@@ -2,8 +2,10 @@
 local ProjectIndexes = require 'stage5.project_indexes'
 local Time = require 'lib.time'
 
+local scores = {}
 local function backdate(task, id, job, created_at)
-  local created_ms = Time.instant(created_at)
+  scores[created_at] = scores[created_at] or string.format('%d', Time.instant(created_at))
+  local created_ms = scores[created_at]
   redis.call('HSET', task, 'createdAt', created_at)
   redis.call('ZADD', space .. 'tasks:all', created_ms, id)
   ProjectIndexes.index_by_project(task, id, space .. 'tasks:all', created_ms)
