@@ -15,7 +15,7 @@ AGENT = "build-server-in-the-basement.example.com"
 FAULTS = """
 const found = [];
 // Columns depend on how wide the times are, and these grow while the test runs.
-const widest = document.documentElement.lang === "en" ? "20:48 (48 min ago)" : "20:48（48 分前）";
+const widest = document.documentElement.lang === "en" ? "20:48 (48 min ago)" : "20:48（48 分钟前）";
 for (const time of document.querySelectorAll("time.moment")) time.textContent = widest;
 if (document.documentElement.scrollWidth > innerWidth) found.push("the page is wider than the screen");
 for (const table of document.querySelectorAll("table")) {

@@ -108,3 +108,9 @@ def test_the_details_of_a_step_have_no_hashes_or_internal_names() -> None:
     words, task = load_catalogue("en"), {"files": "sha256:" + "a" * 64, "workflow": "01M", "needs": ["01M.build"]}
     assert [(label, visible(str(value))) for label, value in settings_of(task, words)] == [("Needs", "build")]
     assert event({"verb": "resolve", "from": "PENDING", "to": "PENDING"}, words) == "The step was prepared."
+
+
+def test_a_list_of_machines_does_not_look_like_a_choice(browser: Browser, backend: ConsoleBackend) -> None:
+    steps = {"build": {"content": "true"}, "install": {"content": "true", "onEach": ["web1", "web2"]}}
+    put(backend, "release", {"workflow": {"tasks": steps}})
+    assert "each of web1 web2" in visible(browser.get("/jobs").text)
