@@ -60,7 +60,12 @@ def test_a_picture_can_be_made(console: str, chrome: Chrome, name: str) -> None:
     assert chrome.execute_script("return document.documentElement.lang") == language
     live = "return !document.querySelector('.stale, #pulse:not([data-how=live])')"
     until(lambda: chrome.execute_script(live), PATIENCE, EVERY)
-    taken = chrome.execute_cdp_cmd("Page.captureScreenshot", {"format": "webp", "quality": 80})
+    chrome.execute_script("document.querySelector('.save-bar')?.style.setProperty('position', 'static')")
+    height = chrome.execute_script("return Math.ceil(document.querySelector('main').getBoundingClientRect().bottom)")
+    # The output of a run grows with the window, so a taller window would not show the end of its page.
+    whole = {"clip": {"x": 0, "y": 0, "width": screen["width"], "height": height, "scale": 1}}
+    options = {"format": "webp", "quality": 80, "captureBeyondViewport": True}
+    taken = chrome.execute_cdp_cmd("Page.captureScreenshot", options | whole)
     picture = base64.b64decode(taken["data"])
     assert 5000 < len(picture) <= LARGEST
     if folder := os.environ.get("DTS_PICTURES"):

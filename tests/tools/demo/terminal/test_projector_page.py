@@ -1,5 +1,7 @@
-"""`dts demo --web` and `--record` in a real browser."""
+"""`dts demo --web` and `--record` in a real browser. DTS_PICTURES=docs/images replaces the pictures of demo 3."""
 
+import base64
+import os
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -21,6 +23,7 @@ pytestmark = [pytest.mark.long, pytest.mark.timed]
 
 PATIENCE = 90.0
 EVERY = 0.1
+PICTURES = os.environ.get("DTS_PICTURES", "")
 OVERLAPPING = """
 const texts = [...document.querySelectorAll("svg text")]
   .filter((one) => one.textContent && one.checkVisibility({ visibilityProperty: true }))
@@ -61,13 +64,15 @@ def test_a_lesson_is_given_from_the_browser_alone(dts: Dts) -> None:
         _shows(chrome, "#where", "小结")
 
 
-def test_the_demo_of_the_bus_pauses_at_a_backlog_that_nobody_reads(dts: Dts) -> None:
-    with _page(dts, "3", "--again", "6") as chrome:
+def test_the_picture_of_the_bus_shows_a_backlog_that_nobody_reads(dts: Dts) -> None:
+    # The manual shows ZooKeeper and Kafka, which take longer to start and add a step.
+    servers = ("--registry", "zookeeper", "--bus", "kafka") if PICTURES else ()
+    with _page(dts, "3", "--again", "6", *servers) as chrome:
         _shows(chrome, "#next:enabled", "Begin")
         _click(chrome, "#notes")
         _click(chrome, "#next")
         _shows(chrome, "#key", "What will happen?")
-        _shows(chrome, "#where", "Step 6 of 8")
+        _shows(chrome, "#where", f"Step 6 of {9 if servers else 8}")
         assert not chrome.find_element(By.ID, "say").is_displayed()
         _shows(chrome, ".topic.status", "read by manager-2")
         assert chrome.find_elements(By.CSS_SELECTOR, ".wire[data-from=status][data-to=manager-2]")
@@ -75,9 +80,11 @@ def test_the_demo_of_the_bus_pauses_at_a_backlog_that_nobody_reads(dts: Dts) -> 
         _shows(chrome, "#next:enabled", "Continue")
         _shows(chrome, ".topic.status.backlog", "nobody reads")
         assert not chrome.find_elements(By.CSS_SELECTOR, ".wire[data-from=status]")
-        for _ in ("zh-CN", "en"):
+        for name in ("demo-3-zh", "demo-3"):
             _click(chrome, "#language")
             until(lambda: not chrome.execute_script(OVERLAPPING), PATIENCE, EVERY, what="labels to stand apart")
+            if PICTURES:
+                _save_picture(chrome, Path(PICTURES) / f"{name}.webp")
         _click(chrome, "#next")
         _shows(chrome, ".topic.status:not(.backlog)", "read by manager-")
 
@@ -139,6 +146,17 @@ def _page(dts: Dts, *arguments: str) -> Iterator[Chrome]:
         demo.terminate()
         demo.communicate()
     dts.leaves_nothing()
+
+
+def _save_picture(chrome: Chrome, file: Path) -> None:
+    screen = {"width": 1600, "height": 900, "deviceScaleFactor": 1, "mobile": False}
+    chrome.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", screen)
+    # The hint for a second terminal has a path of this machine.
+    chrome.execute_script("document.getElementById('terminal').style.display = 'none'")
+    at_rest = "return !document.getAnimations().some((animation) => animation instanceof CSSTransition)"
+    until(lambda: chrome.execute_script(at_rest), PATIENCE, EVERY)
+    taken = chrome.execute_cdp_cmd("Page.captureScreenshot", {"format": "webp", "quality": 80})
+    file.write_bytes(base64.b64decode(taken["data"]))
 
 
 def _shows(chrome: Chrome, selector: str, text: str) -> None:
