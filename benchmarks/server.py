@@ -66,6 +66,20 @@ def idle(server: ServerProcess, scale: float) -> Rows:
     yield from _by_part("idle: MiB (Pss)", _read_parts(server, lambda part: part.memory_full_info().pss), 1 / MIB)
 
 
+def waiting(server: ServerProcess, scale: float) -> Rows:
+    """Measure an idle server with work for later. That work stays, so this is the last measurement."""
+    in_twelve_hours = f"0 {(time.gmtime().tm_hour + 12) % 24} * * *"
+    steps = {"asks": COMMAND | {"approval": {"role": "operator"}}, "then": COMMAND | {"needs": ["asks"]}}
+    with server.client() as client:
+        client.put_job("release", workflow={"tasks": steps})
+        client.run_job("release")
+        for number in range(100):
+            client.submit("true", delay=86_400)
+            client.apply_schedule(f"nightly{number}", cron=in_twelve_hours, task=COMMAND)
+    for name, value in idle(server, scale):
+        yield name.replace("idle", "idle with waiting work"), value
+
+
 def result(server: ServerProcess, scale: float) -> Rows:
     yield "start by HTTP until the result, ms", 1000 * median(_run_job(server, round(25 * scale), PAUSE))
 
@@ -126,7 +140,7 @@ def functions(server: ServerProcess, scale: float) -> Rows:
 
 
 MEASUREMENTS = {
-    measure.__name__: measure for measure in (restart, idle, result, command, runs, functions, mapped, single)
+    measure.__name__: measure for measure in (restart, idle, result, command, runs, functions, mapped, single, waiting)
 }
 
 
@@ -219,7 +233,7 @@ def _measure(env: Mapping[str, str], only: Sequence[str], scale: float) -> Rows:
         _run_job(server, 1)
         for name, measure in MEASUREMENTS.items():
             # The first start may have compiled modules, which takes memory.
-            if name in only or (name == "restart" and "idle" in only):
+            if name in only or (name == "restart" and {"idle", "waiting"} & {*only}):
                 yield from measure(server, scale)
         server.stop()
 
