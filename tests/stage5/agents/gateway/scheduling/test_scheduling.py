@@ -174,6 +174,7 @@ def test_no_agent_goes_into_quarantine_because_the_api_was_away(leader: JoinedLe
 def test_an_agent_that_restarts_again_and_again_goes_into_quarantine(leader: JoinedLeader) -> None:
     boot = "b"
     for number in range(BOOTS):
+        leader.after(0.1)
         leader.step()
         leader.leave("db1", boot)
         leader.join("db1", boot := f"b{number}")

@@ -144,6 +144,25 @@ def test_a_retry_goes_on_where_the_items_stopped(flows: Flows, retried: str) -> 
     finish_once_each(flows)
 
 
+def test_only_new_items_that_get_a_place_are_judged(flows: Flows) -> None:
+    flows.submit({"check": {"forEach": LIST, "atOnce": 3}})
+    while flows.resolver.resolve_due():
+        pass
+    assert (made(flows), flows.store.promote("leader")) == (ITEMS, 3)
+    flows.finish("w.check.1")
+    assert sorted(flows.ready()) == ["w.check.0", "w.check.2", "w.check.3"]
+
+
+def test_items_that_are_created_after_a_stop_are_skipped_at_once(flows: Flows, at: At) -> None:
+    def fail_the_first() -> None:
+        flows.store.promote("leader")
+        flows.backend.ends(flows.backend.run("w.check.0"), failure(Reason.EXIT_CODE, "exit code 1"))
+
+    at("items-created", fail_the_first)
+    fan_out(flows, atOnce=1, stopAfter=1)
+    assert (made(flows), flows.error("w.check")) == (ITEMS, "1 of 5 items failed: a")
+
+
 def test_a_step_does_not_end_if_an_item_was_just_retried(flows: Flows, at: At) -> None:
     fan_out(flows, ["a"])
     at("items-collected", lambda: flows.store.retry(["w.check.0"], ANN))
