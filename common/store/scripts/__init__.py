@@ -11,7 +11,7 @@ from redis.exceptions import NoScriptError, ResponseError
 from common.domain.output import as_bytes
 from common.domain.status import FINAL
 from common.store.keys import Keys
-from common.store.scripts.linker import Line, link
+from common.store.scripts.linker import Line, link, snapshot
 from common.transports.redis.client import redis_errors
 from common.transports.redis.replication import ReplicatedClient, run_script
 
@@ -45,6 +45,8 @@ class Scripts:
 
         Scripts that `only_read` never wait for replicas.
         """
+        # An upgrade replaces the files under a running process, and the new scripts may take other arguments.
+        snapshot(folder)
         self._redis, self._folder = redis, folder
         self._reading = READING if folder in (__name__, STAGE5_SCRIPTS) else frozenset()
         self._direct = redis if isinstance(redis, ReplicatedClient) and not only_read else None

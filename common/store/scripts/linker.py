@@ -5,8 +5,10 @@ function, and a branch runs only when its module is first used. It has only the 
 """
 
 import re
+from collections.abc import Iterator
 from functools import cache
 from importlib.resources import files
+from importlib.resources.abc import Traversable
 from itertools import takewhile
 from typing import NamedTuple
 
@@ -35,7 +37,7 @@ class File:
 
     def __init__(self, folder: str, name: str) -> None:
         path = f"{folder}.{name}".replace(".", "/") + ".lua"
-        text = files(folder).joinpath(f"{name.replace('.', '/')}.lua").read_text("utf-8")
+        text = snapshot(folder)[name.replace(".", "/")].decode().replace("\r\n", "\n")
         self.requires = dict(_REQUIRE.findall(text))
         text = _TOKEN.sub(self._resolve, _REQUIRE.sub("", text))
         text = re.sub(r"(?m)^(function )?Hooks\.", r"local \1", text)
@@ -78,10 +80,24 @@ def _definitions(code: list[Line]) -> dict[str, list[Line]]:
 
 
 @cache
+def snapshot(folder: str) -> dict[str, bytes]:
+    """Return the Lua files of a package as they were at the first call, by paths like lib/queue."""
+
+    def walk(directory: Traversable, prefix: str) -> Iterator[tuple[str, bytes]]:
+        for entry in directory.iterdir():
+            if entry.is_dir():
+                yield from walk(entry, f"{prefix}{entry.name}/")
+            elif entry.name.endswith(".lua") and entry.is_file():
+                yield prefix + entry.name.removesuffix(".lua"), entry.read_bytes()
+
+    return dict(walk(files(folder), ""))
+
+
+@cache
 def read(folder: str, name: str) -> File:
     """Return a file of this package, or else of the core. `name` is like lib.queue."""
     for package in (folder, CORE):
-        if files(package).joinpath(f"{name.replace('.', '/')}.lua").is_file():
+        if name.replace(".", "/") in snapshot(package):
             return File(folder, name) if package == folder else read(CORE, name)
     raise FileNotFoundError(f"there is no script or module {name} in {folder} or in the core")
 
@@ -126,5 +142,5 @@ def _former_prelude(name: str, folder: str) -> list[Line]:
     """Another package's script that requires nothing gets the names that all scripts had until 0.14.0."""
     if folder.startswith((CORE, "stage5_ops.")) or read(folder, name).requires:
         return []
-    has_shared = files(folder).joinpath("shared.lua").is_file()
+    has_shared = "shared" in snapshot(folder)
     return read(CORE, "lib.former_prelude").code + (read(folder, "shared").code if has_shared else [])

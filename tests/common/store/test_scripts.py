@@ -153,3 +153,12 @@ def test_a_failed_command_names_its_file_and_line(redis: Redis, plugin: Path) ->
     redis.set("key", "text")
     with pytest.raises(CorruptTask, match=r"own\.lua:2"):
         call(redis, plugin, "-- own\nredis.call('HGET', KEYS[8], 'a')")
+
+
+def test_a_running_process_keeps_its_scripts_when_another_release_is_installed(redis: Redis, plugin: Path) -> None:
+    (plugin / "own.lua").write_text("local Release = require 'release'\nreturn Release.name")
+    (plugin / "release.lua").write_text("local name = 'old'\nreturn { name = name }")
+    scripts = Scripts(redis, Keys(), plugin.name)
+    (plugin / "own.lua").write_text("return 'new'")
+    (plugin / "release.lua").unlink()
+    assert scripts.call("own", "ann", [], []) == "old"
