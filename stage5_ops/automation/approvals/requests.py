@@ -65,7 +65,9 @@ class RequestReader:
         if task:
             members = [one for one in members if _group_of(one) == _group_of(task)]
         waiting = {_group_of(one): one for one in reversed(members) if approval_of(one)["state"] == WAITING}
-        newest = sorted(members, key=lambda one: approval_of(one)["askedAt"] or "", reverse=True)
+        # A decision from before a retry must not look like the approval of that retry.
+        retried = [one for one in members if approval_of(one)["retriedBy"] and not one.status.final]
+        newest = sorted(retried or members, key=lambda one: approval_of(one)["askedAt"] or "", reverse=True)
         return list(reversed(waiting.values())) or ([] if task else self.waiting_inside(run_id)) or newest[:1]
 
     def waiting_inside(self, workflow_id: str) -> list[Task]:

@@ -239,3 +239,18 @@ def test_a_shared_request_needs_an_admin_if_one_of_its_tasks_does(store: Store) 
     store.put(inner, task={"content": "true"}, approval={"role": "admin"})
     assert (store.ready(), store.service.retry_workflow(run, ANN)) == ([], Answer.OK)
     assert (store.ready(), store.approve(f"{run}.a"), store.approve(f"{run}.a", admin=True)) == ([], "FORBIDDEN", "OK")
+
+
+def test_an_earlier_decision_does_not_answer_for_a_retry_that_has_not_asked_yet(store: Store) -> None:
+    workflow = steps(deploy={"approval": True}, lint={}, check={"needs": ["deploy", "lint"]})
+    run = store.start(store.put("release", workflow=workflow))
+    store.finish(f"{run}.lint", fails=True)
+    assert store.approve(run) == "OK"
+    store.finish(f"{run}.deploy")
+    store.ready()
+    store.service.retry_workflow(run, "api-1/ann")
+
+    assert store.approve(run) == "NOT_WAITING"
+    store.finish(f"{run}.lint")
+    store.ready()
+    assert [store.approve(run), store.approve(run)] == ["OK", "SAME"]
