@@ -18,12 +18,28 @@ for at = 8, #ARGV do
   job_ids[at - 7] = ARGV[at]
 end
 
+-- Compares as a sorted set does. Lua's `>` depends on the locale.
+local function sorts_after(name, other)
+  local at = 1
+  while at <= #name and string.byte(name, at) == string.byte(other, at) do
+    at = at + 1
+  end
+  return (string.byte(name, at) or 0) > (string.byte(other, at) or 0)
+end
+
 local function first_rank(runs)
   if after == '' then
     return 0
   end
   local rank = redis.call('ZREVRANK', runs, after)
-  return rank and rank + 1 or redis.call('ZCOUNT', runs, '(' .. after_time, '+inf')
+  if rank then
+    return rank + 1
+  end
+  rank = redis.call('ZCOUNT', runs, '(' .. after_time, '+inf')
+  for _, name in ipairs(redis.call('ZRANGEBYSCORE', runs, after_time, after_time)) do
+    rank = rank + (sorts_after(name, after) and 1 or 0)
+  end
+  return rank
 end
 
 local function of_job(id)

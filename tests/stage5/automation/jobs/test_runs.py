@@ -228,6 +228,8 @@ def test_an_answer_can_wait_for_the_end_of_the_run(api: ApiClient, backend: ApiB
 def test_pages_of_runs_miss_none_if_runs_come_and_go(api: ApiClient, backend: ApiBackend) -> None:
     put(api, "job", KINDS[0])
     ids = [start(api, "job") for _ in range(5)]
+    same_time = backend.redis.zscore("job:job:runs", f"task:{ids[2]}")
+    backend.redis.zadd("job:job:runs", {f"task:{run}": same_time for run in ids[3:]})
     backend.redis.delete(backend.keys.task(ids[4]))
     first = api("GET", f"{RUNS}?limit=2").json
     assert [run["taskId"] for run in first["runs"]] == [ids[3]]
