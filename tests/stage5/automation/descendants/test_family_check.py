@@ -5,11 +5,7 @@ from redis import Redis
 from dts_tools.lab.until import until
 from tests.stage5.automation.descendants.families import Families
 from tests.stage5.automation.jobs.flows.stepped import BOB
-
-
-def next_millisecond(redis: Redis) -> None:
-    seconds, micros = redis.time()
-    until(lambda: redis.time() > (seconds, micros + 1000))
+from tests.support.store_clock import next_millisecond
 
 
 def test_a_child_of_a_cancelled_attempt_is_found(redis: Redis) -> None:

@@ -8,22 +8,16 @@ from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.liveness import check_liveness
 from dts_tools.doctor.history.reader import TaskRecordsReader
 from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
-from dts_tools.lab.until import until
 from tests.stage5.agents.ownership import conftest
 from tests.stage5.agents.ownership.conftest import Teams, start
 from tests.stage5.projects import add_projects
+from tests.support.store_clock import next_millisecond
 
 teams = conftest.teams
 
 
-def tick(teams: Teams) -> None:
-    """Wait for another millisecond, so that the order of two events is known."""
-    now = teams.store.now()
-    until(lambda: teams.store.now() > now + 0.002)
-
-
 def found(teams: Teams) -> list[str]:
-    tick(teams)
+    next_millisecond(teams.store.redis)
     report = check_all_histories((teams.redis, teams.store.keys), CheckSettings(0), RecordPaths())
     return [violation.seen for outcome in report.outcomes for violation in outcome.violations]
 
@@ -34,13 +28,13 @@ def test_a_gift_and_the_end_of_a_loan_do_not_make_earlier_attempts_wrong(teams: 
         teams.submit(owner, owner)
         assert teams.assign(owner, machine) == "OK"
         teams.store.cancel([owner], "test")
-        tick(teams)
+        next_millisecond(teams.store.redis)
         teams.machines.give("db1", following, "test")
     lent = teams.machine("db2", "billing", "shop")
     teams.submit("guest", "shop")
     teams.assign("guest", lent)
     assert start(lent, "guest")["answer"] == "OK"
-    tick(teams)
+    next_millisecond(teams.store.redis)
     teams.machines.change("db2", "end", "shop", "test")
     assert found(teams) == []
 
@@ -51,11 +45,11 @@ def test_a_gate_that_overlooks_the_end_of_a_loan_is_found_even_if_a_new_loan_fol
     lent = str(teams.redis.hget(key, "db1"))
     teams.machines.change("db1", "end", guest, "test")
     teams.redis.hset(key, "db1", lent)
-    tick(teams)
+    next_millisecond(teams.store.redis)
     teams.submit("late", guest)
     teams.assign("late", machine)
     start(machine, "late")
-    tick(teams)
+    next_millisecond(teams.store.redis)
     teams.machines.change("db1", "offer", "web", "test")
     assert found(teams) == [f"{verb} on db1, which the project {guest} could not use" for verb in ("assign", "start")]
 
@@ -66,7 +60,7 @@ def test_attempts_from_before_the_oldest_kept_change_are_not_judged(
     machine = teams.machine("db1", "billing", "shop")
     teams.submit("guest", "shop")
     teams.assign("guest", machine)
-    tick(teams)
+    next_millisecond(teams.store.redis)
     teams.machines.change("db1", "end", "shop", "test")
     teams.redis.ltrim(teams.store.keys.owner_log, -1, -1)
     assert len(found(teams)) == 1

@@ -13,14 +13,13 @@ from common.domain.result import Reason, failure
 from common.domain.tracing import acting_as
 from common.features.workflows.workflow import Workflow
 from dts_tools.doctor.history.liveness import AvailableAgents
-from dts_tools.doctor.history.reader import TaskRecordsReader
 from dts_tools.doctor.history.records import TaskRecords
-from dts_tools.lab.until import until
 from stage5_ops.access.secrets.gate import SecretGate
 from stage5_ops.access.secrets.vault import Vault
 from tests.stage5.access.secrets.conftest import Manager, key_file
 from tests.stage5.automation.approvals.conftest import ANN, BOB, CAT, Store, steps
 from tests.stage5.console.conftest import BOOT
+from tests.support.store_clock import next_millisecond
 from tests.tools.doctor.history.notation import AGAIN, DONE, DONE_AGAIN, FAILED, RUN, SUBMIT, stamp, task, violations_of
 from tests.tools.doctor.history.test_team_features import ASK, BY_OPERATOR, RETRIED, gated, in_store
 
@@ -140,17 +139,10 @@ def store(redis: Redis, tmp_path: Path) -> Store:
     return made
 
 
-def tick(store: Store) -> None:
-    """Wait for the next millisecond, because the checker says nothing about changes within one."""
-    now = TaskRecordsReader(store.redis, store.keys).now
-    later = now() + 0.002
-    until(lambda: now() > later, every=0.002)
-
-
 def change(store: Store, job_id: str, **fields: Any) -> None:
-    tick(store)
+    next_millisecond(store.redis)
     store.put(job_id, **fields)
-    tick(store)
+    next_millisecond(store.redis)
 
 
 def submit_as_operator(store: Store, **tasks: dict[str, Any]) -> None:

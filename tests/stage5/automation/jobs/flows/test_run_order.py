@@ -18,6 +18,7 @@ from stage5_ops.hosting.backup.store.hold import HoldControl
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, ROOT, Flows, workflow
 from tests.stage5.automation.jobs.flows.test_retried_rollouts import warnings
 from tests.stage5.automation.jobs.flows.test_rollbacks import UNDO, play
+from tests.support.store_clock import next_millisecond
 
 DEPLOY: dict[str, Any] = {"onEach": ["web1", "web2"], "atOnce": 1, "stopAfter": 1}
 RELEASE: dict[str, Any] = {"build": {}, "deploy": DEPLOY | {"needs": "build"}, "undo": UNDO}
@@ -180,7 +181,9 @@ def test_a_command_that_a_newer_run_overtakes_gets_the_warning(flows: Flows) -> 
     flows.put_flow("release", {"deploy": {"onEach": ["web1"]}})
     runs = [flows.run("release") for _ in range(2)]
     slow = flows.backend.run(f"{runs[0]}.deploy.0", "web1")
+    next_millisecond(flows.redis)
     flows.finish_all()
+    next_millisecond(flows.redis)
     flows.backend.ends(slow)
     assert "it ran on web1 after" in warnings(flows, runs[0])[0]
     for run in runs:
