@@ -53,9 +53,12 @@ end
 -- A task that waits for other tasks, a place under a limit or a feature is checked again after this many ms.
 local LOOK_AGAIN = 5000
 
--- Has `promote` check a waiting task after `ms` or later, in case the hint that should wake it is lost.
+-- Has `promote` check a waiting task after about `ms` or later, in case the hint that should wake it is lost. Each
+-- usual check moves up to a second towards a common tick, so that tasks which wait long wake a resting leader together.
 local function check_later(id, ms)
-  redis.call('ZADD', space .. 'queue:delayed', string.format('%d', Time.now + Hooks.turn.check(id, ms)), id)
+  local after = Hooks.turn.check(id, ms)
+  local earlier = after == LOOK_AGAIN and math.min(Time.now % LOOK_AGAIN, 1000) or 0
+  redis.call('ZADD', space .. 'queue:delayed', string.format('%d', Time.now + after - earlier), id)
 end
 
 -- Postpones `due` if one of the further values is set.
