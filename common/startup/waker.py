@@ -97,6 +97,8 @@ class Waker(Service):
         self._works: list[Work] = []
         self.tasks = self.work(keys.pending, *sorted(map(keys.index, IN_PROGRESS)))
         """Tasks that are ready or with an agent."""
+        self.schedules = self.work(keys.schedules_bell, due=[keys.schedules])
+        """Apart from `tasks`, because a schedule is due again and again while one of its runs is queued."""
 
     def work(self, *keys: str, due: Sequence[str] = (), margin: float = MARGIN) -> Work:
         """Return a new kind of work."""
@@ -117,11 +119,12 @@ class Waker(Service):
             raise
         if had_hints and not self.store.has_hints:
             self.wake_all()
+        tasks_were_quiet = self.tasks.quiet()
         woken = [service for work in self._works if changed & work.watched() for service in work.end_quiet()]
-        if woken:
+        if tasks_were_quiet and not self.tasks.quiet():
             _wake([service for service in woken if service.interrupt])
             self.clock.wait(threading.Event(), HEAD_START)
-            _wake(woken)
+        _wake(woken)
         return 0 if self.store.has_hints else POLL_WITHOUT_HINTS
 
     def close(self) -> None:

@@ -135,7 +135,7 @@ class Leader:
             self._unplaceable.wakes(PinnedTaskScan(store, term, agents=live.agents, clock=resources.clock)),
             self.slowed(judge, 0),
             self._due.wakes(due, 4, alone=8),
-            self.slowed(schedules, 0),
+            resources.waker.schedules.wakes(schedules, 0),
             self.activity.wakes(PurgeScan(store, term.leader), 0, alone=16),
             self.slowed(Intake(pushed_tasks(resources, self._pushed, "leader"), store, term.leader, resources.ids), 0),
             self.slowed(assigner, 0),

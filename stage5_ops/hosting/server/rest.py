@@ -35,8 +35,7 @@ class Rest:
         resources = with_long_sessions(settings, client, member)
         keys, tasks = resources.keys, resources.waker.tasks
         resources.waker.alone = True
-        tasks.keys += [keys.tasks_queue, keys.status_queue, keys.logs_queue, keys.needs_bell, keys.schedules_bell]
-        tasks.due += [keys.schedules]
+        tasks.keys += [keys.tasks_queue, keys.status_queue, keys.logs_queue, keys.needs_bell]
         # The audit log stands for all that people change.
         tasks.changes += [keys.audit, keys.used_features, keys.joined("boots"), keys.drained, keys.hold, *keys.indexes]
         self._boots[resources.boot] = resources
@@ -57,16 +56,17 @@ class RestWatch(Service):
 
     def __init__(self, rest: Rest, resources: Resources) -> None:
         self._rest, self._clock, self._store = rest, resources.clock, RestStore(resources.store())
-        self._tasks, self._hz = resources.waker.tasks, 0
+        self._works, self._hz = (resources.waker.tasks, resources.waker.schedules), 0
         self._clock_offset = self._clock.time() - self._clock.monotonic()
-        self._tasks.wakes(self, LONG_WAIT, alone=LONG_WAIT)
+        for work in self._works:
+            work.wakes(self, LONG_WAIT, alone=LONG_WAIT)
 
     def step(self) -> float:
         before, self._clock_offset = self._clock_offset, self._clock.time() - self._clock.monotonic()
         if abs(self._clock_offset - before) > 1:
             self._rest.after_clock_jump()
         # Also at the first step, because the last task-manager may have been killed during a rest.
-        if (hz := RESTING_HZ if self._tasks.quiet() else USUAL_HZ) != self._hz:
+        if (hz := RESTING_HZ if all(work.quiet() for work in self._works) else USUAL_HZ) != self._hz:
             self._hz = 0
             self._store.set_hz(hz)
             self._hz = hz

@@ -70,6 +70,16 @@ def test_a_busy_store_sends_one_hint_and_is_not_checked(own_redis: Callable[...,
         assert "cmdstat_exists" not in redis.info("commandstats")
 
 
+def test_other_work_than_tasks_waits_for_no_head_start(
+    own_redis: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with resting(redis := connect(own_redis().url)) as scan:
+        monkeypatch.setattr(scan.clock, "wait", lambda *_: pytest.fail("the waker reads no hints during a pause"))
+        redis.zadd("times", {"much later": 9e12})
+        until(lambda: not scan.rests_after(0))
+        assert scan.was_woken()
+
+
 def test_lost_hints_wake_all_services_and_come_back(own_redis: Callable[..., Any]) -> None:
     with resting(redis := connect(own_redis().url)) as scan:
         redis.client_kill_filter(_type="normal", skipme=True)

@@ -24,12 +24,28 @@ def test_a_jump_of_the_clock_ends_the_rest(own_redis: Callable[..., Any], monkey
     url, rest = own_redis().url, Rest()
     with closing(rest.resources(Settings(redis_url=url), partial(connect, url), "m")) as resources:
         watch, redis = RestWatch(rest, resources), resources.redis()
-        resources.waker.tasks.begin_quiet(checked_at=float("inf"))
+        for work in (resources.waker.tasks, resources.waker.schedules):
+            work.begin_quiet(checked_at=float("inf"))
         watch.step()
         assert redis.config_get("hz") == {"hz": str(RESTING_HZ)}
         monkeypatch.setattr(resources.clock, "time", lambda: time.time() - 500)
         watch.step()
         assert (resources.waker.tasks.quiet(), redis.config_get("hz")) == (False, {"hz": str(USUAL_HZ)})
+
+
+def test_a_due_schedule_gets_an_exact_timer_and_lets_the_scans_of_tasks_rest(
+    own_redis: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("common.startup.waker.MARGIN", 1e-9)
+    monkeypatch.setattr("common.startup.waker.POLL", 0.01)
+    url, rest = own_redis().url, Rest()
+    with closing(rest.resources(Settings(redis_url=url), partial(connect, url), "m")) as resources:
+        watch, redis = RestWatch(rest, resources), resources.redis()
+        redis.zadd(resources.keys.schedules, {"has-a-queued-run": 1})
+        with closing(resources.waker) as waker:
+            waker.step()
+            watch.step()
+        assert (waker.tasks.quiet(), redis.config_get("hz")) == (True, {"hz": str(USUAL_HZ)})
 
 
 @pytest.fixture
