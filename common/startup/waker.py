@@ -45,6 +45,7 @@ class Work:
         """Let the service rest for `rest` seconds at a time while there is no such work, and return it.
 
         `alone` replaces `rest` in a server that is alone with its own store, because it has no others to look after.
+        Several kinds of work can wake one service; the last call decides when it rests.
         """
         waker = self._waker
 

@@ -12,9 +12,22 @@ def test_tasks_that_began_to_wait_at_different_times_are_soon_checked_together(h
     for name in "abc":
         harness.now += 1.5
         store.submit([Submission.of(task_id=name, content="true", needs=["tomorrow"])], "ann", ids)
-    for _ in range(60):
+    for _ in range(48):
         harness.now += 0.5
         store.promote("leader")
     (check,) = {harness.redis.zscore("queue:delayed", name) for name in "abc"}
     assert check
     assert 0 < check / 1000 - harness.now <= 5
+
+
+def test_a_task_behind_a_long_wait_is_checked_twice_a_minute_and_follows_at_once(harness: ScheduleHarness) -> None:
+    store, ids, checks = harness.store, IdGenerator(SystemClock()), []
+    store.submit([Submission.of(task_id="tomorrow", content="true", delay=86_400)], "ann", ids)
+    store.submit([Submission.of(task_id="then", content="true", needs=["tomorrow"], when="always")], "ann", ids)
+    for _ in range(240):
+        harness.now += 1
+        checks.append(store.promote("leader"))
+    assert sum(checks[120:]) == 4
+    store.cancel(["tomorrow"], "ann")
+    store.promote("leader")
+    assert [task.task_id for task in store.ready()] == ["then"]

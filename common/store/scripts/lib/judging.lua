@@ -14,7 +14,7 @@ local delayed, task_prefix = space .. 'queue:delayed', space .. 'task:'
 local FIELDS = { 'status', 'waitsFor', 'needs', 'when', 'attempt', 'linked', 'workflow', 'watches',
   unpack(Hooks.fields.judge) }
 local NEED_FIELDS = { 'status', 'reason', 'cause', 'logBytes', 'attempt', 'updatedAt', unpack(Hooks.fields.need) }
-local OUTPUT_WITHIN, OUTPUT_AGAIN = 2000, 100
+local OUTPUT_WITHIN, OUTPUT_AGAIN, LONG_WAIT = 2000, 100, 30000
 
 -- Returns whether the last output of an ended task is still on its way. The tasks that need it will read that output.
 local function output_comes(need)
@@ -31,6 +31,9 @@ local function ended_as(id)
   local need = Status.read(id, task_prefix .. id, nil, NEED_FIELDS)
   if not (need.status and Hooks.may_see.judged_need(need)) then
     return 'gone', id
+  elseif need.status == 'PENDING' and Time.now - (Time.instant(need.updatedAt or '') or Time.now) > LONG_WAIT then
+    -- It may wait for hours, and its end leaves a hint. Rare checks at a common tick let the leader rest meanwhile.
+    return nil, Queue.LOOK_AGAIN + LONG_WAIT - Time.now % LONG_WAIT
   elseif not Status.final[need.status] then
     return nil, Queue.LOOK_AGAIN
   elseif output_comes(need) then

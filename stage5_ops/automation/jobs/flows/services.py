@@ -27,8 +27,9 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
     """Return the services of this plug-in."""
     bell = WakeupSignal(resources.redis(blocking=True), store.keys, store.keys.namespace + BELL)
     kinds = create_kinds(store, resources.member)
-    resources.waker.tasks.keys.append(store.keys.namespace + BELL)
+    # Tasks wake it before their steps are due. But the regular look at an open step must not wake all scans of tasks.
+    resolver = resources.waker.tasks.wakes(StepResolver(store, resources.member, kinds, bell), 0)
     return [
-        resources.waker.tasks.wakes(StepResolver(store, resources.member, kinds, bell), 0),
+        resources.waker.work(store.keys.namespace + BELL).wakes(resolver, 0),
         resources.waker.work(JobKeys(store.keys).after_due).wakes(Followers(store, resources.member)),
     ]
