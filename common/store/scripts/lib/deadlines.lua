@@ -18,6 +18,13 @@ local function set_deadline(expiring, task, id, again)
   end
 end
 
+-- Stops `startWithin` while a task could not start anyway.
+local function suspend_deadline(task)
+  if hmget(task, 'startWithin') then
+    redis.call('HDEL', task, 'expiresAt')
+  end
+end
+
 -- Lets `startWithin` count from now. `startBy` is left as it is, because a retry may have lifted it.
 local function restart_deadline(expiring, task, id)
   if hmget(task, 'startWithin') then
@@ -36,4 +43,7 @@ local function too_late(started_at, expires_at)
   return at and at <= Time.now
 end
 
-return { set_deadline = set_deadline, restart_deadline = restart_deadline, deadline = deadline, too_late = too_late }
+return {
+  set_deadline = set_deadline, suspend_deadline = suspend_deadline, restart_deadline = restart_deadline,
+  deadline = deadline, too_late = too_late,
+}

@@ -1,4 +1,5 @@
 -- Tasks that wait for the end of other tasks.
+local Deadlines = require 'lib.deadlines'
 local Hooks = require 'hooks'
 local Queue = require 'lib.queue'
 local Status = require 'lib.status'
@@ -22,6 +23,9 @@ end
 -- tasks, because that keeps them from being deleted.
 local function wait_for_needs(delayed, task, id, needs, workflow)
   needs = decoded(needs)
+  if needs[1] then
+    Deadlines.suspend_deadline(task)
+  end
   local status = nil
   for i = workflow and math.max(1, #needs) or 1, #needs do
     status = join(id, needs[i])

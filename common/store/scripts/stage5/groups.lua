@@ -6,6 +6,7 @@
 -- A list in `atOnce` gives each member the field `waves`. "1 4" means: member 0, then 1 to 3, then the rest under `atOnce`.
 -- A member gets no place until all earlier waves have succeeded. `passed:<step>` counts the first members that have.
 local Attempts = require 'lib.attempts'
+local Deadlines = require 'lib.deadlines'
 local History = require 'lib.history'
 local Needs = require 'lib.needs'
 local Queue = require 'lib.queue'
@@ -42,9 +43,7 @@ local function hold_member(task, id, group)
   redis.call('HSET', task, 'held', '1')
   redis.call('ZADD', held, string.match(id, '%d+$'), id)
   redis.call('SREM', placed, id)
-  if hmget(task, 'startWithin') then
-    redis.call('HDEL', task, 'expiresAt')
-  end
+  Deadlines.suspend_deadline(task)
 end
 
 -- Takes a member out of the queue, and leaves it to `judge`.
