@@ -87,14 +87,20 @@ class ProblemScan(Service):
         except Exception as error:
             self._unstored = describe(error)
             raise
+        if not stored:
+            return FRESH / 2
         self._unstored = ""
-        return min(self._every, REST) if stored else FRESH / 2
+        return min(self._every, REST)
 
     def scan(self) -> bool:
         """Find the problems, and store them with their messages. Returns False if another change came first."""
         self._messages = ProblemMessages(self._store, SharedSettings(self._store).receivers(self._receivers))
         before = self._without_removed_projects(self._problems.read())
-        scan, messages = self._reported(self._advanced(before, self._search(before, 0.0)))
+        found = self._advanced(before, self._search(before, 0.0))
+        scan, messages = self._reported(found)
+        if self._unstored:
+            # If this server was cut off, its pollers still show all others as away. The next scan sends the messages.
+            scan, messages = found, []
         if messages:
             failpoint("problem-messages-planned")
         if self._problems.record(scan, {self._ids.new(): fields for fields in messages}, self._by) is not Answer.OK:

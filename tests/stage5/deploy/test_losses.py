@@ -66,8 +66,11 @@ class Company:
         assert all(f"{agent} has ***" in printed for agent in AGENTS), printed
 
     def is_primary(self, server: str) -> bool:
-        login = f"REDISCLI_AUTH=$(cat {DATA}/keys/store-password)"
-        return "master" in self.site.run(server, f"{login} redis-cli -h {ADDRESSES[server]} -p 7379 ROLE")
+        return "master" in self._ask_store(server, "ROLE")
+
+    def remembers_lost_redundancy(self) -> bool:
+        entries = json.loads(self._ask_store("server-1", "HGET problems scan"))["entries"]
+        return any(entry["problem"]["kind"] == "redundancy-lost" for entry in entries)
 
     def each_server(self) -> Iterator[str]:
         """Yield each server once: the primary whenever it has not had its turn."""
@@ -125,6 +128,10 @@ class Company:
     def assert_no_other_message(self) -> None:
         assert self.messages() == self._expected, self._receiver.said
 
+    def _ask_store(self, server: str, command: str) -> str:
+        login = f"REDISCLI_AUTH=$(cat {DATA}/keys/store-password)"
+        return self.site.run(server, f"{login} redis-cli --raw -h {ADDRESSES[server]} -p 7379 {command}")
+
     def _await_message(self, event: str, server: str, since: float) -> None:
         self._expected.append((f"system.{event}", f"redundancy-lost:{server}"))
         until(lambda: len(self.messages()) >= len(self._expected), within=240, every=0.5, what=f"{event} of {server}")
@@ -173,6 +180,8 @@ def test_after_ten_commands_any_one_machine_may_fail(company: Company) -> None:
     there.follow(3)
     print(f"\nstep 3 took {time.monotonic() - began:.0f} s")
     company.log_in(",".join(f"https://{ADDRESSES[server]}:8443" for server in SERVERS))
+    # A new replica is a problem until it has caught up, and that time would be added to its time in the first failover.
+    until(lambda: not company.remembers_lost_redundancy(), within=180, every=1)
 
     for server in company.each_server():
         with company.losing(server, "link"):

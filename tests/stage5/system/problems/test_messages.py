@@ -191,6 +191,23 @@ def test_a_manager_that_dies_or_freezes_repeats_and_loses_nothing(
     assert (armed, system.told()) == ([], [BEGAN])
 
 
+@pytest.mark.parametrize(("then", "told"), [((), []), ((LOST,), [BEGAN])])
+def test_a_manager_that_was_cut_off_sends_only_what_its_second_scan_finds(
+    system: System, monkeypatch: pytest.MonkeyPatch, then: Sequence[Problem], told: list[tuple[str, str]]
+) -> None:
+    def unconfirmed(*_: object) -> None:
+        raise Unanswered("no replica has confirmed it")
+
+    system.has(LOST, lasting=DELAY)
+    with monkeypatch.context() as cut_off:
+        cut_off.setattr(scan.ProblemStore, "record", unconfirmed)
+        with pytest.raises(Unanswered):
+            system.scans(30)
+    system.scans(30)
+    system.has(*then, lasting=30)
+    assert system.told() == told
+
+
 def test_a_full_disk_that_only_one_manager_sees_is_one_problem(system: System) -> None:
     system.managers.insert(0, system.manager("manager-2", lambda _: []))
     system.has(DISK)
