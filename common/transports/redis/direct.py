@@ -9,6 +9,9 @@ from typing import Any
 from hiredis import pack_command
 from redis import ConnectionPool, exceptions
 
+MOST_KEPT = 32
+"""A pool has only 100 connections. If all were kept after a burst, its other users would never get one again."""
+
 
 class DirectExecutor:
     """Runs commands on connections that it takes from a pool and keeps. Thread-safe.
@@ -79,7 +82,7 @@ class DirectExecutor:
 
     def release(self, connection: Any) -> None:
         """Take back a connection of `get_connection`."""
-        if self._keeps and not connection.should_reconnect():
+        if self._keeps and len(self._idle) < MOST_KEPT and not connection.should_reconnect():
             self._idle.append(connection)
         else:
             # This closes the connection if the server has announced that it leaves.
