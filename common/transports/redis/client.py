@@ -20,6 +20,8 @@ ANSWER_WITHIN = 3.0
 """The time limit of an ordinary command, in seconds."""
 LONGEST_BLOCK = 2.0
 """The longest time for one blocking command, in seconds. Longer waits use several, so that a shutdown is noticed."""
+MAX_CONNECTIONS = 10_000
+"""As many as Redis accepts by default. While it is slow, each thread needs one, and redis-py would refuse the 101st."""
 
 CLIENT_OPTIONS: dict[str, Any] = {
     "decode_responses": True,
@@ -48,7 +50,7 @@ def connect(
     retry = FirstErrorRetry(ExponentialBackoff(cap=0.2, base=0.02), 0 if blocking else repeats)
     timeout = answer_within + (LONGEST_BLOCK if blocking else 0)
     options = {"retry": retry, "socket_timeout": timeout, "socket_connect_timeout": answer_within, **CLIENT_OPTIONS}
-    options["driver_info"] = _DRIVER
+    options |= {"driver_info": _DRIVER, "max_connections": MAX_CONNECTIONS}
     try:
         plain, copies = split_replicas_option(url)
         client = _client(plain, options)

@@ -10,7 +10,7 @@ from hiredis import pack_command
 from redis import ConnectionPool, exceptions
 
 MOST_KEPT = 32
-"""A pool has only 100 connections. If all were kept after a burst, its other users would never get one again."""
+"""After a burst, further connections go back to the pool. Its other users could otherwise find it empty."""
 
 
 class DirectExecutor:

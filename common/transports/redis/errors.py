@@ -169,6 +169,10 @@ def _translated(error: Exception) -> Exception:
     away = f"Redis is away: {error}"
     if _without_connection(error):
         return Unready(store_error(f"no TLS with Redis: {cause}: {error}")) if cause else Unavailable(store_error(away))
+    if isinstance(error, exceptions.MaxConnectionsError):
+        return Unready(
+            store_error("this process has no free connection to Redis; raise max_connections in DTS_REDIS_URL")
+        )
     if refusal := find_error_rule(error):
         words = _AROUND.sub("", str(error)).rstrip(".")
         if refusal is ERROR_TABLE["NOPERM"]:

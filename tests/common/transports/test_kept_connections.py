@@ -4,8 +4,12 @@ from collections.abc import Callable
 from contextlib import ExitStack, closing
 from typing import Any
 
+import pytest
+
+from common.domain.errors import Unready
 from common.transports.redis.client import connect
 from common.transports.redis.direct import DirectExecutor, run_alone
+from common.transports.redis.errors import redis_errors
 
 
 def test_after_a_burst_the_pool_has_connections_for_its_other_users(own_redis: Callable[..., Any]) -> None:
@@ -17,3 +21,16 @@ def test_after_a_burst_the_pool_has_connections_for_its_other_users(own_redis: C
             for _ in range(pool.max_connections):
                 burst.enter_context(direct.connection())
         assert run_alone(pool, ["ECHO", "free"]) == "free"
+
+
+def test_only_the_url_limits_the_connections_of_a_burst(own_redis: Callable[..., Any]) -> None:
+    def burst(url: str) -> Any:
+        with closing(connect(url)) as redis, redis_errors():
+            for _ in range(150):
+                redis.connection_pool.get_connection()
+            return redis.echo("free")
+
+    url = own_redis().url
+    assert burst(url) == "free"
+    with pytest.raises(Unready, match="raise max_connections in DTS_REDIS_URL"):
+        burst(f"{url}?max_connections=100")
