@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple, Protocol
 
 from common.clock import Clock
-from common.domain.errors import DtsError
+from common.domain.errors import DtsError, Unavailable
 from common.domain.tracing import as_server
 from common.process.failpoints import failpoint
 from common.process.service import Service
@@ -24,8 +24,11 @@ log = logging.getLogger("dts.notifications")
 
 AT_ONCE = 32
 """From how many queues of each project it sends at the same time."""
-HELD = 60.0
-"""After so many seconds, another task-manager sends what one has taken and not finished."""
+HELD, RENEW_EVERY, LONGEST_CLAIM = 15.0, 4.0, 60.0
+"""A sender's claim on a queue lasts HELD seconds. It is renewed, but not for a sender that hangs.
+
+Each crash delays a whole queue by HELD. A shorter claim could end while the receiver still works on the message.
+"""
 FIRST, FACTOR, LONGEST = 5.0, 3.0, 3600.0
 """The wait after the first try, by how much it grows, and the longest one, in seconds."""
 SOONEST = 60.0
@@ -77,10 +80,12 @@ class Notifier(Service):
         self._store, self._courier, self._by, self._clock = NotificationStore(store), courier, by, clock
         self._threads: dict[threading.Thread, str] = {}
         """Each with its project; '' is `default` and the server."""
-        self._closed = False
+        self._claims: dict[tuple[str, str], float] = {}
+        """When each running try began, by the id and the claim of its notification."""
+        self._closed = threading.Event()
 
     def step(self) -> float:
-        self._closed = False
+        self._closed.clear()
         self._threads = {thread: project for thread, project in self._threads.items() if thread.is_alive()}
         busy = Counter(self._threads.values())
         for project in ("", *self._store.waiting_projects()):
@@ -94,8 +99,14 @@ class Notifier(Service):
                 thread.start()
         return REST
 
+    def renew_claims(self) -> None:
+        """Keep the queues from which it is sending. Thread-safe. Internal."""
+        for (notification_id, claim), since in self._claims.copy().items():
+            if self._clock.monotonic() - since < LONGEST_CLAIM:
+                self._store.renew_claim(notification_id, claim, HELD, self._by)
+
     def close(self) -> None:
-        self._closed = True
+        self._closed.set()
         end = self._clock.monotonic() + CLOSES_WITHIN
         for thread in self._threads:
             thread.join(max(0.0, end - self._clock.monotonic()))
@@ -105,18 +116,15 @@ class Notifier(Service):
         project = first.project_text
         # The next step meets the same error, and logs it.
         with suppress(DtsError):
-            while not self._closed and (taken := self._store.deliver(1, HELD, self._by, project)):
+            while not self._closed.is_set() and (taken := self._store.deliver(1, HELD, self._by, project)):
                 self._send(StoredNotification(taken[0]))
 
     def _send(self, stored: StoredNotification) -> None:
+        self._claims[stored.notification_id, stored.claim] = self._clock.monotonic()
         try:
-            state, why, again, answer, soonest = self._tried(stored)
+            tried = self._tried(stored)
             failpoint("notification-sent")
-            # Only operators can send tests. Others must not use notifications to read what a server answers.
-            shown = answer if stored.event == TEST else ""
-            self._store.delivered(
-                stored.notification_id, state, self._by, why, again, answer=shown, claim=stored.claim, soonest=soonest
-            )
+            self._record(stored, tried)
         except DtsError as error:
             # It is due again after HELD seconds.
             log.warning(
@@ -126,6 +134,25 @@ class Notifier(Service):
             )
         except Exception:
             log.exception("notification %s was not sent", stored.notification_id)
+        finally:
+            self._claims.pop((stored.notification_id, stored.claim), None)
+
+    def _record(self, stored: StoredNotification, tried: _Tried) -> None:
+        """Store how a try ended. Waits for the store, because the receiver would otherwise get the message again."""
+        state, why, again, answer, soonest = tried
+        # Only operators can send tests. Others must not use notifications to read what a server answers.
+        shown = answer if stored.event == TEST else ""
+        notification_id, claim = stored.notification_id, stored.claim
+        while True:
+            try:
+                self._store.delivered(
+                    notification_id, state, self._by, why, again, answer=shown, claim=claim, soonest=soonest
+                )
+            except Unavailable:
+                if self._clock.wait(self._closed, REST):
+                    raise
+            else:
+                return
 
     def _tried(self, stored: StoredNotification) -> _Tried:
         body, headers = stored.body, json.loads(stored.headers_json or "{}")

@@ -4,12 +4,12 @@ import logging
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from common.process.service import UNTIL_WOKEN, Service
+from common.process.service import UNTIL_WOKEN, Service, next_tick
 from common.startup.resources import Resources
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.vault import Vault
 from stage5_ops.automation.notifications.delivery.sender import NotificationSender, default_receivers
-from stage5_ops.automation.notifications.notifier import REST, Notifier
+from stage5_ops.automation.notifications.notifier import RENEW_EVERY, REST, Notifier
 from stage5_ops.automation.notifications.planner import NotificationPlanner
 from stage5_ops.automation.notifications.rate_limiter import ChatRateLimiter
 from stage5_ops.automation.notifications.store import NotificationStore
@@ -27,7 +27,8 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
         settings, resources.clock, reveal=reveal, admit=ChatRateLimiter(notifications, by).admit
     )
     planner = NotificationPlanner(store, by, resources.ids, output=settings.notify_output)
-    service = Notifications(notifications, planner, Notifier(store, sender, by, resources.clock))
+    notifier = Notifier(store, sender, by, resources.clock)
+    service = Notifications(notifications, planner, notifier)
     own = default_receivers(settings)
     record = SettingsRecord.of_manager(settings, own)
 
@@ -37,8 +38,22 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
         return not shared.has_better_sender()
 
     service.takes_turn = takes_turn
-    resources.waker.work(*notifications.work_keys()).wakes(service)
-    return [service, ReceiverCheck(store, sender)] if settings.notify_url else [service]
+    work = resources.waker.work(*notifications.work_keys())
+    services = [work.wakes(service), work.wakes(ClaimRenewal(notifier))]
+    return [*services, ReceiverCheck(store, sender)] if settings.notify_url else services
+
+
+class ClaimRenewal(Service):
+    """Renews the notifier's claims. It has its own thread, because the planner may wait for the archive. Internal."""
+
+    name = "notification-claims"
+
+    def __init__(self, notifier: Notifier) -> None:
+        self._notifier = notifier
+
+    def step(self) -> float:
+        self._notifier.renew_claims()
+        return next_tick(RENEW_EVERY)
 
 
 class ReceiverCheck(Service):

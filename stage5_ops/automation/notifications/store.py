@@ -181,6 +181,10 @@ class NotificationStore:
         taken = self._scripts.call("deliver", by, [], [limit, milliseconds(seconds), project or DEFAULT_PROJECT])
         return [dict(zip(flat[::2], flat[1::2], strict=True)) for flat in taken]
 
+    def renew_claim(self, notification_id: str, claim: str, seconds: float, by: str) -> Answer:
+        """Keep what `deliver` returned for so many seconds from now. SAME if the claim has ended. Internal."""
+        return Answer(self._scripts.call("renew_claim", by, [], [notification_id, claim, milliseconds(seconds)]))
+
     def take_turn(self, notification_id: str, chat: str, lane: str, rate: ChatRate, by: str) -> float:
         """Return 0 if a notification may be sent to its chat now, and otherwise the seconds to wait. Internal."""
         keys = [self._keys.chat_prefix + chat, self._keys.notification_prefix]

@@ -33,7 +33,8 @@ def receiver_settings(receiver: WebhookReceiver) -> dict[str, str]:
 
 
 def save_messages(receiver: WebhookReceiver, path: Path) -> None:
-    path.write_bytes(b"".join(body + b"\n" for _, body in list(receiver.got)))
+    messages = zip(receiver.times, receiver.ids, receiver.said, strict=False)
+    path.write_text("".join(json.dumps({"arrived": at, "id": name, **body}) + "\n" for at, name, body in messages))
 
 
 class OnCall:

@@ -14,8 +14,8 @@ DELAY = 6.0
 """DTS_PROBLEM_AFTER. Some faults last longer, and most don't."""
 SLACK = 30.0
 """Seconds for scans and for the recovery from a fault, on a busy machine."""
-ARRIVES_WITHIN = HELD + SLACK
-"""After a fault that hits a sender, its message is due again in HELD seconds."""
+ARRIVES_WITHIN = 4 * HELD + SLACK
+"""Each fault that hits a sender stops its queue for HELD seconds, and a message can wait through several."""
 CLEAN, FAILED, WARNING, MISSED, PROBLEM, RESOLVED = "clean", "failed", "warning", "missed", "problem", "resolved"
 
 

@@ -2,9 +2,12 @@
 
 import pytest
 
+from common.domain.errors import Unanswered
 from common.domain.status import Answer
 from dts_tools.lab.until import until
+from stage5_ops.automation.notifications import notifier
 from stage5_ops.automation.notifications.notifier import AT_ONCE, HELD
+from stage5_ops.automation.notifications.services import ClaimRenewal
 from stage5_ops.automation.notifications.store import TRIED_FOR, NotificationStore, Outcome, notification
 from stage5_ops.automation.notifications.streaks import webhook_body
 from tests.stage5.automation.notifications.conftest import NotificationHarness
@@ -59,6 +62,50 @@ def test_a_manager_that_wakes_up_does_not_release_the_queue(
     assert store.deliver(9, HELD, "takes over")
     assert store.delivered(first["id"], "sent", "freezes", claim=first["claim"]) is Answer.SAME
     assert not store.deliver(9, HELD, "third")
+
+
+def test_a_slow_sender_keeps_its_queue_until_it_seems_to_hang(
+    harness: NotificationHarness, receiver: WebhookReceiver, store: NotificationStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    receiver.slow = True
+    harness.begins_to_notify()
+    until(lambda: receiver.got)
+    renewal = ClaimRenewal(harness.notifier)
+    for _ in range(3):
+        renewal.step()
+        harness.now += HELD - 1
+        assert not store.deliver(9, HELD, "other")
+    monkeypatch.setattr(notifier, "LONGEST_CLAIM", 0)
+    renewal.step()
+    harness.now += 1
+    assert store.deliver(9, HELD, "other")
+    receiver.goes_on.set()
+    harness.notifier.close()
+
+
+@pytest.mark.parametrize("state", ["sent", "waiting"])
+def test_a_renewal_after_the_end_of_a_try_delays_nothing(store: NotificationStore, state: str) -> None:
+    (first,) = store.deliver(9, HELD, "sender")
+    store.delivered(first["id"], state, "sender", claim=first["claim"])
+    assert store.renew_claim(first["id"], first["claim"], HELD, "sender") is Answer.SAME
+    assert store.deliver(9, HELD, "other")
+    assert store.renew_claim(first["id"], first["claim"], HELD, "sender") is Answer.SAME
+
+
+@pytest.mark.usefixtures("store")
+def test_a_short_outage_of_the_store_neither_repeats_a_message_nor_stops_the_queue(
+    harness: NotificationHarness, receiver: WebhookReceiver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as outage:
+
+        def away(*_: object, **__: object) -> None:
+            outage.undo()
+            raise Unanswered("Redis is away")
+
+        outage.setattr(NotificationStore, "delivered", away)
+        harness.notifies()
+    assert types(receiver) == [FAILED, RECOVERED]
+    assert [sent["state"] for sent in harness.sent()] == ["sent", "sent"]
 
 
 @pytest.mark.parametrize(("status", "waits"), [(503, [TRIED_FOR - 1]), (400, [200] * 5)])
