@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from common.domain.errors import DtsError, Rejected, Unanswered, Unavailable
+from common.domain.errors import DtsError, Rejected, Unanswered, Unavailable, Unready
 from dts_tools.cli.errors import Refused
 from dts_tools.cli.options import SECONDS, json_option
 from dts_tools.output.console import print_json, print_note
@@ -93,7 +93,7 @@ def _first_offer(urls: Sequence[str], text: str) -> tuple[str, "Offer"]:
             failures.append(f"{error}. ")
         except Rejected as error:
             raise Refused(str(error)) from error
-    raise Unavailable(
+    raise Unready(
         f"no server answers over HTTPS. {''.join(failures)}Start one with --listen 0.0.0.0:8443 and "
         "--private-address IP, or name its https:// address with --url"
     )
