@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from common.domain.errors import Unavailable
+from common.domain.errors import Unready
 from dts_tools.cli.groups import Group
 from dts_tools.cli.notify_options import HEADER_HELP, header_lines
 from dts_tools.cli.options import json_option, tasks_option
@@ -73,7 +73,10 @@ def test(ctx: click.Context, url: str, lines: Sequence[str], as_json: bool, redi
     if as_json:
         print_json(found)
     elif found["state"] == "waiting":
-        raise Unavailable(f"no task-manager has sent it within {PATIENCE:g} s; notifications need stage 4 or 5")
+        raise Unready(
+            f"no result after {PATIENCE:g} s: receivers are slow, or no task-manager of stage 4 or 5 runs. "
+            "`dts notify list` will show it"
+        )
     elif found["state"] == "sent":
         print_note(f"{found['to']} accepted the test.")
     else:

@@ -23,6 +23,13 @@ local function receiver_of(id, project)
   return table.concat({ project, lane, url or '', default or '', job or '', headers or '' }, ' ')
 end
 
+-- Returns the score of a queue whose first notification is due at `at`. Tests and problems get the next free sender.
+local function turn_of(id, at)
+  local event = hmget(prefix .. id, 'event') or ''
+  local is_urgent = event == 'test' or string.find(event, '^system%.')
+  return is_urgent and tonumber(at) <= Time.now and 0 or at
+end
+
 local function append(id, project, due_at)
   local receiver = receiver_of(id, project)
   local queue = hmget(names, receiver) or id
@@ -30,6 +37,7 @@ local function append(id, project, due_at)
   if redis.call('RPUSH', queue_key(queue), id) == 1 then
     redis.call('HSET', names, receiver, queue, queue, receiver)
     redis.call('SADD', sending, project)
+    due_at = turn_of(id, due_at)
   else
     -- A receiver that works again should not wait an hour for the new message.
     due_at = hmget(prefix .. redis.call('LINDEX', queue_key(queue), 0), 'notBefore')
@@ -67,7 +75,7 @@ local function advance(queue, project)
     id = redis.call('LINDEX', queue_key(queue), 0)
   end
   if id then
-    redis.call('ZADD', timers_key(project), Time.now_text, queue)
+    redis.call('ZADD', timers_key(project), turn_of(id, Time.now_text), queue)
     return id
   end
   redis.call('HDEL', names, queue, hmget(names, queue) or queue)

@@ -154,6 +154,52 @@ def test_a_receiver_that_hangs_does_not_delay_its_teams_other_one(
     harness.notifier.close()
 
 
+def test_more_hanging_receivers_than_a_projects_share_delay_no_other(
+    harness: NotificationHarness, receiver: WebhookReceiver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(notifier, "AT_ONCE", 2)
+    with receiving() as slow:
+        slow.slow = True
+        for number in range(4):
+            harness.ends(f"slow-{number}", notify=f"{slow.url}{number}")
+        harness.begins_to_notify()
+        harness.now += 1
+        harness.ends("job", notify=receiver.url)
+        harness.begins_to_notify()
+        harness.begins_to_notify()
+        until(lambda: receiver.got and len(slow.got) == 4)
+    harness.notifier.close()
+
+
+def test_only_a_projects_own_share_exceeds_the_limit_of_senders(
+    harness: NotificationHarness, receiver: WebhookReceiver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(notifier, "AT_ONCE", 2)
+    monkeypatch.setattr(notifier, "AT_ONCE_IN_ALL", 3)
+    receiver.slow = True
+    for project in ("default", "shop"):
+        body = webhook_body("task", "failed", AT, {"project": project})
+        for number in range(5):
+            new = {f"{project}-{number}": notification(f"{receiver.url}{number}", "a", body)}
+            NotificationStore(harness.store).notice("", Outcome((), new), "test")
+            harness.notifier.step()
+    assert [sent.get("project") for sent in harness.sent() if "claim" in sent] == [None] * 3 + ["shop"] * 2
+    receiver.goes_on.set()
+    harness.notifier.close()
+
+
+@pytest.mark.parametrize("event", ["test", "system.problem"])
+def test_tests_and_problems_get_the_next_free_sender(
+    harness: NotificationHarness, receiver: WebhookReceiver, store: NotificationStore, event: str
+) -> None:
+    harness.now += 1
+    store.notice("", Outcome((), dict.fromkeys("ab", notification(receiver.url, "", {"type": event}))), "test")
+    for expected in (event, event, FAILED):
+        (taken,) = store.deliver(1, HELD, "sender")
+        assert taken["event"] == expected
+        store.delivered(taken["id"], "sent", "sender")
+
+
 @pytest.mark.parametrize("due", ["due", "due:0.3", "due:0.6", "due:of:shop"])
 def test_messages_of_an_older_manager_are_sent_once_and_in_order(
     harness: NotificationHarness, receiver: WebhookReceiver, due: str

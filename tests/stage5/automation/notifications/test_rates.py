@@ -65,7 +65,7 @@ def test_a_burst_is_combined_and_hides_no_problem_or_approval(
 
     *single, combined = chat.texts()
     assert (len(single), chat.reported()) == (6, 20)
-    assert "dts: db is lost\\nnext: Start it." in single[-1]
+    assert "dts: db is lost\\nnext: Start it." in single[0]
     assert "failed (and 13 more)" in combined
     assert "also: task t0019 waits for approval" in combined
     assert "@all" not in combined
