@@ -111,6 +111,9 @@ class Notifier(Service):
         for thread in self._threads:
             thread.join(max(0.0, end - self._clock.monotonic()))
 
+    def after_crash(self) -> None:
+        self._closed.set()
+
     def _keep_sending(self, first: StoredNotification) -> None:
         self._send(first)
         project = first.project_text

@@ -96,3 +96,6 @@ class Notifications(Service):
 
     def close(self) -> None:
         self._notifier.close()
+
+    def after_crash(self) -> None:
+        self._notifier.after_crash()

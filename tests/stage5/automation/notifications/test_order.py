@@ -1,5 +1,7 @@
 """The last message that a receiver gets is true."""
 
+from collections.abc import Callable
+
 import pytest
 
 from common.domain.errors import Unanswered
@@ -7,7 +9,7 @@ from common.domain.status import Answer
 from dts_tools.lab.until import until
 from stage5_ops.automation.notifications import notifier
 from stage5_ops.automation.notifications.notifier import AT_ONCE, HELD
-from stage5_ops.automation.notifications.services import ClaimRenewal
+from stage5_ops.automation.notifications.services import ClaimRenewal, Notifications
 from stage5_ops.automation.notifications.store import TRIED_FOR, NotificationStore, Outcome, notification
 from stage5_ops.automation.notifications.streaks import webhook_body
 from tests.stage5.automation.notifications.conftest import NotificationHarness
@@ -106,6 +108,24 @@ def test_a_short_outage_of_the_store_neither_repeats_a_message_nor_stops_the_que
         harness.notifies()
     assert types(receiver) == [FAILED, RECOVERED]
     assert [sent["state"] for sent in harness.sent()] == ["sent", "sent"]
+
+
+@pytest.mark.parametrize("end", [Notifications.close, Notifications.after_crash])
+def test_a_sender_that_waits_for_the_store_ends_with_its_manager(
+    harness: NotificationHarness,
+    store: NotificationStore,
+    monkeypatch: pytest.MonkeyPatch,
+    end: Callable[[Notifications], None],
+) -> None:
+    def away(*_: object, **__: object) -> None:
+        raise Unanswered("Redis is away")
+
+    monkeypatch.setattr(NotificationStore, "delivered", away)
+    service = Notifications(store, harness.notices, harness.notifier)
+    service.step()
+    (sender,) = harness.notifier._threads
+    end(service)
+    until(lambda: not sender.is_alive())
 
 
 @pytest.mark.parametrize(("status", "waits"), [(503, [TRIED_FOR - 1]), (400, [200] * 5)])
