@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterable
 from common.clock import Clock
 from common.domain.errors import DtsError, Unavailable
 from common.process.service import Service
-from stage5_ops.base.agent_api.protocol import DRAINED, PollAnswer, PollRequest
+from stage5_ops.base.agent_api.news import has_news
+from stage5_ops.base.agent_api.protocol import PollAnswer, PollRequest
 
 log = logging.getLogger("dts.gateway")
 
@@ -71,7 +72,7 @@ class LongPolls(Service):
                 # Before reading, so that no wake-up gets lost in between.
                 woken.clear()
                 state = read()
-                if self._over(agent, woken) or _has_news(PollAnswer.model_validate_json(state), request.version):
+                if self._over(agent, woken) or has_news(PollAnswer.model_validate_json(state), request.version):
                     return state
                 left = until - self._clock.monotonic()
                 # Without a wake-up the store is not read again, because the next poll does that at once.
@@ -106,10 +107,3 @@ class LongPolls(Service):
             for agent in self._waiting if agents is None else agents:
                 if woken := self._waiting.get(agent):
                     woken.set()
-
-
-def _has_news(state: PollAnswer, seen: str) -> bool:
-    """That attempts have left the lists is no news. Otherwise each task would cost one more request."""
-    if state.version == seen:
-        return False
-    return not seen or bool(state.assigned or state.cancel) or state.drain != seen.startswith(DRAINED)
