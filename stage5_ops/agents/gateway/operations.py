@@ -40,6 +40,11 @@ class Gateway(Operations):
         except Refused as refused:
             return refused.code, str(refused)
 
+    @changes(None, None, private=lambda call: call["path"] == protocol.START.path)
+    def agent_requests(self, path: str, requests: Sequence[Sequence[str]], lease: float) -> list[tuple[str, str]]:
+        """Answer requests of one kind, each a hash of a credential and a body, as `agent_request` does."""
+        return [self.agent_request(path, credential_hash, body, lease) for credential_hash, body in requests]
+
     @reads(Role.ADMIN, project=From.SERVER)
     def check_credentials(self, hashes: Sequence[str]) -> list[tuple[str, str]]:
         """Return for each hash of a credential '' and its agent, or a refusal."""
