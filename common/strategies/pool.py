@@ -85,7 +85,10 @@ class AgentPool:
     def __init__(self) -> None:
         self._members: dict[str, Candidate] = {}
         self._views: dict[Requirements, CandidateView] = {}
+        self._by_label: dict[tuple[str, str], dict[str, Candidate]] = {}
         self._turn = 0
+        self.version = 0
+        """Internal. It rises when agents come or go, get other labels or owners, or are shut or opened."""
 
     def __len__(self) -> int:
         return len(self._members)
@@ -100,16 +103,27 @@ class AgentPool:
     def update(self, live: Iterable[Candidate]) -> None:
         """Replace the set of live agents. Known boots keep their Candidate object."""
         former, members = self._members, {}
+        relabelled = False
         for one in sorted(live, key=_id):
             known = former.get(one.agent)
             members[one.agent] = known if known and known.boot == one.boot else one
             if members[one.agent].labels != one.labels or members[one.agent].ownership != one.ownership:
                 members[one.agent].labels, members[one.agent].ownership = one.labels, one.ownership
                 self._views.clear()
-        if list(members.values()) != list(former.values()):
+                relabelled = True
+        if relabelled or list(members.values()) != list(former.values()):
             self._members = members
-            for view in self._views.values():
-                view.update(members)
+            self.version += 1
+            self._by_label = {}
+            for one in members.values():
+                for label in one.labels.items():
+                    self._by_label.setdefault(label, {})[one.agent] = one
+            for requirements, view in self._views.items():
+                view.update(self._with_rarest_label(requirements))
+
+    def fitting(self, requirements: Requirements) -> list[Candidate]:
+        """Return the agents that meet the requirements, with or without room. Internal."""
+        return [agent for agent in self._with_rarest_label(requirements).values() if fits(agent, requirements)]
 
     def note(self, agent: str, held: int, window: int | None = None, busy: float | None = None) -> None:
         """Set an agent's number of tasks and, if given, its `window` and `busy`. Unknown agents are ignored."""
@@ -125,6 +139,7 @@ class AgentPool:
         one = self._members.get(agent)
         if one and one.shut != why:
             one.shut = why
+            self.version += 1
             self._changed(one)
 
     def candidates(self, task: Task) -> "CandidateView":
@@ -133,7 +148,9 @@ class AgentPool:
         Borrowed machines of stage 5 are left out while one of the project's own has room.
         """
         requirements = requirements_of(task)
-        view = self._views.pop(requirements, None) or CandidateView(requirements, self._members)
+        view = self._views.pop(requirements, None)
+        if view is None:
+            view = CandidateView(requirements, self._with_rarest_label(requirements))
         self._views[requirements] = view
         if len(self._views) > MOST_VIEWS:
             self._views.pop(next(iter(self._views)))
@@ -146,6 +163,10 @@ class AgentPool:
         candidate.held += 1
         if candidate.room <= 0 or candidate.ownership.guests:
             self._changed(candidate)
+
+    def _with_rarest_label(self, requirements: Requirements) -> Mapping[str, Candidate]:
+        """Return the agents that are worth testing. For a task of a rollout, that is one agent."""
+        return min((self._by_label.get(label, {}) for label in requirements[1]), key=len, default=self._members)
 
     def _changed(self, candidate: Candidate) -> None:
         for view in self._views.values():

@@ -19,6 +19,7 @@ from pydantic_core import to_json
 from common.clock import Clock
 from common.contracts import Candidate, Strategy
 from common.domain.task import UNPLACEABLE, Task
+from common.features.queries.overview import AGENT_LABEL
 from common.features.queries.reader import TaskReader
 from common.features.stage5.teams.advice import no_machine, open_offer
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
@@ -35,7 +36,6 @@ from common.strategies.pool import (
     CandidateView,
     Requirements,
     awaited_machine,
-    fits,
     fits_if_accepted,
     requirements_of,
     room_for,
@@ -97,9 +97,14 @@ class Placement:
         self._strategies, self._usual = guarded(strategies), usual
         self._pool, self._credits = AgentPool(), PrefetchCredits()
         # The pool's own views are too few for a rollout, whose tasks each ask for another agent.
-        self._fitting = lru_cache(10_000)(lambda asked: [agent for agent in self._pool if fits(agent, asked)])
+        self._fitting = lru_cache(10_000)(self._pool.fitting)
+        self._serving = lru_cache(1000)(lambda project: [one for one in self._pool if one.ownership.serves(project)])
+        self._reasons: dict[tuple[Requirements, str], str] = {}
+        """Why no agent fits, by the requirements and the note of `narrow`."""
+        self._full_reasons: dict[Requirements, str] = {}
         self._live: Sequence[Candidate] = ()
         self._unready: Mapping[str, str] = {}
+        self._cached_for = (self._pool.version, self._unready)
         self.mixed = False
         """Whether some agents don't understand all fields of tasks. If so, `choose` needs tasks with those fields."""
         self._turn = 0
@@ -117,11 +122,18 @@ class Placement:
 
     def look(self) -> None:
         """Update the pool: the live agents, which of them are drained, and how many tasks they have."""
+        self.look_at_agents()
+        now = self._clock.monotonic()
+        counted = self._to_count()
+        for one, held in zip(counted, self._store.held([one.agent for one in counted]), strict=True):
+            self._pool.note(one.agent, held, self._window(one, held, now), self._busy(one))
+
+    def look_at_agents(self) -> bool:
+        """Like `look`, without counting tasks. Returns whether the agents have changed."""
         live = self._agents()
         if live is not self._live:
             self._live = live
             self._pool.update(live)
-            self._fitting.cache_clear()
             # The fields of stage 5 are known without reading whole tasks (codec.BRIEF).
             self.mixed = any(one.lacks.difference(STAGE_5_FIELDS, KINDS) for one in live)
             unready = {one.agent: one.unready for one in live if one.unready}
@@ -134,9 +146,15 @@ class Placement:
                 one.unready = self._unready.get(one.agent, "")
                 self._pool.shut(one.agent, shut.get(one.agent) or (UNREADY if one.unready else ""))
             self._look_at_shut = now + SHUT_EVERY
-        counted = self._to_count()
-        for one, held in zip(counted, self._store.held([one.agent for one in counted]), strict=True):
-            self._pool.note(one.agent, held, self._window(one, held, now), self._busy(one))
+            self._full_reasons.clear()
+        if self._cached_for == (self._pool.version, self._unready):
+            return False
+        self._cached_for = (self._pool.version, self._unready)
+        self._fitting.cache_clear()
+        self._serving.cache_clear()
+        self._reasons.clear()
+        self._full_reasons.clear()
+        return True
 
     def choose(self, tasks: Sequence[Task]) -> tuple[list[Assignment], list[Deferral]]:
         """Return assignments for as many tasks as possible, and the reasons why others wait."""
@@ -156,7 +174,7 @@ class Placement:
             elif not len(self._pool) or any(not one.shut for one in view.members):
                 full.append(task)
             else:
-                why = explain_no_agent(task, self._pool, placeable=False, note=note)
+                why = self._why_unplaceable(task, note)
                 waiting.append(Deferral(task.task_id, why, self._next_aside(task)))
         return given, waiting + ([] if given else self._no_room(full[:MAX_EXPLAINED]))
 
@@ -194,13 +212,31 @@ class Placement:
 
     def _no_room(self, tasks: Sequence[Task]) -> list[Deferral]:
         """Return why these tasks wait. Tasks with equal requirements share a reason, which saves time."""
-        words: dict[Requirements, str] = {}
         waiting = []
         for task in tasks:
             requirements = requirements_of(task)
-            words[requirements] = words.get(requirements) or explain_no_agent(task, self._pool)
-            waiting.append(Deferral(task.task_id, words[requirements]))
+            if requirements not in self._full_reasons:
+                self._full_reasons[requirements] = self._explain(task, placeable=True)
+            waiting.append(Deferral(task.task_id, self._full_reasons[requirements]))
         return waiting
+
+    def _why_unplaceable(self, task: Task, note: str) -> str:
+        key = (requirements_of(task), note)
+        if key not in self._reasons:
+            if len(self._reasons) > 10_000:
+                self._reasons.clear()
+            self._reasons[key] = self._explain(task, placeable=False, note=note)
+        return self._reasons[key]
+
+    def _explain(self, task: Task, *, placeable: bool, note: str = "") -> str:
+        serving = self._serving(task.project)
+        name = task.spec.labels.get(AGENT_LABEL)
+        if not name or len(serving) <= SHOWN:
+            return explain_no_agent(task, self._pool, placeable=placeable, note=note)
+        # Each task of a rollout names another agent, so testing all agents would take quadratic time.
+        tested = dict.fromkeys(filter(None, [self._pool.get(name), *serving[:SHOWN]]))
+        untested = len(serving) - sum(agent.ownership.serves(task.project) for agent in tested)
+        return explain_no_agent(task, tested, placeable=placeable, note=note, untested=untested)
 
     def _give(self, task: Task, view: CandidateView, name: str) -> Assignment:
         strategy = self._strategies[name]
@@ -312,23 +348,29 @@ def _explain_failure(strategy: str, error: StrategyFailed) -> str:
     return Phrase(_json({"because": reason}), "", reason)
 
 
-def explain_no_agent(task: Task, agents: Iterable[Candidate], *, placeable: bool = True, note: str = "") -> str:
+def explain_no_agent(
+    task: Task, agents: Iterable[Candidate], *, placeable: bool = True, note: str = "", untested: int = 0
+) -> str:
     """Explain why no agent can run the task now, with a reason for each of the first agents.
 
     `placeable` says that the task only waits for a free slot. If it is False, no agent meets the task's requirements.
+    If the task names its agent, `untested` counts further agents, which have other names.
     """
     agents, asked = list(agents), requirements_of(task)
     offers = [open_offer(one.agent, task.project) for one in agents if fits_if_accepted(one, one.ownership, asked)]
     verdicts = [(one.agent, rejection_reason(task, one)) for one in agents if one.ownership.serves(task.project)]
-    decision: dict[str, Any] = {"because": _summary(Counter(kind for _, (kind, _) in verdicts), placeable=placeable)}
+    counted = Counter(kind for _, (kind, _) in verdicts)
+    if untested:
+        counted[_have_no(AGENT_LABEL, task.spec.labels[AGENT_LABEL])] += untested
+    decision: dict[str, Any] = {"because": _summary(counted, placeable=placeable)}
     if not verdicts and task.project != DEFAULT_PROJECT:
         decision["because"] = no_machine(task.project)
     for remark in filter(None, (note, *offers[:1])):
         decision["because"] = phrase("noted", "{}; {}", decision["because"], remark)
     if verdicts:
         decision["candidates"] = {agent: words for agent, (_, words) in verdicts[:SHOWN]}
-    if len(verdicts) > SHOWN:
-        decision["others"] = len(verdicts) - SHOWN
+    if counted.total() > SHOWN:
+        decision["others"] = counted.total() - SHOWN
     return Phrase(_json(decision), "", *phrases_in(decision))
 
 
@@ -339,7 +381,7 @@ def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
         return phrase("agents.type", "run no {}", kind), phrase("agent.type", "runs no {}", kind)
     for name, value in task.spec.labels.items():
         if one.labels.get(name) != value:
-            short = phrase("agents.label", "have no {}={}", name, value)
+            short = _have_no(name, value)
             if name in one.labels:
                 return short, phrase("agent.other-label", "has {}={}", name, one.labels[name])
             return short, phrase("agent.no-label", "has no label {}", name)
@@ -351,6 +393,10 @@ def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
         short = phrase("agents.user", "don't allow the user {}", user)
         return short, phrase("agent.user", "does not list {} in DTS_USERS", user)
     return _why_no_room(one, task.project)
+
+
+def _have_no(label: str, value: str) -> str:
+    return phrase("agents.label", "have no {}={}", label, value)
 
 
 def _why_no_guest(lent: Candidate, task: Task) -> tuple[str, str] | None:

@@ -1,10 +1,14 @@
 """The decisions of a leader, and their stored reasons."""
 
 import json
+from unittest.mock import patch
 
 from common.contracts import Candidate
 from common.domain.status import Status
+from common.features.queries.overview import AGENT_LABEL
 from common.store.assign import Assignment
+from common.strategies import pool
+from stage2_zk.scheduler import placement
 from stage2_zk.scheduler.batching import READ_EVERY
 from stage2_zk.scheduler.placement import Placement, PrefetchCredits
 from tests.stage2.conftest import EPOCH, LeaderHarness
@@ -106,6 +110,25 @@ def test_a_stored_decision_is_small_even_with_many_agents(harness: LeaderHarness
     assert len(json.dumps(decision)) < 400
     assert waits(harness, odd)["others"] == 35
     assert len(harness.store.waiting(odd)) < 400
+
+
+def test_a_task_of_a_rollout_is_not_compared_with_each_agent(harness: LeaderHarness) -> None:
+    names = [f"agent-{number:02}" for number in range(40)]
+    for name in names:
+        harness.agent(name)
+        harness.submit(task_id=name, labels={AGENT_LABEL: name})
+    harness.store.drain("agent-39", "tester")
+    harness.look()
+    with (
+        patch.object(pool, "fits", wraps=pool.fits) as fits,
+        patch.object(placement, "rejection_reason", wraps=placement.rejection_reason) as explained,
+    ):
+        harness.assigner.step()
+    assert [harness.task(name).agent for name in names] == [*names[:-1], ""]
+    assert fits.call_count <= 2 * len(names)
+    assert explained.call_count < 10
+    because = f"can't be placed: 39 agents have no {AGENT_LABEL}=agent-39, 1 agent is drained"
+    assert harness.task("agent-39").waiting == because
 
 
 def test_only_an_agent_that_finishes_tasks_quickly_gets_some_in_advance() -> None:
