@@ -1,19 +1,16 @@
 """Measures what joined agents cost, with a real `dts server` that speaks HTTPS.
 
-    python -m benchmarks.joined idle        processor time of the server with 500 idle agents
     python -m benchmarks.joined commands    commands a second through a joined agent and a direct one, in turns
     python -m benchmarks.joined memory      memory of one joined agent
 
 Run it as root: the processes of dts don't let other processes of their user read their memory figures.
 """
 
-import json
 import os
 import statistics
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 from collections import Counter
 from collections.abc import Iterator
@@ -24,7 +21,6 @@ from pathlib import Path
 import click
 import psutil
 
-from benchmarks.joined_stand_ins import StandIns
 from benchmarks.server import MIB
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
@@ -72,33 +68,6 @@ def _processor_seconds(process: psutil.Process) -> float:
 @click.group(help=__doc__)
 def main() -> None:
     pass
-
-
-@main.command()
-@click.option("--agents", default=500, show_default=True)
-@click.option("--seconds", default=60.0, show_default=True, help="For how long to watch the server.")
-def idle(agents: int, seconds: float) -> None:
-    """Measure the server with idle agents."""
-    with _site() as site:
-        token = json.loads(site.dts("agent", "token", "--json", "--uses", str(agents)).stdout)["token"]
-        fleet = StandIns(site.url, site.ca, token)
-        assert site.server.process
-        with fleet.running(agents):
-            threading.Event().wait(5)
-            processes = [psutil.Process(site.server.process.pid), *site.server.descendants()]
-            before, requests, connections = list(map(_processor_seconds, processes)), fleet.requests, fleet.connections
-            threading.Event().wait(seconds)
-            rows = [
-                (one.name(), one.memory_full_info().pss / MIB, 100 * (_processor_seconds(one) - used) / seconds)
-                for one, used in zip(processes, before, strict=True)
-            ]
-            rates = (fleet.requests - requests) / seconds, (fleet.connections - connections) / seconds
-            live = sum(one["state"] == "live" for one in site.request("GET", "/api/v1/agents").json()["agents"])
-    click.echo(f"{live} of {agents} agents live; {rates[0]:.0f} requests and {rates[1]:.0f} new connections a second")
-    rows.append(("total", sum(row[1] for row in rows), sum(row[2] for row in rows)))
-    for name, mib, percent in rows:
-        click.echo(f"{name:15} {mib:6.1f} MiB (Pss) {percent:5.1f} % of a core")
-    click.echo("aim: less than 25 % with 500 agents")
 
 
 @main.command()

@@ -1,0 +1,125 @@
+"""Measures `dts server` with a fleet of joined agents that work. Most are simulated, and all have four slots.
+
+\b
+python -m benchmarks.fleet idle rollout chatty
+python -m benchmarks.fleet overload restart --https --ignore-output-every
+python -m benchmarks.fleet rollout --agents 200 --against HEAD
+
+\b
+idle      no tasks
+rollout   a task of one second on each agent, all at once
+chatty    two tasks on each agent print a line a second; how soon does a new task start?
+overload  measures the capacity, and offers three times as much; takes about 8 minutes
+restart   stops and starts the server under the load of `chatty`
+
+The scenarios run in the given order on one fleet. The exit code is 1 if a promise was broken: a lease was lost, a task
+was lost or repeated, output is missing, or the server did not cope with the overload. Run it as root to see the memory.
+"""
+
+import asyncio.sslproto
+import gc
+import resource
+import shutil
+import sys
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from dataclasses import replace
+from pathlib import Path
+
+import click
+
+from benchmarks.fleet.fleet import Fleet, Plan, Stalled
+from benchmarks.fleet.meter import show
+from benchmarks.fleet.scenarios import SCENARIOS
+from tests.upgrade.releases import unpack
+
+RELEASED = "6337be6a"
+"""The last commit whose agent ignores `outputEvery`."""
+COMPILED = {"PYTHONDONTWRITEBYTECODE": ""}
+"""An installed dts has compiled modules."""
+
+
+@click.command(help=__doc__)
+@click.argument("scenarios", metavar="SCENARIO...", nargs=-1, required=True, type=click.Choice(list(SCENARIOS)))
+@click.option("--agents", type=click.IntRange(3), default=1000, show_default=True, help="Two of them are real.")
+@click.option("--servers", type=click.IntRange(1, 5), default=1, help="Spread the agents over a cluster.")
+@click.option("--https", is_flag=True)
+@click.option("--ignore-output-every", "released", is_flag=True, help="Use agents like those of version 0.16.")
+@click.option("--seconds", type=click.FloatRange(1), help="The length of each load.  [default: 30; overload: 120]")
+@click.option("--against", metavar="COMMIT", help="Measure this commit or release first. It may break promises.")
+@click.option("--logs", type=click.Path(file_okay=False, path_type=Path), help="Copy the logs to this folder.")
+def main(
+    scenarios: Sequence[str],
+    agents: int,
+    servers: int,
+    seconds: float | None,
+    against: str | None,
+    logs: Path | None,
+    *,
+    https: bool,
+    released: bool,
+) -> None:
+    _prepare_process()
+    plan = Plan(agents, servers=servers, https=https, released=released, server_env=COMPILED)
+    with tempfile.TemporaryDirectory() as folder:
+        if against:
+            env = COMPILED | {"PYTHONPATH": str(unpack(against, Path(folder, "against")))}
+            _measure(against, replace(plan, server_env=env, agent_env=env), scenarios, seconds, logs)
+        if released:
+            plan = replace(plan, agent_env={"PYTHONPATH": str(unpack(RELEASED, Path(folder)))})
+        if not _measure("today", plan, scenarios, seconds, logs):
+            sys.exit(1)
+
+
+def _prepare_process() -> None:
+    """Make thousands of connections possible and cheap."""
+    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+    # Otherwise each TLS connection has a buffer of 256 KiB.
+    asyncio.sslproto.SSLProtocol.max_size = 16_384
+    gc.freeze()
+    gc.set_threshold(50_000)
+
+
+def _measure(version: str, plan: Plan, scenarios: Sequence[str], seconds: float | None, logs: Path | None) -> bool:
+    """Return whether all promises were kept."""
+    broken = []
+    with tempfile.TemporaryDirectory(prefix="dts-fleet-") as home, ExitStack() as cleanup:
+        if logs:
+            cleanup.callback(_copy_logs, Path(home), logs / version)
+        try:
+            click.echo(f"{version}: {plan.agents} agents join")
+            fleet = Fleet(plan, Path(home), cleanup)
+            for name in scenarios:
+                click.echo(f"{version}: {name}")
+                broken.extend(f"{name}: {promise}" for promise in _play(fleet, name, seconds))
+        except Stalled as error:
+            broken.append(str(error))
+    for promise in broken:
+        click.echo(f"{version}: BROKEN: {promise}")
+    if not broken:
+        click.echo(f"{version}: all promises were kept")
+    return not broken
+
+
+def _play(fleet: Fleet, name: str, seconds: float | None) -> Iterator[str]:
+    lost_before = fleet.lost_leases()
+    scenario = SCENARIOS[name]
+    yield from scenario(fleet, seconds) if seconds else scenario(fleet)
+    lost = fleet.lost_leases() - lost_before
+    show("lost leases", str(lost))
+    if lost:
+        yield f"{lost} leases were lost"
+    show("tasks checked", str(len(fleet.accepted)))
+    yield from fleet.check_tasks()
+
+
+def _copy_logs(home: Path, folder: Path) -> None:
+    folder.mkdir(parents=True, exist_ok=True)
+    for log in home.glob("*/log*"):
+        shutil.copy(log, folder / f"{log.parent.name}.{log.name}")
+
+
+if __name__ == "__main__":
+    main()
