@@ -164,6 +164,7 @@ def compose_manager(
     `beside` creates further services.
     """
     # Imported here, because the other processes need no calendars, late runs or webhooks.
+    from stage5_ops.agents.enrollment.operations import Enrollment
     from stage5_ops.automation.late_runs.overview import with_late_runs
     from stage5_ops.automation.notifications.delivery.sender import NotificationSender, default_receivers
     from stage5_ops.automation.notifications.operations import StoreReceivers
@@ -196,7 +197,11 @@ def compose_manager(
     finder = ProblemFinder(store, settings, vitals, resources.registry, sentinels)
     problems = ProblemScan(store, finder.find, settings, resources.clock, name)
     refusal = NotificationSender(settings, resources.clock).refusal
-    groups = (partial(StoreProblems, current=problems.current), partial(StoreReceivers, refusal=refusal))
+    groups = (
+        partial(StoreProblems, current=problems.current),
+        partial(StoreReceivers, refusal=refusal),
+        partial(Enrollment, registry=resources.registry),
+    )
     service = StoreService(
         store, resources.ids, finder.with_disks(problems.added_to(state)), name, letters, groups=groups
     )

@@ -17,6 +17,7 @@ from stage5_ops.agents.enrollment.keys import EnrollmentKeys
 from stage5_ops.agents.enrollment.models import MAX_LABELS, LabelChange
 from stage5_ops.agents.enrollment.token_format import ID_LENGTH
 from stage5_ops.agents.presence.keys import GatewayKeys
+from stage5_ops.base.agent_api.capacity import MOST_AGENTS
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,9 +54,13 @@ class Identities:
             records: Any = self._redis.hmget(self._own.credentials, hashes) if hashes else []
         return sorted(filter(None, map(_identity, records)), key=lambda one: one.agent)
 
-    def join(self, agent: str, token_hash: str, credential_hash: str) -> tuple[str, Identity | None]:
-        """Enroll an agent with a join token. Returns the answer of join.lua, and the credential's identity."""
-        answer, *record = self._call("join", "", agent, credential_hash, token_hash[:ID_LENGTH], token_hash)
+    def join(self, agent: str, token_hash: str, credential_hash: str, apis: int = 1) -> tuple[str, Identity | None]:
+        """Enroll an agent with a join token. Returns the answer of join.lua, and the credential's identity.
+
+        `apis` is the number of task-apis, which limits the number of agents.
+        """
+        arguments = credential_hash, token_hash[:ID_LENGTH], token_hash, str(apis * MOST_AGENTS)
+        answer, *record = self._call("join", "", agent, *arguments)
         return answer, _identity(record[0]) if record else None
 
     def enroll_local(
@@ -91,7 +96,7 @@ class Identities:
         keys, own, gateway = self._keys, self._own, GatewayKeys(self._keys)
         shared = [keys.joined_agents, own.credentials, own.tokens, keys.known_agents]
         of_agent = [keys.agent(agent), keys.held_tasks(agent), keys.seen_agents]
-        others = [SecretKeys(keys).secrets, gateway.leases, gateway.boots]
+        others = [SecretKeys(keys).secrets, gateway.leases, gateway.boots, own.recent]
         return self._scripts.call(script, by, [*shared, *of_agent, *others], [agent, *arguments])
 
 

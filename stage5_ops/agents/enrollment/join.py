@@ -4,12 +4,13 @@ from pydantic import ConfigDict, Field
 
 from common.domain.errors import BadSetting
 from common.features.operations.declarations import retry_once
-from stage4_api.api.problems import JOIN_REFUSED, NAME_TAKEN, Problem, ProblemType
+from stage4_api.api.problems import JOIN_REFUSED, NAME_TAKEN, TOO_MANY_AGENTS, Problem, ProblemType
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, Route
 from stage5_ops.agents.enrollment.models import AGENT_ID
 from stage5_ops.agents.enrollment.operations import Enrollment
 from stage5_ops.agents.enrollment.token_format import JoinToken
+from stage5_ops.base.agent_api.capacity import MOST_AGENTS
 from stage5_ops.base.current_api import current_api
 
 _NEW = "create a new one with `dts agent token`"
@@ -56,6 +57,14 @@ _REFUSALS: dict[str, tuple[ProblemType, str]] = {
         (
             "the last agent named {agent} still has a lease or tasks; try again when they have ended. "
             "If its machine is off, `dts agent lost {agent}` releases its tasks"
+        ),
+    ),
+    "FULL": (
+        TOO_MANY_AGENTS,
+        (
+            f"the limit of {MOST_AGENTS:,} connected agents for each server or task-api is reached. Stop agents that "
+            "you don't need, and join again a minute later. Or add a server (`dts docs deployment`), and join at its "
+            "address. The token was not used"
         ),
     ),
 }

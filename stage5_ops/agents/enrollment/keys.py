@@ -5,6 +5,7 @@ from common.store.keys import Keys
 KEYS = {
     "agents:credentials": ("hash", "hash of a credential → JSON with its agent, its labels, and when it was revoked"),
     "join:tokens": ("hash", "id of a join token → JSON with its hash, labels, uses and expiry"),
+    "join:recent": ("zset", "the agents that joined last, by when they joined (ms)"),
     "join:server": ("hash", "the address of the `dts server` that started last, and the fingerprint of its own CA"),
 }
 """The type and content of each key, for `dts doctor` and the documentation."""
@@ -16,4 +17,5 @@ class EnrollmentKeys:
     def __init__(self, keys: Keys) -> None:
         self.credentials = keys.agent_credentials
         self.tokens = f"{keys.namespace}join:tokens"
+        self.recent = f"{keys.namespace}join:recent"
         self.server = f"{keys.namespace}join:server"

@@ -3,11 +3,12 @@
 from dataclasses import replace
 from typing import Any
 
+from common.contracts import Registry
 from common.domain.errors import NeedsProject, Rejected
 from common.domain.rights import EVERYWHERE
 from common.domain.status import Answer
 from common.domain.tracing import caller
-from common.features.audit.recording import Audited
+from common.features.audit.recording import Audited, AuditRecorder
 from common.features.operations.codecs import ANSWER
 from common.features.operations.declarations import Document, From, Operations, changes, reads, retry_once
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
@@ -16,6 +17,7 @@ from common.features.stage5.teams.store import read_projects
 from common.features.upgrades.versions import AGENT_LABELS
 from common.process.tokens import Role
 from common.service.tasks import TaskService
+from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.agents.enrollment.documents import (
     EnrolledAgent,
@@ -58,6 +60,13 @@ _LABELS_REFUSED = {
 class Enrollment(Operations):
     """The operations on join tokens and joined agents."""
 
+    def __init__(
+        self, store: TaskStore, recorder: AuditRecorder | None = None, registry: Registry | None = None
+    ) -> None:
+        """A task-manager passes the `registry`, so that more task-apis admit more agents."""
+        super().__init__(store, recorder)
+        self._registry = registry
+
     @reads(Role.ADMIN, "GET /api/v1/join-tokens", project=From.SCOPE)
     def list_join_tokens(self) -> list[ListedJoinToken]:
         """List the join tokens, without their secrets. A token is listed until a day after it has expired."""
@@ -89,6 +98,10 @@ class Enrollment(Operations):
     def join_agent(self, agent: str, token_hash: str, credential_hash: str, by: str) -> JoinResult:
         """Enroll an agent."""
         answer, found = self._identities().join(agent, token_hash, credential_hash)
+        if answer == Answer.FULL and self._registry:
+            # Only now, so that agents can join a smaller fleet while the registry is unavailable.
+            apis = len(self._registry.members("live-apis"))
+            answer, found = self._identities().join(agent, token_hash, credential_hash, apis)
         if found is None:
             return {"answer": answer}
         return {"answer": answer, "agent": found.agent, "labels": dict(found.labels), "tokenId": found.token}

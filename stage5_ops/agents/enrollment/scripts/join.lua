@@ -6,13 +6,17 @@
 --         {TAKEN}, {TAKEN_DIRECT}, {TAKEN_REVOKED}: the name is; {BUSY}: its last owner still has a lease or tasks
 --         {HAS_SECRET}: a secret is limited to this name; {RUNNING}: its labels would change while it has a lease
 --         {FOREIGN}: the name is taken outside the token's project; {OTHER_PROJECT}: the credential has another owner
+--         {FULL}: `most_agents` are connected, or about to connect
 local Joined = require 'stage5.joined'
 local Machines = require 'stage5.machines'
 local Time = require 'lib.time'
 
 -- `credential` is a hash, like `token_digest`.
 local joined_agents, credentials, tokens, known_agents, lease, held_tasks, _, secrets = unpack(KEYS, 8, 15)
-local agent, credential, token_id, token_digest = unpack(ARGV, 3, 6)
+local connected, recent = KEYS[16], KEYS[18]
+local agent, credential, token_id, token_digest, most_agents = unpack(ARGV, 3, 7)
+-- For so many ms after its join, an agent counts without a lease. Otherwise any number could join at the same moment.
+local CONNECTS_WITHIN = 60000
 
 local token = cjson.decode(redis.call('HGET', tokens, token_id) or '{}')
 local project = token.project or 'default'
@@ -31,6 +35,19 @@ local function changes_identity(identity)
   end
   local old, new = cjson.decode(identity.labels), cjson.decode(token.labels)
   return project ~= its_project or next(new) ~= nil and not Joined.same_labels(old, new)
+end
+
+local function is_full()
+  local room = tonumber(most_agents) - redis.call('ZCARD', connected)
+  if room > redis.call('ZCARD', recent) then
+    return false
+  end
+  for _, other in ipairs(redis.call('ZRANGEBYSCORE', recent, Time.now - CONNECTS_WITHIN, Time.now)) do
+    if not redis.call('ZSCORE', connected, other) then
+      room = room - 1
+    end
+  end
+  return room <= 0
 end
 
 local function enroll()
@@ -98,5 +115,10 @@ for _, secret in ipairs(token.reuse and {} or redis.call('HVALS', secrets)) do
     return { token.project and 'FOREIGN' or 'HAS_SECRET' }
   end
 end
+if is_full() then
+  return { 'FULL' }
+end
 
+redis.call('ZADD', recent, Time.now, agent)
+redis.call('ZREMRANGEBYSCORE', recent, '-inf', Time.now - CONNECTS_WITHIN)
 return enroll()

@@ -4,6 +4,7 @@ import json
 import logging
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from datetime import timedelta
 from pathlib import Path
 from threading import Barrier
@@ -12,17 +13,22 @@ from typing import Any
 import pytest
 from redis import Redis
 
+from common.clock import SystemClock
 from common.domain.errors import BadSetting, DuplicateAgent, Rejected
 from common.features.audit.entry import AuditQuery
 from common.process.tokens import hash_secret
+from common.registries.redis_lease import RedisLeaseRegistry
 from dts_client import Client
 from dts_tools.lab.until import until
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.agents.enrollment.join_token_store import JoinTokens
 from stage5_ops.agents.enrollment.keys import EnrollmentKeys
 from stage5_ops.agents.enrollment.models import NewJoinToken
-from stage5_ops.agents.enrollment.operations import issue
+from stage5_ops.agents.enrollment.operations import Enrollment, issue
 from stage5_ops.agents.enrollment.token_format import JoinToken
+from stage5_ops.agents.presence.keys import GatewayKeys
+from stage5_ops.agents.presence.store import Presence
+from stage5_ops.base.agent_api.capacity import MOST_AGENTS
 from tests.stage5.access.secrets.conftest import add_keyring, key_file
 from tests.stage5.access.tokens.conftest import Managers, ask
 from tests.stage5.agents.enrollment.conftest import TOKENS, join, new_token
@@ -58,6 +64,45 @@ def test_an_agent_gets_the_labels_of_its_token_and_can_repeat_the_join(
     assert states(api, admin) == ["used"]
     (created,), (joined,) = audited(backend, "join-token"), audited(backend, "agent.join")
     assert (created["user"], joined["ids"], joined["address"]) == ("admin", ["db1", *created["ids"]], "127.0.0.1")
+
+
+def connect_agents(backend: ConsoleBackend, count: int) -> None:
+    backend.redis.zadd(GatewayKeys(backend.keys).leases, {f"other{number}": 1 for number in range(count)})
+
+
+def test_a_full_fleet_refuses_new_agents_until_one_is_gone(
+    api: ConsoleApp, admin: str, backend: ConsoleBackend
+) -> None:
+    token = new_token(api, admin, uses=4)
+    connect_agents(backend, MOST_AGENTS - 2)
+    assert join(api, token, "connects").status_code == 200
+    backend.redis.zadd(GatewayKeys(backend.keys).leases, {"connects": 1})
+    assert join(api, token, "never-connects").status_code == 200
+    assert "409 TOO_MANY_AGENTS the limit of 2,000 connected agents" in refusal(join(api, token, "third"))
+    assert join(api, token, "connects").status_code == 200
+
+    backend.redis.zincrby(EnrollmentKeys(backend.keys).recent, -61_000, "never-connects")
+    assert join(api, token, "third").status_code == 200
+    assert join(api, token, "fourth").status_code == 409
+
+    Presence(backend.redis, backend.keys).lost("other0", "its-boot", 1)
+    assert join(api, token, "fourth").status_code == 200
+
+
+def test_each_task_api_makes_room_for_more_agents(api: ConsoleApp, admin: str, backend: ConsoleBackend) -> None:
+    digest = JoinToken.parse(new_token(api, admin, uses=2)).digest
+    connect_agents(backend, 2 * MOST_AGENTS - 1)
+    with closing(RedisLeaseRegistry(backend.redis, backend.keys, 120, SystemClock())) as registry:
+        enrollment = Enrollment(backend.store, registry=registry)
+
+        def answer(agent: str) -> str:
+            return enrollment.join_agent(agent, digest, hash_secret(agent), "")["answer"]
+
+        registry.register("live-apis", "first", {"boot": "a"})
+        assert answer("db1") == "FULL"
+        registry.register("live-apis", "second", {"boot": "b"})
+        assert answer("db1") == "OK"
+        assert answer("db2") == "FULL"
 
 
 @pytest.mark.long
