@@ -132,7 +132,10 @@ class StoreTaskOperations(Operations):
     @reads(Role.VIEWER, f"GET {PATH}/log", project=From.TASK, rpc="log", first="task", result=codecs.LOG)
     def read_log(self, task_id: str, attempt: int, offset: int = 0, limit: int = 65_536) -> LogPage:
         """Return up to `limit` bytes of an attempt's output from byte `offset` on; see TaskReader.read_log."""
-        return self._store.read_log(task_id, attempt, offset, limit)
+        page = self._store.read_log(task_id, attempt, offset, limit)
+        if not page.complete:
+            self._store.note_reader(task_id)
+        return page
 
     @reads(Role.VIEWER, f"GET {PATH}/history", project=From.TASK, first="task")
     def history(self, task_id: str) -> list[HistoryEntry]:

@@ -7,7 +7,9 @@ from common.domain.attempt import Attempt, FinishedAttempt
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.store import BATCH
+from common.store.pipelining import Pipelined
 from common.store.report import decode_reports
+from common.store.scripts import ScriptCall
 from common.store.start import VALUES_AT_ONCE, StartOperations, decode_grants, fields_of
 from common.transports.redis.client import LONGEST_BLOCK
 
@@ -42,22 +44,36 @@ class ClaimOperations(StartOperations):
 
     def report_and_start(
         self, ends: Sequence[FinishedAttempt], attempts: Sequence[Attempt], agent: str, boot: str
-    ) -> tuple[list[tuple[Answer, Status | None]], list[tuple[Answer, Task | None]]]:
+    ) -> Pipelined[tuple[list[tuple[Answer, Status | None]], list[tuple[Answer, Task | None]]]]:
         """Internal. Do `report` and then `start` in one script. Returns the answers of both.
 
-        Pass at most BATCH results and at most BATCH attempts.
+        Pass at most BATCH results and at most BATCH attempts. Either list may be empty.
         """
-        keys, args = self._for_report()
-        gate = [self._for_gate(agent, boot, VALUES_AT_ONCE), *map(self._to_start, attempts)]
-        for more_keys, more_args in [*(self._end(end, "") for end in ends), *gate]:
-            keys += more_keys
-            args += more_args
-        reported, started = self._scripts.call("report_and_start", agent, keys, [*args, len(attempts)])
-        if self._observer:
-            self._observer("report", reported)
-            self._observer("start", started)
+        report = [self._for_report(), *(self._end(end, "") for end in ends)]
+        start = [self._for_gate(agent, boot, VALUES_AT_ONCE), *map(self._to_start, attempts)]
+        reported: list[Any] = []
+        started: list[Any] = []
+        if ends and attempts:
+            reported, started = yield self._call_of("report_and_start", agent, [*report, *start, ([], [len(attempts)])])
+        elif ends:
+            reported = yield self._call_of("report", agent, report)
+        elif attempts:
+            started = yield self._call_of("start", agent, start)
+        if reported:
+            self.observe("report", reported)
+        if not started:
+            return decode_reports(reported), []
+        self.observe("start", started)
         granted = self._completed(attempts, decode_grants(started), agent, boot)
         return decode_reports(reported), self._with_tasks(attempts, granted, agent, boot)
+
+    def _call_of(self, script: str, by: str, parts: Sequence[tuple[list[str], list[Any]]]) -> ScriptCall:
+        keys: list[str] = []
+        args: list[Any] = []
+        for more_keys, more_args in parts:
+            keys += more_keys
+            args += more_args
+        return ScriptCall(self._scripts, script, by, keys, args)
 
     def _claim(self, agent: str, boot: str, limit: int) -> tuple[list[str], list[Any]]:
         keys = self.keys

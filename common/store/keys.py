@@ -185,7 +185,7 @@ class Keys:
         return f"{self.namespace}project:{project}:{index.removeprefix(self.namespace)}"
 
     def joined(self, name: str) -> str:
-        """Return a key of the joined agents of stage 5: `leases`, `boots` or `gateway`. Internal."""
+        """Return a key of the joined agents of stage 5: `leases`, `boots`, `gateway` or `wakeups`. Internal."""
         return f"{self.namespace}joined:{name}"
 
     def agent(self, agent_id: str) -> str:

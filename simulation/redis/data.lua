@@ -628,6 +628,16 @@ return function()
     end
     return scores
   end
+  -- Only for a set and a sorted set.
+  function commands.ZDIFF(_, key, other)
+    local found = {}
+    for _, member in ipairs(commands.SMEMBERS(key)) do
+      if not commands.ZSCORE(other, member) then
+        found[#found + 1] = member
+      end
+    end
+    return found
+  end
   function commands.ZCARD(key)
     local set = find(key, 'zset')
     return set and #set.order or 0

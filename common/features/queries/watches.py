@@ -3,9 +3,13 @@
 As in ZooKeeper, a watch fires once. A hint can be lost, so whoever waits for one must also poll now and then.
 """
 
+from contextlib import suppress
 from typing import Any
 
+from common.domain.errors import DtsError
 from common.features.queries.reader import Progress, TaskReader, decode_progress
+from common.features.stage5.output_pace import SMALL_FLEET, WATCHED_FOR
+from common.store.base import milliseconds
 from common.transports.redis.client import LONGEST_BLOCK, redis_errors
 
 END, CHANGE = "end", "change"
@@ -38,3 +42,11 @@ class WatchOperations(TaskReader):
         with redis_errors():
             found: Any = self._redis.blmpop(timeout, 1, self.keys.hints(watcher), direction="LEFT", count=MOST_HINTS)
         return list(found[1]) if found else []
+
+    def note_reader(self, task_id: str) -> None:
+        """Internal. Ask the task's agent, if it has joined (stage 5), to send output at once for a while."""
+        keys = self.keys
+        used = [keys.task(task_id), keys.agent(""), keys.joined("leases"), keys.joined("wakeups")]
+        # It is only a hint, and logs must stay readable in a store that refuses writes.
+        with suppress(DtsError):
+            self._stage5_scripts.call("note_reader", "", used, [SMALL_FLEET, milliseconds(WATCHED_FOR)])

@@ -3,22 +3,23 @@
 import re
 from collections.abc import Callable, Sequence
 from functools import cache
-from typing import Any
+from typing import Any, NamedTuple
 
 from redis import Redis
 from redis.exceptions import NoScriptError, ResponseError
 
+from common.domain.errors import DtsError, Unanswered
 from common.domain.output import as_bytes
 from common.domain.status import FINAL
 from common.store.keys import Keys
 from common.store.scripts.linker import Line, link, snapshot
 from common.transports.redis.client import redis_errors
-from common.transports.redis.replication import ReplicatedClient, run_script
+from common.transports.redis.replication import ReplicatedClient, run_confirmed, run_script
 
 STAGE5_SCRIPTS = f"{__name__}.stage5.scripts"
 """The package of the scripts that `common` calls only for stage 5. Internal."""
 READING = frozenset(
-    {"leader", "summaries", "outline", "inspect", "in_projects", "members", "watch", "at_quota", "audit"}
+    {"leader", "summaries", "outline", "inspect", "in_projects", "members", "watch", "at_quota", "audit", "note_reader"}
 )
 """Scripts that write nothing that a replica must have."""
 
@@ -31,6 +32,16 @@ _LINE = re.compile(r'(?:user_script|\[string "[^"]*"\]):(\d+)')
 def source(name: str, folder: str = __name__) -> str:
     """Return the text that Redis gets for a script: the script itself, and the modules that it requires."""
     return "\n".join(line.text for line in link(name, folder))
+
+
+class ScriptCall(NamedTuple):
+    """The arguments of `Scripts.call`, for `Scripts.call_all`. Internal."""
+
+    scripts: "Scripts"
+    name: str
+    by: str
+    keys: Sequence[str]
+    args: Sequence[str | int | float | bytes]
 
 
 class Scripts:
@@ -71,16 +82,59 @@ class Scripts:
         `after` is a blocking Redis command; the script runs when that command has returned. `meanwhile` may be called
         while the script runs, also more than once.
         """
-        script = self._registered.get(name)
-        if script is None:
-            script = self._registered[name] = self._redis.register_script(source(name, self._folder))
+        script = self._script(name)
         with redis_errors():
             try:
                 return self._send(name, script, ([*self._indexes, *keys], [_FINAL, by, *args]), after, meanwhile)
             except ResponseError as error:
-                if _LINE.search(str(error)):
-                    error.args = (_with_places(str(error), link(name, self._folder)),)
+                self._add_places(name, error)
                 raise
+
+    def call_all(self, calls: Sequence[ScriptCall]) -> list[Any]:
+        """Internal. Run scripts of this folder in one round trip, in any order. Returns the answer or error of each.
+
+        Raises Unavailable and Unanswered if the round trip fails as a whole.
+        """
+        client = self._redis
+        if len(calls) == 1 or not isinstance(client, ReplicatedClient):
+            return [self._outcome(call) for call in calls]
+        commands = [self._command(call) for call in calls]
+        with redis_errors():
+            if self._direct and client.copies:
+                answers = run_confirmed(client, self._indexes[0], commands)
+            else:
+                answers = client.execute_all(commands)
+        return [
+            self._outcome(call, answer) if isinstance(answer, ResponseError) else answer
+            for call, answer in zip(calls, answers, strict=True)
+        ]
+
+    def _command(self, call: ScriptCall) -> list[Any]:
+        keys = [*self._indexes, *call.keys]
+        return ["EVALSHA", self._script(call.name).sha, len(keys), *keys, _FINAL, call.by, *call.args]
+
+    def _outcome(self, call: ScriptCall, refusal: ResponseError | None = None) -> Any:
+        """Return the answer or error of a script. It is called now, unless it has failed with `refusal` already."""
+        try:
+            if refusal is None or isinstance(refusal, NoScriptError):
+                return self.call(call.name, call.by, call.keys, call.args)
+            self._add_places(call.name, refusal)
+            with redis_errors():
+                raise refusal
+        except Unanswered:
+            raise
+        except (DtsError, ResponseError) as error:
+            return error
+
+    def _script(self, name: str) -> Any:
+        script = self._registered.get(name)
+        if script is None:
+            script = self._registered[name] = self._redis.register_script(source(name, self._folder))
+        return script
+
+    def _add_places(self, name: str, error: ResponseError) -> None:
+        if _LINE.search(str(error)):
+            error.args = (_with_places(str(error), link(name, self._folder)),)
 
     def _send(
         self,

@@ -150,16 +150,28 @@ def await_replicas(redis: Redis, key: str) -> None:
 
 def _confirmed(client: ReplicatedClient, key: str, command: Sequence[Any], **options: Any) -> Any:
     """Run a command, and return its answer when enough replicas have all that it wrote or read."""
+    (answer,) = run_confirmed(client, key, [command], **options)
+    if isinstance(answer, Exception):
+        raise answer
+    return answer
+
+
+def run_confirmed(client: ReplicatedClient, key: str, commands: Sequence[Sequence[Any]], **options: Any) -> list[Any]:
+    """Internal. Run commands, and wait once for the replicas. The answer of a refused command is its ResponseError.
+
+    Raises Unanswered if too few replicas confirm them.
+    """
     pipe = client.pipeline(transaction=False)
-    pipe.execute_command(*command, **options)  # type: ignore[no-untyped-call]
+    for command in commands:
+        pipe.execute_command(*command, **options)  # type: ignore[no-untyped-call]
     if client.copies == AS_PRIMARY_SAYS:
-        answer, marked, copies, needed = _wait_as_primary_says(client, pipe)
+        answers, marked, copies, needed = _wait_as_primary_says(client, pipe)
     else:
         pipe.execute_command(*_marker(client, f"{key}:replicated"))  # type: ignore[no-untyped-call]
         pipe.wait(needed := client.copies, int(client.copied_within * 1000))
-        answer, marked, copies = pipe.execute(raise_on_error=False)
-    if isinstance(answer, Exception):
-        raise answer
+        *answers, marked, copies = pipe.execute(raise_on_error=False)
+    if _all_refused(answers):
+        return answers
     refused = next((one for one in (copies, marked) if isinstance(one, ResponseError)), None)
     if refused or copies < needed:
         _leave(client)
@@ -167,11 +179,15 @@ def _confirmed(client: ReplicatedClient, key: str, command: Sequence[Any], **opt
             f"the change is stored, but {needed} of its replicas must confirm it, and "
             f"{refused or f'{copies} did'}; check that they run, and that this server is still the master"
         )
-    return answer
+    return answers
 
 
-def _wait_as_primary_says(client: ReplicatedClient, pipe: Any) -> tuple[Any, Any, Any, int]:
-    """Return the answers to the pipeline's command, to the marker and to WAIT, and how many replicas are needed.
+def _all_refused(answers: Sequence[Any]) -> bool:
+    return all(isinstance(answer, Exception) for answer in answers)
+
+
+def _wait_as_primary_says(client: ReplicatedClient, pipe: Any) -> tuple[list[Any], Any, Any, int]:
+    """Return the answers to the pipeline's commands, to the marker and to WAIT, and how many replicas are needed.
 
     That number is read after the change, so a new value holds for all clients from the same moment on.
     """
@@ -180,20 +196,21 @@ def _wait_as_primary_says(client: ReplicatedClient, pipe: Any) -> tuple[Any, Any
         pipe.connection_pool = SimpleNamespace(get_connection=lambda: connection, release=lambda _: None)
         epoch = getattr(connection, "epoch", 0)
         pipe.eval(_COUNT_CHANGE, 0, epoch).config_get("min-replicas-to-write")
-        answer, marked, setting = pipe.execute(raise_on_error=False)
-        if refused := next((one for one in (answer, marked, setting) if isinstance(one, Exception)), None):
-            return answer, refused, 0, 1
+        *answers, marked, setting = pipe.execute(raise_on_error=False)
+        refused = next((one for one in (marked, setting) if isinstance(one, Exception)), None)
+        if refused or _all_refused(answers):
+            return answers, refused, 0, 1
         if not (needed := int(setting["min-replicas-to-write"])):
-            return answer, marked, 0, 0
+            return answers, marked, 0, 0
         try:
             if getattr(connection, "epoch", 0) != epoch:
                 # The pipeline was repeated on a new primary.
                 connection.send_command("EVAL", _COUNT_CHANGE, 0, connection.epoch)
                 connection.read_response()
             connection.send_command("WAIT", needed, int(client.copied_within * 1000))
-            return answer, marked, connection.read_response(), needed
+            return answers, marked, connection.read_response(), needed
         except ResponseError as error:
-            return answer, marked, error, needed
+            return answers, marked, error, needed
 
 
 def _marker(client: ReplicatedClient, name: str) -> Sequence[Any]:

@@ -1,7 +1,7 @@
 """Identities: which credential belongs to which joined agent. The store has only hashes of credentials. Internal."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -44,8 +44,15 @@ class Identities:
 
     def whose(self, credential_hash: str) -> Identity | None:
         """Return the identity for the SHA-256 of a credential, in hexadecimal; also a revoked one. One read."""
+        return self.owners([credential_hash])[0]
+
+    def owners(self, credential_hashes: Sequence[str]) -> list[Identity | None]:
+        """Like `whose`, for many credentials in one read."""
+        if not credential_hashes:
+            return []
         with redis_errors():
-            return _identity(self._redis.hget(self._own.credentials, credential_hash))
+            records: Any = self._redis.hmget(self._own.credentials, list(credential_hashes))
+        return list(map(_identity, records))
 
     def all(self) -> list[Identity]:
         """Return the newest identity of each name, also revoked ones, sorted by name."""

@@ -1,12 +1,15 @@
 """The operations that task-apis call for joined agents. People never call them. Internal."""
 
-from collections.abc import Callable, Sequence
+import logging
+from collections.abc import Callable, Generator, Sequence
 from functools import cached_property, partial
 from typing import Any
 
+from common.domain.errors import Rejected, Unavailable
 from common.features.operations import codecs
 from common.features.operations.declarations import From, Operations, changes, reads
 from common.process.tokens import Role
+from common.store.pipelining import Pipelined, run_alone, run_together
 from stage5_ops.agents.enrollment.identity_store import Identities, Identity
 from stage5_ops.agents.gateway.manager.attempts import JoinedAttempts
 from stage5_ops.agents.gateway.manager.leases import JoinedLeases
@@ -19,43 +22,53 @@ from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.parsing import parse
 from stage5_ops.history.artifacts.manager.requests import artifact_handlers
 
+log = logging.getLogger("dts.gateway")
+
+LARGEST_BATCH = 16 * 1_048_576
+"""After answers of so many characters, the other requests of a batch must be repeated. RPC limits its messages."""
+
+Handler = Callable[..., protocol.Model | Pipelined[protocol.Model]]
+
 
 class Gateway(Operations):
     """A refusal is returned as a code of errors.ERRORS and a text, because RPC can't carry it as an error."""
 
     @changes(None, None, result=codecs.TUPLE, private=lambda call: call["path"] == protocol.START.path)
     def agent_request(self, path: str, credential_hash: str, body: str, lease: float) -> tuple[str, str]:
-        """Answer a request of a joined agent. Returns '' and the answer as JSON, or a refusal.
+        """Like `agent_requests` for one request, but errors other than refusals are raised."""
+        return run_alone(self._answer(path, self._identities.whose(credential_hash), body, lease))
 
-        `lease` is the length of new leases, in seconds. The credential is checked each time, so revoking works at once.
-        """
-        try:
-            call = CALLS.get(path)
-            if call is None:
-                raise Refused("UNAVAILABLE", "a task-manager is older than this task-api")
-            who = _admitted(self._identities.whose(credential_hash))
-            request = parse(call, body)
-            more = (lease,) if call is protocol.LEASE else ()
-            return "", self._handlers[call.name](who, request, *more).model_dump_json()
-        except Refused as refused:
-            return refused.code, str(refused)
-
-    @changes(None, None, private=lambda call: call["path"] == protocol.START.path)
+    @changes(None, None, result=codecs.many(codecs.TUPLE), private=lambda call: call["path"] == protocol.START.path)
     def agent_requests(self, path: str, requests: Sequence[Sequence[str]], lease: float) -> list[tuple[str, str]]:
-        """Answer requests of one kind, each a hash of a credential and a body, as `agent_request` does."""
-        return [self.agent_request(path, credential_hash, body, lease) for credential_hash, body in requests]
+        """Answer requests of joined agents, each a credential's hash and a body, with '' and JSON, or with a refusal.
+
+        They share their round trips to the store, but each fails alone. Raises Unavailable if the store is away.
+        `lease` is the length of new leases, in seconds. Credentials are checked each time, so revoking works at once.
+        """
+        agents = self._identities.owners([credential_hash for credential_hash, _ in requests])
+        operations = [self._answer(path, who, body, lease) for who, (_, body) in zip(agents, requests, strict=True)]
+        answers = []
+        size = 0
+        for result in run_together(operations):
+            code, text = _refusal(result) if isinstance(result, Exception) else result
+            if size > LARGEST_BATCH:
+                answers.append(("UNAVAILABLE", "the answers to other agents have filled this call"))
+            else:
+                answers.append((code, text))
+                size += len(text)
+        return answers
 
     @reads(Role.ADMIN, project=From.SERVER)
     def check_credentials(self, hashes: Sequence[str]) -> list[tuple[str, str]]:
         """Return for each hash of a credential '' and its agent, or a refusal."""
 
-        def check(credential_hash: str) -> tuple[str, str]:
+        def check(who: Identity | None) -> tuple[str, str]:
             try:
-                return "", _admitted(self._identities.whose(credential_hash)).agent
+                return "", _admitted(who).agent
             except Refused as refused:
                 return refused.code, str(refused)
 
-        return list(map(check, hashes))
+        return list(map(check, self._identities.owners(hashes)))
 
     @reads(Role.ADMIN, project=From.SERVER, result=codecs.TUPLE)
     def agent_wakeups(self, cursor: str, wait: float) -> tuple[str, list[str]]:
@@ -66,6 +79,19 @@ class Gateway(Operations):
         self._presence.reachable()
         return Wakeups(self._store.redis, self._store.keys).after(cursor, min(wait, REACHABLE_EVERY))
 
+    def _answer(self, path: str, who: Identity | None, body: str, lease: float) -> Pipelined[tuple[str, str]]:
+        try:
+            call = CALLS.get(path)
+            if call is None:
+                raise Refused("UNAVAILABLE", "a task-manager is older than this task-api")
+            more = (lease,) if call is protocol.LEASE else ()
+            answer = self._handlers[call.name](_admitted(who), parse(call, body), *more)
+            if isinstance(answer, Generator):
+                answer = yield from answer
+            return "", answer.model_dump_json()
+        except Refused as refused:
+            return refused.code, str(refused)
+
     @cached_property
     def _identities(self) -> Identities:
         return Identities(self._store.redis, self._store.keys)
@@ -75,9 +101,9 @@ class Gateway(Operations):
         return Presence(self._store.redis, self._store.keys)
 
     @cached_property
-    def _handlers(self) -> dict[str, Callable[..., protocol.Model]]:
+    def _handlers(self) -> dict[str, Handler]:
         leases, attempts, needs = JoinedLeases(self._store), JoinedAttempts(self._store), JoinedNeeds(self._store)
-        handlers: dict[protocol.Call[Any, Any], Callable[..., protocol.Model]] = {
+        handlers: dict[protocol.Call[Any, Any], Handler] = {
             protocol.LEASE: leases.take,
             protocol.RENEW: leases.renew,
             protocol.RELEASE: leases.release,
@@ -94,6 +120,14 @@ class Gateway(Operations):
 
 def _by_name(handle: Callable[[str, Any], protocol.Model], who: Identity, request: Any) -> protocol.Model:
     return handle(who.agent, request)
+
+
+def _refusal(error: Exception) -> tuple[str, str]:
+    # A Rejected is not the agent's fault either: for example, a scheduler has not been upgraded yet.
+    if isinstance(error, Unavailable | Rejected):
+        return "UNAVAILABLE", str(error)
+    log.error("a request of an agent failed with an unexpected error", exc_info=error)
+    return "INTERNAL", "see the log of the server"
 
 
 def _admitted(who: Identity | None) -> Identity:

@@ -3,6 +3,7 @@
 from common.store.keys import Keys
 
 KEYS = {
+    "agents:by-boot": ("zset", "joined agents that have had a lease, by the CRC-32 of their newest boot id"),
     "joined:leases": ("zset", "joined agents that are not lost or stopped, by when their leases end (ms)"),
     "joined:boots": ("hash", "joined agent -> JSON: its boot, the length of its lease (ms), its properties"),
     "joined:heartbeats": ("hash", "joined agent -> its newest heartbeat as JSON"),
@@ -21,8 +22,9 @@ class GatewayKeys:
     def __init__(self, keys: Keys) -> None:
         self.leases = keys.joined("leases")
         self.boots = keys.joined("boots")
+        self.by_boot = f"{keys.namespace}agents:by-boot"
         self.heartbeats = f"{keys.namespace}joined:heartbeats"
         self.gateway = keys.joined("gateway")
-        self.wakeups = f"{keys.namespace}joined:wakeups"
+        self.wakeups = keys.joined("wakeups")
         self.servers = f"{keys.namespace}problems:servers"
         """ExpectedServers writes it; the gateway reads only the URLs."""

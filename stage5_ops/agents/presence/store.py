@@ -2,6 +2,8 @@
 
 import json
 from collections.abc import Iterable
+from typing import NamedTuple
+from zlib import crc32
 
 from redis import Redis
 
@@ -10,7 +12,9 @@ from common.domain.status import Answer
 from common.features.workflows.left_out import BACK_WITHIN, OUTAGE
 from common.store.base import milliseconds
 from common.store.keys import Keys
-from common.store.scripts import Scripts
+from common.store.pipelining import Pipelined, run_alone
+from common.store.scripts import ScriptCall, Scripts
+from common.text.formatting import json_object
 from common.text.phrases import encode_phrases, phrase
 from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.base.store.leases import StoredLease
@@ -33,6 +37,23 @@ def renew_every(lease: float, servers: int = 1) -> float:
     return lease / (6 if servers > 1 else 3)
 
 
+def boot_score(boot: str) -> int:
+    """Return the score in `agents:by-boot` of an agent with this boot."""
+    return crc32(boot.encode())
+
+
+class Renewal(NamedTuple):
+    """A lease that has been extended by `seconds`, and what its agent must know about the installation."""
+
+    seconds: float
+    failing: str
+    """See StoredLease."""
+    agents: int
+    """How many joined agents are connected."""
+    servers: list[str]
+    """Their URLs, sorted."""
+
+
 class Presence:
     """Each call is one script, and may be repeated. Thread-safe; raises Unavailable."""
 
@@ -43,15 +64,27 @@ class Presence:
     def renew(
         self, agent: str, boot: str, seconds: float, unready: str | None = None, heartbeat: Heartbeat | None = None
     ) -> bool:
-        """Extend the lease to `seconds` from now, and show the boot to schedulers. Call it after taking a lease, too.
+        """Run one `renewal` now, and return whether the lease was extended."""
+        return run_alone(self.renewal(agent, boot, seconds, unready, heartbeat)) is not None
 
-        Returns False if the lease has expired, or another boot has it. `unready` is why the agent can't start tasks,
-        '' if it can, and None for no change.
+    def renewal(
+        self, agent: str, boot: str, seconds: float | None, unready: str | None, heartbeat: Heartbeat | None = None
+    ) -> Pipelined[Renewal | None]:
+        """Extend the lease to `seconds` from now, or by its own length, and show the boot to schedulers.
+
+        Use it after taking a lease, too. Returns None if the lease has expired, or another boot has it. `unready` is
+        why the agent can't start tasks, '' if it can, and None for no change.
         """
         beat = heartbeat.encode() if heartbeat else b""
-        args: list[str | int | bytes] = [boot, milliseconds(seconds), int(unready is not None), unready or "", beat]
-        keys = [*self._keys_of(agent), self._keys.evicted, self._keys.seen_agents]
-        return Answer(self._scripts.call("renew", agent, keys, args)) is Answer.OK
+        ttl = "" if seconds is None else milliseconds(seconds)
+        args: list[str | int | bytes] = [boot, ttl, int(unready is not None), unready or "", beat, boot_score(boot)]
+        keys = [*self._keys_of(agent), self._keys.evicted, self._keys.seen_agents, self._own.servers, self._own.by_boot]
+        answer, *details = yield ScriptCall(self._scripts, "renew", agent, keys, args)
+        if answer != Answer.OK:
+            return None
+        length, failing, agents, servers = details
+        urls = {str(url) for text in servers if (url := json_object(text).get("url"))}
+        return Renewal(length / 1000, failing, agents, sorted(urls))
 
     def left(self, agent: str, boot: str) -> None:
         """Hide a boot from schedulers, after it has released its lease."""

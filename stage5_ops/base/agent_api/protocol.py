@@ -47,6 +47,8 @@ It is a code of the protocol: released agents send exactly this, so it must not 
 """
 DRAINED = "drained-"
 """How the server begins the versions of desired states with `drain`. Agents need not know."""
+WATCHED = "-watched"
+"""How the server ends the versions of desired states with `watched`."""
 
 
 def credential_hash(credential: str) -> str:
@@ -167,6 +169,8 @@ class LeaseAnswer(Model):
     labels: dict[str, str]
     seconds: float
     renew_every: float
+    output_every: float = 0.0
+    """For how long output may wait at the agent, unless it is `watched`. Earlier servers leave it out."""
     servers: list[str] | None = None
     """The URLs of all servers that have one. Servers before version 0.11.0 leave it out."""
 
@@ -203,6 +207,7 @@ class RenewAnswer(Model):
 
     seconds: float
     renew_every: float
+    output_every: float = 0.0
     servers: list[str] | None = None
 
 
@@ -233,6 +238,8 @@ class PollAnswer(Model):
     cancel: list[AttemptId]
     """Attempts that were cancelled, or don't belong to this boot any more."""
     drain: bool
+    watched: bool = False
+    """Whether somebody reads the log of one of its attempts, so that output should be sent at once."""
 
 
 class Log(Model):

@@ -26,6 +26,7 @@ end
 if identity.agent and identity.agent ~= agent then
   -- The server's machine has a new name.
   redis.call('HDEL', joined_agents, identity.agent)
+  redis.call('ZREM', space .. 'agents:by-boot', identity.agent) -- A direct agent may take this name.
   Machines.set_ownership(identity.agent, 'default', {}, {})
 end
 -- A restart changes nothing, so it also works while Redis is full.

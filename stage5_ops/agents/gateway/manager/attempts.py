@@ -16,6 +16,7 @@ from common.domain.result import LARGEST_VALUE
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.process.logs import log_by_outcome
+from common.store.pipelining import Pipelined
 from common.store.tasks import TaskStore
 from dts_client.outcomes import returned_json
 from stage1_mvp.agent.reporter import stored
@@ -40,22 +41,20 @@ class JoinedAttempts:
     def __init__(self, store: TaskStore) -> None:
         self._store, self._gateway = store, GatewayStore(store)
 
-    def start(self, who: Identity, request: protocol.StartRequest) -> protocol.StartAnswer:
+    def start(self, who: Identity, request: protocol.StartRequest) -> Pipelined[protocol.StartAnswer]:
         """Store the results that the request brings, and ask the start gate."""
         attempts = [Attempt(one.task_id, one.attempt) for one in request.attempts]
         if request.confirm:
             confirmed = self._store.confirm(attempts, who.agent, request.boot)
             return protocol.StartAnswer(grants=[protocol.Grant(answer=_told(answer)) for answer in confirmed])
-        if ends := self._read_ends(request.ends, who.agent):
-            results, answers = self._store.report_and_start(ends, attempts, who.agent, request.boot)
-            reported = self._record(ends, results, who.agent)
-        else:
-            reported, answers = [], self._store.start(attempts, who.agent, request.boot)
+        ends = yield from self._read_ends(request.ends, who.agent)
+        results, answers = yield from self._store.report_and_start(ends, attempts, who.agent, request.boot)
+        reported = self._record(ends, results, who.agent) if ends else []
         outcomes = [(answer, one.task_id, one.attempt) for one, (answer, _) in zip(attempts, answers, strict=True)]
         log_by_outcome(log, "asked to start", outcomes, agent=who.agent, boot=request.boot)
         return protocol.StartAnswer(grants=[_grant(answer, task) for answer, task in answers], ends=reported)
 
-    def output(self, who: Identity, request: protocol.OutputRequest) -> protocol.OutputAnswer:
+    def output(self, who: Identity, request: protocol.OutputRequest) -> Pipelined[protocol.OutputAnswer]:
         """Append output, without gaps, and up to the task's `outputLimit` and the mark at its cut."""
         chunks = []
         for number, chunk in enumerate(request.chunks):
@@ -63,19 +62,20 @@ class JoinedAttempts:
                 chunks.append(OutputChunk(chunk.task_id, chunk.attempt, chunk.boot, chunk.offset, log_bytes(chunk)))
             except ValueError:
                 raise Refused("INVALID_BODY", f"chunks.{number}.logBase64: is not Base64") from None
-        answers = self._gateway.append_output(who.agent, chunks)
+        answers = yield from self._gateway.append_output(who.agent, chunks)
         return protocol.OutputAnswer(chunks=[protocol.Stored(answer=one, length=length) for one, length in answers])
 
-    def report(self, who: Identity, request: protocol.ReportRequest) -> protocol.ReportAnswer:
+    def report(self, who: Identity, request: protocol.ReportRequest) -> Pipelined[protocol.ReportAnswer]:
         """Store results, and take back attempts that have not started."""
-        ends = self._read_ends(request.ends, who.agent)
+        ends = yield from self._read_ends(request.ends, who.agent)
+        results, _ = yield from self._store.report_and_start(ends, [], who.agent, request.boot)
         returned = [Attempt(one.task_id, one.attempt, who.agent, request.boot) for one in request.returned]
         return protocol.ReportAnswer(
-            ends=self._record(ends, self._store.report(ends, who.agent), who.agent) if ends else [],
+            ends=self._record(ends, results, who.agent) if ends else [],
             returned=self._hand_back(returned, who.agent) if returned else [],
         )
 
-    def _read_ends(self, ends: Sequence[protocol.End], agent: str) -> list[FinishedAttempt]:
+    def _read_ends(self, ends: Sequence[protocol.End], agent: str) -> Pipelined[list[FinishedAttempt]]:
         return self._with_fitting_logs([_checked(end, number, agent) for number, end in enumerate(ends)])
 
     def _record(
@@ -91,15 +91,14 @@ class JoinedAttempts:
             log_by_outcome(log, f"update of {agent} refused", [one for one in late if not one[0].done])
         return [answer.value if answer.done else Answer.FENCED.value for answer in answers]
 
-    def _with_fitting_logs(self, ends: Sequence[FinishedAttempt]) -> list[FinishedAttempt]:
+    def _with_fitting_logs(self, ends: Sequence[FinishedAttempt]) -> Pipelined[list[FinishedAttempt]]:
         """Cut logs at their limits, and close gaps. A result is never refused for its log."""
         fitting = list(ends)
         doubtful = [at for at, end in enumerate(ends) if end.log.offset or end.log.end > ALWAYS_FITS]
         if not doubtful:
             return fitting
-        for at, (have, limit) in zip(
-            doubtful, self._gateway.log_sizes([ends[at].task for at in doubtful]), strict=True
-        ):
+        sizes = yield from self._gateway.log_sizes([ends[at].task for at in doubtful])
+        for at, (have, limit) in zip(doubtful, sizes, strict=True):
             most = ALWAYS_FITS if limit is None else limit
             fitting[at] = replace(ends[at], log=_fitted(ends[at].log, have, most + MARK_WITHIN))
         return fitting

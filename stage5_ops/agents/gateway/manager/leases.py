@@ -7,9 +7,11 @@ from hashlib import blake2b
 
 from common.domain.errors import Rejected, Unavailable
 from common.domain.status import Answer
+from common.features.stage5.output_pace import output_every
 from common.features.stage5.trust import REFUSE, RUN, SANDBOX
 from common.features.upgrades.versions import JOINED_AGENTS
 from common.store.leases import Leases
+from common.store.pipelining import Pipelined
 from common.store.tasks import TaskStore
 from stage5_ops.agents.enrollment.identity_store import Identity
 from stage5_ops.agents.gateway.manager.store import GatewayStore
@@ -32,7 +34,7 @@ class JoinedLeases:
         self._store, self._gateway = store, GatewayStore(store)
         self._leases, self._presence = Leases(store.redis, store.keys), Presence(store.redis, store.keys)
 
-    def take(self, who: Identity, request: protocol.LeaseRequest, seconds: float) -> protocol.LeaseAnswer:
+    def take(self, who: Identity, request: protocol.LeaseRequest, seconds: float) -> Pipelined[protocol.LeaseAnswer]:
         """Take the lease for `seconds`. A boot that has it already keeps its length and its fields."""
         agent, boot = who.agent, request.boot
         # Endpoints turns this refusal into a 503, so the agent tries again until the upgrade is done.
@@ -44,7 +46,7 @@ class JoinedLeases:
             fields += [StoredLease.lapsed_at_ms.name, round(1000 * self._store.now())]
         elif lapsed_at := self._gateway.lapsed_at(agent, LAPSES_AFTER * seconds):
             fields += [StoredLease.lapsed_at_ms.name, lapsed_at]
-        answer, length = self._gateway.take_lease(agent, boot, seconds, ended, fields)
+        answer, length = yield from self._gateway.take_lease(agent, boot, seconds, ended, fields)
         if answer == Answer.STALE_STATE:
             raise Unavailable("the agent's labels changed while it took its lease")
         if answer == Answer.TERMINAL:
@@ -55,38 +57,41 @@ class JoinedLeases:
                 f"another boot of agent {agent!r} holds the lease; if it has stopped, that ends within {seconds:g} s",
             )
         seconds = length
-        if not self._presence.renew(agent, boot, seconds, request.unready):
+        renewal = yield from self._presence.renewal(agent, boot, seconds, request.unready)
+        if renewal is None:
             raise Unavailable("the lease ended while it was taken")
         if answer == Answer.OK:
             log.info("a joined agent took its lease", extra={"agent": agent, "boot": boot})
-        _, servers = self._gateway.lease_and_servers(agent)
         return protocol.LeaseAnswer(
             agent=agent,
             labels=dict(who.labels),
             seconds=seconds,
-            renew_every=renew_every(seconds, len(servers)),
-            servers=servers,
+            renew_every=renew_every(seconds, len(renewal.servers)),
+            output_every=output_every(renewal.agents),
+            servers=renewal.servers,
         )
 
-    def renew(self, who: Identity, request: protocol.RenewRequest) -> protocol.RenewAnswer:
+    def renew(self, who: Identity, request: protocol.RenewRequest) -> Pipelined[protocol.RenewAnswer]:
         """Extend the lease by the length with which it was taken.
 
         With another server's setting, a renewal whose answer is lost could end the lease before the agent's deadline.
         """
         agent, boot = who.agent, request.boot
-        lease, servers = self._gateway.lease_and_servers(agent)
-        if lease.boot != boot or not lease.length_ms:
-            raise _lost()
-        seconds = lease.length_ms / 1000
         heartbeat = beat_from_wire(request.heartbeat, agent, boot) if request.heartbeat else None
-        if not self._presence.renew(agent, boot, seconds, request.unready, heartbeat):
+        renewal = yield from self._presence.renewal(agent, boot, None, request.unready, heartbeat)
+        if renewal is None:
             raise _lost()
         services = [service.model_dump() for service in request.failing]
-        if (failing := json.dumps({"services": services}) if services else "") != lease.failing:
+        if (failing := json.dumps({"services": services}) if services else "") != renewal.failing:
             # A full store must not cost the agent its lease.
             with suppress(Unavailable):
                 self._presence.failing(agent, boot, failing)
-        return protocol.RenewAnswer(seconds=seconds, renew_every=renew_every(seconds, len(servers)), servers=servers)
+        return protocol.RenewAnswer(
+            seconds=renewal.seconds,
+            renew_every=renew_every(renewal.seconds, len(renewal.servers)),
+            output_every=output_every(renewal.agents),
+            servers=renewal.servers,
+        )
 
     def release(self, who: Identity, request: protocol.ReleaseRequest) -> protocol.ReleaseAnswer:
         """End the lease, if this boot has it."""
@@ -96,17 +101,19 @@ class JoinedLeases:
         self._presence.left(who.agent, request.boot)
         return protocol.ReleaseAnswer()
 
-    def desired_state(self, who: Identity, request: protocol.PollRequest) -> protocol.PollAnswer:
+    def desired_state(self, who: Identity, request: protocol.PollRequest) -> Pipelined[protocol.PollAnswer]:
         """Return it at once; task-apis do the waiting."""
-        if (state := self._gateway.desired_state(who.agent, request.boot)) is None:
+        state = yield from self._gateway.desired_state(who.agent, request.boot)
+        if state is None:
             raise _lost()
-        assigned, cancel, drained = state
+        assigned, cancel, drained, watched = state
         digest = blake2b(repr((assigned, cancel)).encode(), digest_size=8).hexdigest()
         return protocol.PollAnswer(
-            version=f"{protocol.DRAINED if drained else ''}{digest}",
+            version=f"{protocol.DRAINED if drained else ''}{digest}{protocol.WATCHED if watched else ''}",
             assigned=attempt_ids(assigned),
             cancel=attempt_ids(cancel),
             drain=drained,
+            watched=watched,
         )
 
 

@@ -1,13 +1,14 @@
 -- desired_state: reads what a joined agent's boot should do. Writes nothing.
--- Returns {OK, assigned, cancel, 1 if it is drained or 0, the lease's field `strays` or ''}, with {id, attempt} in the
---         lists; {FENCED}: this boot does not have the lease
+-- Returns {OK, assigned, cancel, 1 if it is drained or 0, the lease's field `strays` or '', 1 if it is watched or 0},
+--         with {id, attempt} in the lists; {FENCED}: this boot does not have the lease
 local Status = require 'lib.status'
+local Time = require 'lib.time'
 
 -- `held` is the agent's list of tasks.
 local lease, held, drained, task_prefix = unpack(KEYS, 8, 11)
 local boot = ARGV[3]
 
-local holder, strays = unpack(redis.call('HMGET', lease, 'boot', 'strays'))
+local holder, strays, watched_until = unpack(redis.call('HMGET', lease, 'boot', 'strays', 'watchedUntil'))
 if holder ~= boot then
   return { 'FENCED' }
 end
@@ -22,4 +23,6 @@ for _, id in ipairs(redis.call('ZRANGE', held, 0, -1)) do
     cancel[#cancel + 1] = { id, attempt }
   end
 end
-return { 'OK', assigned, cancel, redis.call('SISMEMBER', drained, by), strays or '' }
+-- note_reader.lua sets it.
+local watched = watched_until and (tonumber(watched_until) or 0) > Time.now
+return { 'OK', assigned, cancel, redis.call('SISMEMBER', drained, by), strays or '', watched and 1 or 0 }

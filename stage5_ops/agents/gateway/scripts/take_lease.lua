@@ -5,11 +5,19 @@
 local Joined = require 'stage5.joined'
 local Time = require 'lib.time'
 
-local lease, known_agents, evicted, lease_prefix, joined_agents, credentials = unpack(KEYS, 8, 13)
+local lease, known_agents, evicted, lease_prefix, joined_agents, credentials, by_boot = unpack(KEYS, 8, 14)
 -- `ended_boots` is a JSON object whose keys are the boots that have certainly ended.
-local boot, lease_ms, ended_boots = unpack(ARGV, 3, 5)
+local boot, lease_ms, ended_boots, boot_score = unpack(ARGV, 3, 6)
 -- Field, value, ...; `labels` are those that the caller has read.
-local about = { unpack(ARGV, 6) }
+local about = { unpack(ARGV, 7) }
+
+local function any_has_boot(agents)
+  for _, agent in ipairs(agents) do
+    if redis.pcall('HGET', lease_prefix .. agent, 'boot') == boot then
+      return true
+    end
+  end
+end
 
 local holder, joined, granted_ms = unpack(redis.call('HMGET', lease, 'boot', 'joined', 'leaseMs'))
 if redis.call('ZSCORE', evicted, boot) then
@@ -24,10 +32,13 @@ if holder and not (joined and cjson.decode(ended_boots)[holder]) then
   return { 'FENCED', 0 }
 end
 -- Boots are evicted by their ids alone, so evicting a copy of an id would end its owner, too.
-for _, agent in ipairs(redis.call('SMEMBERS', known_agents)) do
-  if redis.pcall('HGET', lease_prefix .. agent, 'boot') == boot then
-    return { 'TERMINAL', 0 }
-  end
+if any_has_boot(redis.call('ZRANGEBYSCORE', by_boot, boot_score, boot_score)) then
+  return { 'TERMINAL', 0 }
+end
+-- Direct agents are not in that index.
+local all_indexed = redis.call('ZCARD', by_boot) == redis.call('SCARD', known_agents)
+if not all_indexed and any_has_boot(redis.call('ZDIFF', 2, known_agents, by_boot)) then
+  return { 'TERMINAL', 0 }
 end
 -- A label that an admin has just removed must not come back with the lease: it could give the agent secrets.
 local identity = decoded(redis.call('HGET', credentials, redis.call('HGET', joined_agents, by) or ''))
@@ -39,6 +50,7 @@ end
 -- First, because a full Redis refuses nothing after a deletion. Without agents it would never get room again.
 redis.call('DEL', lease)
 redis.call('SADD', known_agents, by)
+redis.call('ZADD', by_boot, boot_score, by)
 redis.call('HSET', lease, 'boot', boot, 'startedAt', Time.stamp, 'joined', '1', 'leaseMs', lease_ms, unpack(about))
 redis.call('PEXPIRE', lease, lease_ms)
 return { 'OK', tonumber(lease_ms) }

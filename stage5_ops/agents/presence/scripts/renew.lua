@@ -1,19 +1,25 @@
 -- renew: a joined agent's boot renews its lease, and stores its heartbeat. One script, because each write is synced.
--- Returns OK; FENCED: another boot has the lease, it has expired, or this boot was evicted
+-- Returns {OK, the length of the lease (ms), its field `failing`, the number of joined agents, the servers' records}
+--         {FENCED}: another boot has the lease, it has expired, or this boot was evicted
 local Agents = require 'lib.agents'
 local Time = require 'lib.time'
 
--- `expiries` is joined:leases. `ttl` is in ms. `unready` is why the agent is unready; it and `heartbeat` may be ''.
-local lease, expiries, boots, heartbeats, evicted, seen_agents = unpack(KEYS, 8, 13)
-local boot, ttl, reports_readiness, unready, heartbeat = ARGV[3], tonumber(ARGV[4]), ARGV[5] == '1', ARGV[6], ARGV[7]
+-- `expiries` is joined:leases. `new_ttl` is in ms; without it the lease keeps its length. `unready` is why the agent is
+-- unready; it and `heartbeat` may be ''.
+local lease, expiries, boots, heartbeats, evicted, seen_agents, servers, by_boot = unpack(KEYS, 8, 15)
+local boot, new_ttl, reports_readiness = ARGV[3], tonumber(ARGV[4]), ARGV[5] == '1'
+local unready, heartbeat, boot_score = unpack(ARGV, 6, 8)
 
-local holder, silent, was_unready, stalled_until =
-  unpack(redis.call('HMGET', lease, 'boot', 'silent', 'unready', 'stalledUntil'))
-if holder ~= boot or redis.call('ZSCORE', evicted, boot) then
-  return 'FENCED'
+local holder, silent, was_unready, stalled_until, granted_ttl, failing =
+  unpack(redis.call('HMGET', lease, 'boot', 'silent', 'unready', 'stalledUntil', 'leaseMs', 'failing'))
+local ttl = new_ttl or tonumber(granted_ttl)
+if holder ~= boot or not ttl or redis.call('ZSCORE', evicted, boot) then
+  return { 'FENCED' }
 end
 -- First, because renewing must work while Redis is full, and it refuses nothing after a script's first write.
 redis.call('PEXPIRE', lease, ttl)
+-- A task-manager of an earlier version grants leases without this entry; see take_lease.lua.
+redis.call('ZADD', by_boot, boot_score, by)
 local stalled = unready == '' and (tonumber(stalled_until) or 0) > Time.now
 local changed = silent or reports_readiness and not stalled and unready ~= (was_unready or '')
 if changed then
@@ -45,4 +51,4 @@ if heartbeat ~= '' then
   redis.call('HSET', heartbeats, by, heartbeat)
 end
 redis.call('HSET', seen_agents, by, Agents.seen_entry(lease))
-return 'OK'
+return { 'OK', ttl, failing or '', redis.call('ZCARD', expiries), redis.call('HVALS', servers) }

@@ -8,7 +8,7 @@ import pytest
 from common.domain.errors import Unavailable
 from common.store.leases import Leases
 from stage5_ops.agents.gateway.endpoints import Endpoints
-from stage5_ops.agents.presence.store import Presence
+from stage5_ops.agents.presence.store import Presence, boot_score
 from stage5_ops.base.agent_api.calls import CALLS
 from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedServers
 from tests.stage5.agents.gateway.rig import INFO, Agent, Rig
@@ -19,7 +19,14 @@ def test_name_and_labels_come_from_the_credential_not_from_the_request(rig: Rig)
     agent, claims = rig.agent("db1", leased=False), {"agent": "web1", "labels": {"role": "admin"}, "joined": "0"}
     answer = agent.ask("lease", info=INFO | claims, **claims)
     lease: Any = rig.redis.hgetall("agent:db1")
-    assert answer == {"agent": "db1", "labels": {"role": "db"}, "seconds": 30, "renewEvery": 10, "servers": []}
+    assert answer == {
+        "agent": "db1",
+        "labels": {"role": "db"},
+        "seconds": 30,
+        "renewEvery": 10,
+        "outputEvery": 0,
+        "servers": [],
+    }
     assert json.loads(lease["labels"]) == json.loads(lease["info"])["labels"] == {"role": "db"}
     assert (lease["joined"], rig.redis.exists("agent:web1")) == ("1", 0)
 
@@ -28,9 +35,14 @@ def test_renewals_name_the_servers_and_are_more_frequent_if_there_are_several(ri
     agent, servers = rig.agent("db1"), ExpectedServers(rig.store)
     for name, url in {"one": "https://a", "two": "https://b", "old": ""}.items():
         servers.add(name, ExpectedServer(name, "", url))
-    assert agent.ask("renew") == {"seconds": 30, "renewEvery": 5, "servers": ["https://a", "https://b"]}
+    assert agent.ask("renew") == {
+        "seconds": 30,
+        "renewEvery": 5,
+        "outputEvery": 0,
+        "servers": ["https://a", "https://b"],
+    }
     servers.forget("one")
-    assert agent.ask("renew") == {"seconds": 30, "renewEvery": 10, "servers": ["https://b"]}
+    assert agent.ask("renew") == {"seconds": 30, "renewEvery": 10, "outputEvery": 0, "servers": ["https://b"]}
 
 
 def test_a_new_boot_waits_for_the_lease_unless_it_proves_the_end_of_the_old_one(rig: Rig) -> None:
@@ -74,6 +86,22 @@ def test_the_boot_id_of_another_agent_is_refused_because_evicting_it_would_end_b
     assert agent.refused("lease", info=INFO, boot=other.boot).startswith("BOOT_ENDED")
 
 
+def test_the_boot_id_of_a_direct_agent_is_refused(rig: Rig) -> None:
+    rig.agent("web1")
+    assert Leases(rig.redis, rig.store.keys).take("direct", "direct-boot", 600, {"slots": 1})
+    assert rig.agent("db1", leased=False).refused("lease", info=INFO, boot="direct-boot").startswith("BOOT_ENDED")
+
+
+def test_a_boot_id_is_refused_whose_lease_came_from_an_earlier_version(rig: Rig) -> None:
+    other = rig.agent("web1")
+    agent = rig.agent("db1", leased=False)
+    assert rig.redis.delete("agents:by-boot")
+    assert agent.refused("lease", info=INFO, boot=other.boot).startswith("BOOT_ENDED")
+    rig.redis.zadd("agents:by-boot", {"web1": boot_score("the-boot-before")})
+    other.ask("renew")
+    assert agent.refused("lease", info=INFO, boot=other.boot).startswith("BOOT_ENDED")
+
+
 def test_a_server_with_a_shorter_setting_does_not_shorten_a_lease(rig: Rig) -> None:
     agent = rig.agent("db1")
     rig.endpoints = Endpoints(rig.service, 1)
@@ -108,7 +136,13 @@ def test_a_poll_has_the_whole_desired_state_of_its_own_boot(rig: Rig) -> None:
     rig.store.drain("db1", "test")
     state = agent.ask("poll")
     cancel = [{"taskId": "cancelled", "attempt": 1}, {"taskId": "stray", "attempt": 2}]
-    assert state == {"version": state["version"], "assigned": [waiting], "cancel": cancel, "drain": True}
+    assert state == {
+        "version": state["version"],
+        "assigned": [waiting],
+        "cancel": cancel,
+        "drain": True,
+        "watched": False,
+    }
     assert agent.ask("poll")["version"] == state["version"] != empty["version"]
     assert other.refused("poll", boot=agent.boot).startswith("LEASE_LOST")
 

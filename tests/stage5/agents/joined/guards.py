@@ -76,6 +76,13 @@ GUARDS = (
             "if redis.call('ZSCORE', evicted, boot) then",
             "if false then",
         ),
+        (
+            "no agent gets the boot id of a joined one",
+            f"{GATEWAY}/scripts/take_lease.lua",
+            "any_has_boot(redis.call('ZRANGEBYSCORE', by_boot, boot_score, boot_score))",
+            "false",
+        ),
+        ("no agent gets the boot id of a direct one", f"{GATEWAY}/scripts/take_lease.lua", "not all_indexed", "false"),
         ("a poll needs the lease", f"{GATEWAY}/scripts/desired_state.lua", "if holder ~= boot then", "if false then"),
     ),
     *tested_by(

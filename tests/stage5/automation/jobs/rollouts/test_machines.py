@@ -6,6 +6,7 @@ import pytest
 
 from common.domain.errors import InvalidWorkflow, Unavailable
 from common.domain.status import Answer
+from common.store.pipelining import run_alone
 from stage5_ops.agents.enrollment.identity_store import Identities, Identity
 from stage5_ops.agents.enrollment.models import LabelChange, NewJoinToken
 from stage5_ops.agents.enrollment.operations import LabelsRefused, issue, relabel
@@ -27,7 +28,8 @@ def join(rollout: Rollout, name: str) -> Identity:
 
 def connect(rollout: Rollout, who: Identity) -> None:
     info = {"host": "h", "pid": 1, "slots": 1, "version": "0.6.0", "types": ["SHELL"], "fields": []}
-    JoinedLeases(rollout.store).take(who, LeaseRequest.model_validate({"boot": who.agent * 4, "info": info}), 600)
+    request = LeaseRequest.model_validate({"boot": who.agent * 4, "info": info})
+    run_alone(JoinedLeases(rollout.store).take(who, request, 600))
 
 
 def release(rollout: Rollout, **fields: Any) -> Answer:

@@ -1,0 +1,51 @@
+"""Runs the scripts of many callers in one round trip, so that they share a sync and a wait for replicas. Internal.
+
+An operation is written for one caller, as a generator: `answer = yield ScriptCall(…)`. Each script is atomic, as usual,
+but the scripts of one round trip are not atomic together.
+"""
+
+from collections import defaultdict
+from collections.abc import Generator, Sequence
+from typing import Any, TypeVar
+
+from common.domain.errors import Unanswered
+from common.store.scripts import ScriptCall, Scripts
+
+T = TypeVar("T")
+Pipelined = Generator[ScriptCall, Any, T]
+"""An operation that yields the scripts to call. It gets their answers, or their errors are raised in it."""
+
+
+def run_together(operations: Sequence[Pipelined[T]]) -> list[T | Exception]:
+    """Return the result or the error of each operation.
+
+    Raises Unanswered if one of them does, because each of the others could also wait for its time limit.
+    """
+    results: dict[int, T | Exception] = {}
+    answers: dict[int, Any] = dict.fromkeys(range(len(operations)))
+    while answers:
+        calls: defaultdict[Scripts, dict[int, ScriptCall]] = defaultdict(dict)
+        for number, answer in answers.items():
+            operation = operations[number]
+            try:
+                call = operation.throw(answer) if isinstance(answer, Exception) else operation.send(answer)
+            except StopIteration as end:
+                results[number] = end.value
+            except Unanswered:
+                raise
+            except Exception as error:  # noqa: BLE001  # the caller gets it
+                results[number] = error
+            else:
+                calls[call.scripts][number] = call
+        answers = {}
+        for scripts, batch in calls.items():
+            answers.update(zip(batch, scripts.call_all(list(batch.values())), strict=True))
+    return [results[number] for number in range(len(operations))]
+
+
+def run_alone(operation: Pipelined[T]) -> T:
+    """Return the result of one operation, or raise its error."""
+    (result,) = run_together([operation])
+    if isinstance(result, Exception):
+        raise result
+    return result
