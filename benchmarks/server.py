@@ -66,6 +66,16 @@ def idle(server: ServerProcess, scale: float) -> Rows:
     yield from _by_part("idle: MiB (Pss)", _read_parts(server, lambda part: part.memory_full_info().pss), 1 / MIB)
 
 
+def running(server: ServerProcess, scale: float) -> Rows:
+    """Measure a server whose agent runs one task that prints nothing."""
+    with server.client() as client:
+        task = client.submit("sleep 3600", timeout=3600)
+        for name, value in idle(server, scale):
+            yield name.replace("idle", "one long task"), value
+        client.cancel(task)
+        client.wait(task, 60)
+
+
 def waiting(server: ServerProcess, scale: float) -> Rows:
     """Measure an idle server with work for later. That work stays, so this is the last measurement."""
     in_twelve_hours = f"0 {(time.gmtime().tm_hour + 12) % 24} * * *"
@@ -140,7 +150,8 @@ def functions(server: ServerProcess, scale: float) -> Rows:
 
 
 MEASUREMENTS = {
-    measure.__name__: measure for measure in (restart, idle, result, command, runs, functions, mapped, single, waiting)
+    measure.__name__: measure
+    for measure in (restart, idle, running, result, command, runs, functions, mapped, single, waiting)
 }
 
 
@@ -233,7 +244,7 @@ def _measure(env: Mapping[str, str], only: Sequence[str], scale: float) -> Rows:
         _run_job(server, 1)
         for name, measure in MEASUREMENTS.items():
             # The first start may have compiled modules, which takes memory.
-            if name in only or (name == "restart" and {"idle", "waiting"} & {*only}):
+            if name in only or (name == "restart" and {"idle", "running", "waiting"} & {*only}):
                 yield from measure(server, scale)
         server.stop()
 

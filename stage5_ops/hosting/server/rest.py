@@ -5,6 +5,7 @@ from weakref import WeakValueDictionary
 
 from redis import Redis
 
+from common.domain.status import Status
 from common.process.service import LONG_WAIT, Service
 from common.process.settings import Settings
 from common.registries.polling import PollingRegistry
@@ -35,7 +36,9 @@ class Rest:
         resources = with_long_sessions(settings, client, member)
         keys, tasks = resources.keys, resources.waker.tasks
         resources.waker.alone = True
-        tasks.keys += [keys.tasks_queue, keys.status_queue, keys.logs_queue, keys.needs_bell]
+        tasks.keys += [keys.tasks_queue, keys.status_queue, keys.logs_queue, keys.needs_bell, keys.cancelling]
+        # A running task is no work. Its end changes an index, and the loss of its agent changes joined:boots.
+        tasks.keys.remove(keys.index(Status.RUNNING))
         # The audit log stands for all that people change.
         tasks.changes += [keys.audit, keys.used_features, keys.joined("boots"), keys.drained, keys.hold, *keys.indexes]
         self._boots[resources.boot] = resources

@@ -84,6 +84,22 @@ def test_steps_notifications_and_schedules_wake_a_real_server(server: ServerProc
 
 
 @pytest.mark.long
+def test_a_server_rests_while_tasks_run_and_wakes_for_their_end_or_cancel(server: ServerProcess) -> None:
+    flag = server.home / "flag"
+    with server.client() as client:
+        endless = client.submit("sleep 600")
+        first = client.submit(f"until test -e {flag}; do sleep 0.1; done")
+        second = client.submit("true", needs=[first.task_id])
+        until(lambda: client.get(first).status == client.get(endless).status == "RUNNING", within=60)
+        wait_for_rest(server)
+        flag.touch()
+        assert client.wait(second, 15).status == "SUCCESS"
+        wait_for_rest(server)
+        client.cancel(endless)
+        assert client.wait(endless, 15).status == "CANCELLED"
+
+
+@pytest.mark.long
 def test_a_manager_that_is_killed_at_rest_does_not_wait_for_its_old_session(server: ServerProcess) -> None:
     wait_for_rest(server)
     killed = server.part("dts-manager")
