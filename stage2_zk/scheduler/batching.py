@@ -35,6 +35,8 @@ READ_EVERY = 0.5
 """Seconds between two reads of the queue while all agents are full."""
 LOOK_AGAIN = 0.02
 """Seconds between two checks for free slots while all agents are full."""
+LOOK_FOR = 0.5
+"""For how many seconds after an assignment those checks go on. Later ones wait until a task ends or becomes ready."""
 MARK_WITHIN = 0.3
 """After how many seconds to mark sent tasks as DISPATCHED while more tasks are ready. Most have started by then."""
 
@@ -53,6 +55,8 @@ class ReadyBatches:
     """
     pause_after: Callable[[Sequence[Task]], float] | None = None
     """Returns the seconds to rest after all ready tasks were assigned, so that the next batch is larger."""
+    start_room: Callable[[], int] | None = None
+    """Returns how many more tasks can start soon, if the free slots are not the only limit."""
 
     def __init__(
         self,
@@ -68,6 +72,8 @@ class ReadyBatches:
         self._bell, self._clock, self._activity = bell, clock, activity
         self._overtaking = Overtaking(store, choices, clock)
         self._read_at = 0.0
+        self._look_until = 0.0
+        self._lacks_slots = False
         self._empty_until = 0.0
         """The monotonic time until which the queue is assumed to be empty, unless the bell rings."""
         self._unmarked: list[tuple[float, list[Attempt]]] = []
@@ -83,6 +89,7 @@ class ReadyBatches:
         if listens and not self._bell(LONG_WAIT if quiet else LISTEN):
             return 0
         self._empty_until = 0.0
+        self._wait_for_slot()
         try:
             return self._offer(assign)
         finally:
@@ -103,16 +110,30 @@ class ReadyBatches:
         if new:
             self._term.check([self._store.defer(new, self._term.leader, self._term.epoch)])
 
+    def _wait_for_slot(self) -> None:
+        if not self._lacks_slots:
+            self._look_until = self._clock.monotonic() + LOOK_FOR
+        elif self._clock.monotonic() >= self._look_until:
+            self._choices.slots.wait(LISTEN)
+        self._lacks_slots = False
+
     def _offer(self, assign: Assign) -> float:
         self._choices.look()
         now, room = self._clock.monotonic(), self._choices.room
         self._mark_due(now)
         if not room and now < self._read_at:
             # While all agents are full, the queue is read only now and then, to store why the next tasks wait.
+            self._lacks_slots = True
             return LOOK_AGAIN
         self._read_at = now + READ_EVERY
+        allowed = self.start_room() if self.start_room else LIMIT
+        if allowed < FEW:
+            return 2 * LOOK_AGAIN
+        return self._offer_ready(assign, room, allowed, now)
+
+    def _offer_ready(self, assign: Assign, room: int, allowed: int, now: float) -> float:
         # Read no more than can be assigned: with short tasks, reading is most of the work.
-        most = min(LIMIT, max(room, FEW))
+        most = min(allowed, max(room, FEW))
         ready = self._store.ready(most)
         if len(ready) < most:
             self._overtaking.forget()
@@ -124,8 +145,9 @@ class ReadyBatches:
         answers = assign(self._overtaking.for_lent_agents(front) if len(ready) == most else front)
         blocked = len(answers) < len(ready) == most and self._choices.room
         if blocked and (behind := self._overtaking.next_tasks(ready)):
-            answers = [*answers, *assign(behind)]
+            answers = [*answers, *assign(behind[: allowed - len(answers)])]
         if not answers:
+            self._lacks_slots = not (blocked and self._overtaking.is_searching)
             return LOOK_AGAIN
         if len(ready) < most:
             self._mark_early()

@@ -14,6 +14,7 @@ from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal
 from common.strategies.lookup import check_strategy, load_strategies
+from common.transports.redis.key_watch import KeyWatch
 from stage1_mvp.agent.intake import Intake, pushed_tasks
 from stage1_mvp.agent.scans import DependencyScan, ExpiryScan, PromotionScan, PurgeScan
 from stage2_zk.scheduler.assigner import Assigner
@@ -29,6 +30,7 @@ from stage2_zk.scheduler.scans.redis_failover import RedisFailoverScan
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
 from stage2_zk.scheduler.scans.stuck import StuckTaskScan
 from stage2_zk.scheduler.scheduler import Scheduler
+from stage2_zk.scheduler.slot_watch import SlotWatch
 
 
 class Leader:
@@ -52,6 +54,10 @@ class Leader:
         self._marks_late = marks_late
         self.pause_after: Callable[[Sequence[Task]], float] | None = None
         """Internal. See ReadyBatches."""
+        self.start_room: Callable[[], int] | None = None
+        """Internal. See ReadyBatches."""
+        self.server_delay: Callable[[], float] = lambda: 0.0
+        """Internal. See OverdueTaskScan."""
         self._unneeded = STORED_BY_AGENT if managed else frozenset()
         # Report a mistake in the settings now, and not only when this scheduler is elected.
         check_strategy(resources.settings.strategy, load_strategies(resources.settings.strategies))
@@ -65,6 +71,7 @@ class Leader:
         self._schedules_bell = WakeupSignal(
             resources.redis(blocking=True), resources.keys, resources.keys.schedules_bell
         )
+        self._slot_hints = resources.opened(KeyWatch(self.store.redis, resources.clock))
         self._choices: Placement | None = None
         self._narrow = narrow(self.store) if narrow else None
         keys, waker = resources.keys, resources.waker
@@ -110,6 +117,11 @@ class Leader:
         self._choices = choices = Placement(
             store, live.agents, strategies, settings.strategy, resources.clock, busy=busy, narrow=self._narrow
         )
+        # Drop the connection of the last term, because another Redis may answer now.
+        self._slot_hints.close()
+        choices.slots = SlotWatch(store.keys, resources.clock, self._slot_hints)
+        lost = LostAgentScan(store, resources.registry, term, agents=live.agents, settled=settled)
+        overdue = OverdueTaskScan(store, term, grace=settings.grace, server_delay=self.server_delay)
         judge = DependencyScan(store, term.leader, self._wait_for_needs)
         due = DueTaskScans(PromotionScan(store, term.leader), ExpiryScan(store, term.leader))
         schedules = ScheduleScan(store, term, resources.clock, self._schedules_bell.wait)
@@ -123,14 +135,15 @@ class Leader:
             activity=self.activity,
         )
         assigner.batches.marks_late, assigner.batches.pause_after = self._marks_late, self.pause_after
+        assigner.batches.start_room = self.start_room
         judge.interrupt, schedules.interrupt = self._needs_bell.interrupt, self._schedules_bell.interrupt
         assigner.interrupt = self._bell.interrupt
         return [
             self.slowed(RedisFailoverScan(self._leases, term), 2),
             self.activity.wakes(live, 4, alone=4),
-            self.resting(LostAgentScan(store, resources.registry, term, agents=live.agents, settled=settled)),
+            self.activity.wakes(lost, alone=8),
             self.resting(StuckTaskScan(store, dispatches, term, spare=spare)),
-            self.resting(OverdueTaskScan(store, term, grace=settings.grace)),
+            self.activity.wakes(overdue, alone=8),
             self.slowed(CrashLoopScan(store, term, agents=live.agents, clock=resources.clock), 0),
             self._unplaceable.wakes(PinnedTaskScan(store, term, agents=live.agents, clock=resources.clock)),
             self.slowed(judge, 0),

@@ -3,6 +3,7 @@
 import logging
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from typing import NamedTuple
 
 from common.clock import Clock
 from common.contracts import Candidate, Closing, Info, Registry
@@ -26,6 +27,14 @@ Leases = Callable[[Iterable[str]], Mapping[str, Mapping[str, str]]]
 """A function that returns the fields of each agent's lease. They are empty if the lease has expired (see
 TaskReader.leases).
 """
+
+
+class _Record(NamedTuple):
+    """What the registry and the store have about an agent."""
+
+    info: Info
+    lease: Mapping[str, str]
+    ownership: Ownership | None
 
 
 class LiveAgents(Service):
@@ -52,13 +61,14 @@ class LiveAgents(Service):
         self._registry, self._leases, self._clock, self._unneeded = registry, leases, clock, unneeded
         self.wakeup: threading.Event = threading.Event()
         self._registered: Mapping[str, Info] = {}
-        self._agents: Sequence[Candidate] = ()
+        self._agents: Sequence[Candidate] = []
         self._watch: Closing | None = None
         self._sweep_at = 0.0
         self._unreadable: set[str] = set()
+        self._known: dict[str, tuple[_Record, Candidate | None]] = {}
 
     def agents(self) -> Sequence[Candidate]:
-        """Return the live agents. Until the next update, each call returns the same list object."""
+        """Return the live agents. Until one of them changes, each call returns the same list object."""
         return self._agents
 
     def step(self) -> float:
@@ -79,19 +89,34 @@ class LiveAgents(Service):
         self.wakeup.set()
 
     def _refresh(self) -> None:
-        registered = [agent for name, info in self._registered.items() if (agent := self._read(name, info))]
-        leases = self._leases([agent.agent for agent in registered])
-        live = [agent for agent in registered if leases[agent.agent].get("boot") == agent.boot]
+        registered = self._registered
+        leases = self._leases(list(registered))
         ownerships = self._ownerships()
-        for agent in live:
-            if agent.agent in ownerships:
-                agent.ownership = ownerships[agent.agent]
-            agent.takes_guests = takes_guests(leases[agent.agent])
-            agent.lacks = (fields_lacking(leases[agent.agent]) - self._unneeded) | kinds_refused(leases[agent.agent])
-            agent.users = frozenset(filter(None, leases[agent.agent].get("users", "").split(",")))
-            agent.unready = leases[agent.agent].get("unready", "")
-            agent.shut = UNREADY if agent.unready else ""
-        self._agents = live
+        known = {}
+        for name, info in registered.items():
+            record = _Record(info, leases[name], ownerships.get(name))
+            before, agent = self._known.get(name, (None, None))
+            if record != before:
+                agent = self._live_agent(name, record)
+            known[name] = record, agent
+        self._known = known
+        live = [agent for _, agent in known.values() if agent]
+        if set(live) != set(self._agents):
+            self._agents = live
+
+    def _live_agent(self, name: str, record: _Record) -> Candidate | None:
+        """Return the agent if its registration is valid, and the registered boot has the lease."""
+        agent = self._read(name, record.info)
+        lease = record.lease
+        if agent is None or lease.get("boot") != agent.boot:
+            return None
+        agent.ownership = record.ownership or agent.ownership
+        agent.takes_guests = takes_guests(lease)
+        agent.lacks = (fields_lacking(lease) - self._unneeded) | kinds_refused(lease)
+        agent.users = frozenset(filter(None, lease.get("users", "").split(",")))
+        agent.unready = lease.get("unready", "")
+        agent.shut = UNREADY if agent.unready else ""
+        return agent
 
     def _read(self, name: str, info: Info) -> Candidate | None:
         """Return the agent that this registration describes, or None if it is invalid, which is logged once

@@ -26,11 +26,15 @@ class Overtaking:
     def __init__(self, store: TaskStore, choices: Placement, clock: Clock) -> None:
         self._choices = choices
         self._lines_of = cache(partial(_Lines, store, choices, clock))
+        self.is_searching = False
+        """Whether the last call of `next_tasks` has left a part of the queue unread."""
 
     def next_tasks(self, front: Sequence[Task]) -> list[Task]:
         """Return ready tasks for which an agent has room. `front` has the tasks that were tried. Raises Unavailable."""
-        projects = filter(self._choices.has_room_in, dict.fromkeys(task.project for task in front))
-        return [task for project in projects for task in self._lines_of(project).next_tasks(len(front))]
+        projects = list(filter(self._choices.has_room_in, dict.fromkeys(task.project for task in front)))
+        found = [task for project in projects for task in self._lines_of(project).next_tasks(len(front))]
+        self.is_searching = any(self._lines_of(project).has_unsorted() for project in projects)
+        return found
 
     def for_lent_agents(self, front: Sequence[Task]) -> Sequence[Task]:
         """Return `front`, where a project whose first tasks all wait for full agents has later tasks in their places.
@@ -77,6 +81,9 @@ class _Lines:
         for task_id in first.keys() - {task.task_id for task in ready}:
             del first[task_id][task_id]
         return ready
+
+    def has_unsorted(self) -> bool:
+        return bool(self._unsorted)
 
     def _read_queue(self) -> None:
         places = {task_id: place for place, task_id in enumerate(self._store.ready_ids(self._project))}

@@ -10,7 +10,7 @@ import math
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
-from itertools import chain, islice
+from itertools import islice
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -42,11 +42,10 @@ from common.strategies.pool import (
 )
 from common.text.phrases import Phrase, id_of, phrase, phrases_in, values_of
 from stage2_zk.scheduler.live_agents import UNREADY
+from stage2_zk.scheduler.slot_watch import SlotWatch
 
 log = logging.getLogger("dts.assigner")
 
-COUNTED_AT_ONCE = 128
-"""The most agents whose tasks are counted in one step. If there are more agents, they take turns."""
 SHUT_EVERY = 0.5
 """Seconds between two reads of the drained agents."""
 ASIDE, ASIDE_AT_MOST = 1.0, 15.0
@@ -107,7 +106,7 @@ class Placement:
         self._cached_for = (self._pool.version, self._unready)
         self.mixed = False
         """Whether some agents don't understand all fields of tasks. If so, `choose` needs tasks with those fields."""
-        self._turn = 0
+        self.slots = SlotWatch(store.keys, clock)
         self._look_at_shut = 0.0
         self._aside: dict[str, float] = {}
         self._slots_only: dict[str, float] = {}
@@ -124,7 +123,7 @@ class Placement:
         """Update the pool: the live agents, which of them are drained, and how many tasks they have."""
         self.look_at_agents()
         now = self._clock.monotonic()
-        counted = self._to_count()
+        counted = self.slots.to_count(list(self._pool))
         for one, held in zip(counted, self._store.held([one.agent for one in counted]), strict=True):
             self._pool.note(one.agent, held, self._window(one, held, now), self._busy(one))
 
@@ -245,6 +244,7 @@ class Placement:
         why = explain_choice(name, getattr(strategy, "because", ""), candidate, view.members, missing=missing)
         self._pool.chose(candidate)
         self._credits.gave(candidate)
+        self.slots.count_again(candidate)
         self._aside.pop(task.task_id, None)
         limit = candidate.held + room_for(candidate, task.project)
         return Assignment(task.task_id, candidate.agent, candidate.boot, limit, why)
@@ -255,14 +255,6 @@ class Placement:
             self._aside.clear()
         self._aside[task.task_id] = seconds
         return seconds
-
-    def _to_count(self) -> list[Candidate]:
-        everyone = list(self._pool)
-        if len(everyone) <= COUNTED_AT_ONCE:
-            return everyone
-        # The agents take turns, so that a step takes no longer with a thousand agents than with a hundred.
-        self._turn = (self._turn + COUNTED_AT_ONCE) % len(everyone)
-        return list(islice(chain(everyone[self._turn :], everyone), COUNTED_AT_ONCE))
 
 
 class PrefetchCredits:

@@ -99,6 +99,19 @@ class LeaderHarness:
         return task
 
 
+def record_calls(monkeypatch: pytest.MonkeyPatch, store: TaskStore, name: str) -> list[object]:
+    """Return a list that gets the first argument of each later call of this method."""
+    method = getattr(store, name)
+    calls: list[object] = []
+
+    def recorded(first: object, **options: object) -> object:
+        calls.append(first)
+        return method(first, **options)
+
+    monkeypatch.setattr(store, name, recorded)
+    return calls
+
+
 @pytest.fixture
 def harness(redis: Redis, keys: Keys) -> LeaderHarness:
     return LeaderHarness(redis, keys)

@@ -13,7 +13,7 @@ from stage2_zk.scheduler.scans.lost_agents import LostAgentScan
 from stage2_zk.scheduler.scans.overdue import OverdueTaskScan
 from stage2_zk.scheduler.scans.rebalance import RebalanceScan
 from stage2_zk.scheduler.scans.stuck import StuckTaskScan
-from tests.stage2.conftest import EPOCH, LeaderHarness
+from tests.stage2.conftest import EPOCH, LeaderHarness, record_calls
 from tests.support.store_invariants import assert_consistent
 
 
@@ -199,6 +199,7 @@ def test_a_boot_whose_task_exceeds_its_time_limit_by_far_loses_its_lease(
     overdue.step()
     assert harness.leases.renew("agent-1", "b", 60)
     harness.redis.hset(f"task:{late}", "startedAt", "2026-01-01T00:00:00.000Z")
+    harness.redis.zincrby("tasks:RUNNING", -3_600_000, late)
     OverdueTaskScan(harness.store, Term("scheduler-0", EPOCH - 1), grace=1, margin=4).step()
     assert harness.leases.renew("agent-1", "b", 60), "a stale leader ends nobody"
     overdue.step()
@@ -209,6 +210,41 @@ def test_a_boot_whose_task_exceeds_its_time_limit_by_far_loses_its_lease(
     harness.look()
     lost.step()
     assert harness.task(late).status is Status.PENDING
+
+
+def test_a_long_task_is_read_again_when_its_time_limit_and_the_delay_of_the_server_are_over(
+    harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    harness.agent("agent-1")
+    harness.look()
+    tasks = given(harness, started=True, timeout=500)
+    started = harness.store.now()
+    reads = record_calls(monkeypatch, harness.store, "each")
+    overdue = OverdueTaskScan(harness.store, harness.term, grace=1, margin=4, server_delay=lambda: 60)
+    for age in (100, 200, 530):
+        monkeypatch.setattr(harness.store, "now", lambda age=age: started + age)
+        overdue.step()
+    assert (reads, harness.leases.renew("agent-1", "b", 60)) == ([tasks], True)
+    monkeypatch.setattr(harness.store, "now", lambda: started + 570)
+    overdue.step()
+    assert not harness.leases.renew("agent-1", "b", 60)
+
+
+def test_the_tasks_of_a_healthy_agent_are_not_counted_until_it_is_in_doubt(
+    harness: LeaderHarness, lost: LostAgentScan, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    harness.agent("agent-1")
+    harness.agent("agent-2")
+    harness.look()
+    given(harness, 2)
+    lost.step()
+    counted = record_calls(monkeypatch, harness.store, "held")
+    lost.step()
+    assert (counted, lost.may_idle()) == ([], True)
+    harness.registry.put("agent-1", None)
+    harness.look()
+    lost.step()
+    assert (counted, lost.may_idle()) == ([["agent-1"]], False)
 
 
 def test_only_an_agent_in_a_crash_loop_gets_no_tasks_for_a_while(harness: LeaderHarness) -> None:
@@ -256,6 +292,13 @@ def test_a_task_that_waits_long_at_the_only_agent_returns_to_the_queue(
     harness.redis.zincrby("tasks:DISPATCHED", -61_000, old)
     rebalance.step()
     assert [task.task_id for task in harness.store.ready()] == [old]
+
+
+def test_an_agent_whose_results_the_server_delays_keeps_its_next_tasks(harness: LeaderHarness) -> None:
+    old, _ = crowded(harness)
+    harness.redis.zincrby("tasks:DISPATCHED", -20_000, old)
+    RebalanceScan(harness.store, harness.term, agents=harness.live.agents, server_delay=lambda: 60).step()
+    assert harness.task(old).status is Status.DISPATCHED
 
 
 def test_tasks_that_wait_at_a_full_agent_move_to_another_by_priority(

@@ -115,6 +115,13 @@ class AgentReader(BaseReader):
                 pipe.zrange(self.keys.held_tasks(agent_id), 0, -1)
             return [set(map(str, ids)) for ids in pipe.execute()]
 
+    def assigned_at(self, agent_ids: Sequence[str]) -> list[dict[str, float]]:
+        """Like `held_ids`, with the time of each assignment (ms), which differs for each attempt. Internal."""
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for agent_id in agent_ids:
+                pipe.zrange(self.keys.held_tasks(agent_id), 0, -1, withscores=True)
+            return [dict(scored_members(reply)) for reply in pipe.execute()]
+
 
 def scored_members(reply: Iterable[Sequence[Any]]) -> list[tuple[str, float]]:
     """Convert the reply of a ZRANGE with scores."""

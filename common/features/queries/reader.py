@@ -14,7 +14,7 @@ from common.domain.responses import LogPage, Page
 from common.domain.status import Status
 from common.domain.task import UNPLACEABLE, Task
 from common.features.outputs.attempt_logs import LogReader
-from common.features.queries.agents import AgentReader
+from common.features.queries.agents import AgentReader, scored_members
 from common.features.queries.search import TaskFinder, matches_query
 from common.features.stage5.flows.phases import OPEN, UNRESOLVED, VALUES, step_text
 from common.features.stage5.teams.indexes import ProjectIndexes, Projects, RunScope, with_scope
@@ -284,9 +284,13 @@ class TaskReader(AgentReader):
             ids = self._redis.zrange(self.keys.index(Status.RUNNING), first, first + limit - 1)
         found = decode_valid_tasks(self._hashes([str(task_id) for task_id in ids]))
         running = [task for task in found if task.status is Status.RUNNING]
-        late = [task for task in running if _seconds(task.started_at) + task.spec.timeout + margin < now]
-        late = [task for task in late if not task.wait_until or _seconds(task.wait_until) < now]
-        return late, len(ids)
+        return [task for task in running if overdue_at(task, margin) < now], len(ids)
+
+    def running_since(self, before: float) -> list[tuple[str, float]]:
+        """Return the id and start (ms) of each RUNNING task that started before this time, in seconds. Internal."""
+        with redis_errors():
+            found: Any = self._redis.zrangebyscore(self.keys.index(Status.RUNNING), 0, 1000 * before, withscores=True)
+        return scored_members(found)
 
     def lingering(self, status: Status, seconds: float, limit: int) -> list[Task]:
         """Return up to `limit` tasks that have had this status for longer than `seconds`, oldest first."""
@@ -309,6 +313,12 @@ class TaskReader(AgentReader):
             for task in decode_valid_tasks(self._hashes([str(task_id) for task_id in ids]))
             if task.status is status
         ]
+
+
+def overdue_at(task: Task, margin: float) -> float:
+    """Return when a running task exceeds its time limit by `margin` seconds, and nobody waits for it. Internal."""
+    limit = _seconds(task.started_at) + task.spec.timeout + margin
+    return max(limit, _seconds(task.wait_until)) if task.wait_until else limit
 
 
 def decode_progress(task_id: str, status: str | None, updated: str | None, attempt: str | None) -> Progress | None:

@@ -20,6 +20,8 @@ log = logging.getLogger("dts.scans")
 
 EVERY = 0.25
 """Seconds between two checks."""
+KNOWN_EVERY = 2.0
+"""How often, in seconds, to read the list of known agents while the live agents stay the same."""
 HOLDERS_EVERY = 20.0
 """How often, in seconds, to search the tasks for agents that are missing in the list of known agents."""
 WAITING_EVERY = 1.0
@@ -29,8 +31,8 @@ WAITING_EVERY = 1.0
 class LostAgentScan(Service):
     """Takes back the tasks of boots that have neither a registration nor a lease.
 
-    A registration alone, or a lease alone, proves that a boot is alive. The tasks of a live agent are not read again
-    and again, however many it has. At most BATCH tasks are taken back at once.
+    A registration alone, or a lease alone, proves that a boot is alive. The tasks of a live boot are read only
+    once, so healthy agents cost nothing. At most BATCH tasks are taken back at once.
 
     The store may refuse for days to take back attempts with `onAgentLost: wait`, so these attempts take turns in a
     batch of their own.
@@ -57,6 +59,10 @@ class LostAgentScan(Service):
         self._agents, self._clock = agents, clock or SystemClock()
         self._holders: Sequence[str] = ()
         self._look_for_holders_at = 0.0
+        self._live: Sequence[Candidate] = ()
+        self._read_known_at = 0.0
+        self._doubtful: list[str] = []
+        """The agents that may have tasks of a boot that is not live."""
         self._healthy: dict[str, str] = {}
         """The live agents whose tasks all belong to their current boot, with that boot.
 
@@ -67,27 +73,40 @@ class LostAgentScan(Service):
         self._try_waiting_at = 0.0
 
     def step(self) -> float:
-        live = {one.agent: one.boot for one in self._agents()}
-        known = self._known()
-        holding = [agent for agent, held in zip(known, self._store.held(known), strict=True) if held]
+        agents = self._agents()
+        live = {one.agent: one.boot for one in agents}
+        if agents is not self._live or self._clock.monotonic() >= self._read_known_at:
+            self._healthy = {agent: boot for agent, boot in self._healthy.items() if live.get(agent) == boot}
+            self._doubtful = [agent for agent in self._known() if agent not in self._healthy]
+            self._live = agents
+            self._read_known_at = self._clock.monotonic() + KNOWN_EVERY
         # Read the tasks before the leases. Otherwise a task that is assigned in between would count as lost.
-        suspects: list[Task] = []
-        for agent in holding:
-            if agent in live and self._healthy.get(agent) == live[agent]:
-                continue
-            tasks = self._store.with_agent(agent, but=self._waiting)
-            others = [task for task in tasks if task.boot != live.get(agent)]
-            suspects += [task for task in others if not task.wait_until]
-            self._waiting |= {task.task_id: task for task in others if task.wait_until}
-            if not others and agent in live:
-                self._healthy[agent] = live[agent]
-            if len(suspects) >= BATCH:
-                break
+        suspects = self._suspects(live) if self._doubtful else []
         if suspects:
             self._take_back(self._gone(suspects[:BATCH]))
         if self._waiting and self._clock.monotonic() >= self._try_waiting_at:
             self._try_waiting(live)
         return EVERY
+
+    def may_idle(self) -> bool:
+        return not (self._doubtful or self._waiting)
+
+    def _suspects(self, live: Mapping[str, str]) -> list[Task]:
+        """Return tasks whose boot is not live. An agent without such tasks is not doubtful any more."""
+        suspects: list[Task] = []
+        cleared = set()
+        for agent, held in zip(self._doubtful, self._store.held(self._doubtful), strict=True):
+            tasks = self._store.with_agent(agent, but=self._waiting) if held else []
+            others = [task for task in tasks if task.boot != live.get(agent)]
+            suspects += [task for task in others if not task.wait_until]
+            self._waiting |= {task.task_id: task for task in others if task.wait_until}
+            if not others:
+                cleared.add(agent)
+            if len(suspects) >= BATCH:
+                break
+        self._healthy |= {agent: live[agent] for agent in cleared if agent in live}
+        self._doubtful = [agent for agent in self._doubtful if agent not in cleared]
+        return suspects
 
     def _try_waiting(self, live: Mapping[str, str]) -> None:
         turn = list(islice(self._waiting.values(), BATCH))

@@ -1,9 +1,12 @@
 """OverdueTaskScan: evicts agents whose tasks run long after their time limit, because such an agent can't stop them."""
 
 import logging
+from collections.abc import Callable
 
-from common.domain.status import Answer
+from common.domain.status import Answer, Status
+from common.domain.task import Task
 from common.domain.term import Term
+from common.features.queries.reader import overdue_at
 from common.process.logs import task_fields
 from common.process.service import Service
 from common.store import BATCH
@@ -13,7 +16,7 @@ from common.text.timestamps import to_seconds
 log = logging.getLogger("dts.scans")
 
 EVERY = 1.0
-"""Seconds between two checks."""
+"""Seconds between two checks. Each long task adds two milliseconds."""
 MARGIN = 30.0
 """How many more seconds an agent has to stop a task, after the task's time limit and the grace period."""
 
@@ -22,18 +25,46 @@ class OverdueTaskScan(Service):
     """Ends the lease of each agent that has an overdue task.
 
     Without its lease, the agent or its fence stops all tasks, and the agent restarts. Then the tasks are taken back.
+
+    A long task is read once to learn its time limit, and again only when that has ended.
     """
 
     name = "overdue"
 
-    def __init__(self, store: TaskStore, term: Term, *, grace: float, margin: float = MARGIN) -> None:
+    def __init__(
+        self,
+        store: TaskStore,
+        term: Term,
+        *,
+        grace: float,
+        margin: float = MARGIN,
+        server_delay: Callable[[], float] = lambda: 0.0,
+    ) -> None:
+        """`server_delay` returns for how many seconds an overloaded server may delay the reports of agents now."""
         self._store, self._term, self._late = store, term, grace + margin
-        self._rank = 0
+        self._server_delay = server_delay
+        self._read_at: dict[tuple[str, float], float] = {}
+        """When to read each long task next, by its id and the start of its attempt."""
 
     def step(self) -> float:
-        late, looked = self._store.overdue(self._late, self._rank)
-        # Check only a part of the index each time, because there can be many long tasks.
-        self._rank = self._rank + looked if looked == BATCH else 0
+        now = self._store.now() - self._server_delay()
+        self._read_at = {run: self._read_at.get(run, 0.0) for run in self._store.running_since(now - self._late)}
+        due = [run for run, read_at in self._read_at.items() if read_at < now]
+        for first in range(0, len(due), BATCH):
+            self._evict(self._overdue(due[first : first + BATCH], now))
+        return EVERY + len(self._read_at) / 500
+
+    def _overdue(self, runs: list[tuple[str, float]], now: float) -> list[Task]:
+        """Read these tasks, note when their time limits end, and return the overdue ones."""
+        late = []
+        for run, task in zip(runs, self._store.each([task_id for task_id, _ in runs]), strict=True):
+            if isinstance(task, Task) and task.status is Status.RUNNING:
+                self._read_at[run] = overdue_at(task, self._late)
+                if self._read_at[run] < now:
+                    late.append(task)
+        return late
+
+    def _evict(self, late: list[Task]) -> None:
         for agent, boot in sorted({(task.agent, task.boot) for task in late}):
             if self._may_report_yet(agent, boot):
                 continue
@@ -43,7 +74,6 @@ class OverdueTaskScan(Service):
                 tasks = [(task.task_id, task.attempt) for task in late if (task.agent, task.boot) == (agent, boot)]
                 known = task_fields(tasks, boot=boot, epoch=self._term.epoch)
                 log.warning("%s is evicted: it did not stop tasks at their time limit", agent, extra=known)
-        return EVERY
 
     def _may_report_yet(self, agent: str, boot: str) -> bool:
         """Return whether this boot has attempts with `onAgentLost: wait`, and is cut off or has only just come back.

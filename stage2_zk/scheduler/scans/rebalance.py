@@ -44,23 +44,33 @@ class RebalanceScan(Service):
         agents: Callable[[], Sequence[Candidate]],
         taking_back: Callable[[str], None] = lambda _: None,
         narrow: Narrow = lambda _: {},
+        server_delay: Callable[[], float] = lambda: 0.0,
     ) -> None:
-        """`taking_back` is called with each agent before its tasks are taken back. For `narrow` see Placement."""
+        """`taking_back` is called with each agent before its tasks are taken back. For `narrow` see Placement.
+
+        For `server_delay` see OverdueTaskScan. An agent seems full until its results are stored.
+        """
+        self._server_delay = server_delay
         self._narrow = narrow
         self._store, self._term, self._agents, self._taking_back = store, term, agents, taking_back
 
     def step(self) -> float:
-        late = self._store.lingering(Status.DISPATCHED, MAX_WAIT, BATCH)
-        if late:
-            live = {one.agent: one for one in self._agents()}
-            full = {agent for agent in {task.agent for task in late} if agent in live and self._is_full(live[agent])}
-            others = [one for one in live.values() if one.agent not in full and not one.shut]
+        late = self._store.lingering(Status.DISPATCHED, MAX_WAIT + self._server_delay(), BATCH)
+        if late and (full := self._full_agents({task.agent for task in late})):
+            others = [one for one in self._agents() if one.agent not in full and not one.shut]
             narrowed = self._narrow(late)
             late = [narrowed[task.task_id][0] if task.task_id in narrowed else task for task in late]
             overdue = {task.task_id for task in self._store.lingering(Status.DISPATCHED, MAX_WAIT_ALONE, BATCH)}
             waiting = [task for task in late if task.agent in full]
             self._take_back([task for task in waiting if task.task_id in overdue or _fits_one(task, others)])
         return EVERY
+
+    def _full_agents(self, names: set[str]) -> set[str]:
+        agents = [agent for agent in self._agents() if agent.agent in names]
+        counts = self._store.held([agent.agent for agent in agents])
+        # Counting an agent's tasks costs much less than reading them.
+        crowded = [agent for agent, held in zip(agents, counts, strict=True) if held > agent.slots]
+        return {agent.agent for agent in crowded if self._is_full(agent)}
 
     def _is_full(self, agent: Candidate) -> bool:
         running = sum(task.status is Status.RUNNING for task in self._store.with_agent(agent.agent))

@@ -174,6 +174,7 @@ def test_a_short_task_that_looks_overdue_does_not_evict_a_boot_that_is_cut_off(o
     outage.run()
     (short,) = outage.run(on_agent_lost="requeue", timeout=1)
     outage.redis.hset(outage.keys.task(short.task_id), "startedAt", PAST)
+    outage.redis.zincrby("tasks:RUNNING", -3_600_000, short.task_id)
     scan = OverdueTaskScan(outage.store, outage.term, grace=5)
     outage.cut_off()
     scan.step()

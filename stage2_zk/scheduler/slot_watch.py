@@ -1,0 +1,86 @@
+"""SlotWatch: finds the agents whose tasks have to be counted again, and waits until a slot may be free. Internal."""
+
+from collections.abc import Sequence
+from itertools import chain, islice
+
+from common.clock import Clock
+from common.contracts import Candidate
+from common.store.keys import Keys
+from common.transports.redis.key_watch import KeyWatch
+
+FEW = 16
+"""Up to this many agents, counting all their tasks costs less than asking for hints."""
+TURN = 128
+"""How many agents are counted without a hint. If there are more agents, they take turns."""
+TURN_EVERY = 0.5
+"""Seconds between two turns while Redis gives hints. The turns make up for lost hints."""
+
+
+class SlotWatch:
+    """Gets a hint from Redis when an agent's list of tasks changes (decision 33). Only one thread may use it."""
+
+    def __init__(self, keys: Keys, clock: Clock, hints: KeyWatch | None = None) -> None:
+        self._keys = keys
+        self._clock = clock
+        self._hints = hints
+        self._agents: Sequence[Candidate] = ()
+        self._watched: set[str] = set()
+        """The keys that have not changed since Redis was asked for their hints."""
+        self._counted: dict[str, Candidate] = {}
+        """The agents whose counts are up to date, by the keys of their lists of tasks."""
+        self._first_in_turn = 0
+        self._turn_at = 0.0
+
+    def to_count(self, agents: Sequence[Candidate]) -> Sequence[Candidate]:
+        """Return those of these agents whose tasks the caller must count now."""
+        self._agents = agents
+        if len(agents) <= FEW:
+            return agents
+        changed = self._changed_agents(self._hints) if self._hints else []
+        # The window of an agent shrinks even if none of its tasks ends.
+        with_window = [agent for agent in agents if agent.window]
+        return list(dict.fromkeys([*changed, *with_window, *self._next_turn()]))
+
+    def count_again(self, agent: Candidate) -> None:
+        """Note that the agent was chosen for a task. If the store refuses the assignment, no hint follows."""
+        self._counted.pop(self._keys.held_tasks(agent.agent), None)
+
+    def wait(self, seconds: float) -> None:
+        """Wait until the queue or the tasks of an agent may have changed. Returns at once if Redis gives no hints."""
+        if not self._hints:
+            return
+        keys = {self._keys.pending, *(self._keys.held_tasks(agent.agent) for agent in self._agents)}
+        if keys <= self._watched:
+            self._read_hints(self._hints, seconds)
+        else:
+            # Hints report only later changes, so the caller must first look once more.
+            self._watch(self._hints, keys)
+
+    def _changed_agents(self, hints: KeyWatch) -> list[Candidate]:
+        self._read_hints(hints, 0)
+        counted = set(self._counted.values())
+        changed = {self._keys.held_tasks(agent.agent): agent for agent in self._agents if agent not in counted}
+        self._counted |= changed
+        self._watch(hints, set(changed))
+        return list(changed.values()) if hints.has_hints else []
+
+    def _watch(self, hints: KeyWatch, keys: set[str]) -> None:
+        hints.watch(keys - self._watched)
+        self._watched |= keys
+        self._read_hints(hints, 0)
+
+    def _read_hints(self, hints: KeyWatch, seconds: float) -> None:
+        for key in hints.changed(seconds):
+            self._watched.discard(key)
+            self._counted.pop(key, None)
+        if not hints.has_hints:
+            self._watched.clear()
+            self._counted.clear()
+
+    def _next_turn(self) -> list[Candidate]:
+        now = self._clock.monotonic()
+        if self._watched and now < self._turn_at:
+            return []
+        self._turn_at = now + TURN_EVERY
+        self._first_in_turn = (self._first_in_turn + TURN) % len(self._agents)
+        return list(islice(chain(self._agents[self._first_in_turn :], self._agents), TURN))

@@ -1,0 +1,74 @@
+"""The leader counts the tasks of an agent when they change, and waits for such a change while all agents are full."""
+
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+
+import pytest
+from redis import Redis
+
+from common.contracts import Candidate
+from common.store.keys import Keys
+from common.transports.redis.key_watch import KeyWatch
+from dts_tools.lab.until import until
+from stage2_zk.scheduler.slot_watch import TURN, TURN_EVERY, SlotWatch
+from tests.stage2.conftest import StoppedClock
+from tests.support.servers import RedisServer
+
+AGENTS = [Candidate(f"agent-{number}", "b", 1) for number in range(2 * TURN)]
+
+
+@pytest.fixture
+def client(redis_at: RedisServer) -> Iterator[Redis]:
+    with redis_at.client() as client:
+        yield client
+
+
+@pytest.fixture
+def clock() -> StoppedClock:
+    return StoppedClock()
+
+
+@pytest.fixture
+def watch(client: Redis, clock: StoppedClock) -> Iterator[SlotWatch]:
+    with closing(KeyWatch(client, clock)) as hints:
+        watch = SlotWatch(Keys(), clock, hints)
+        assert watch.to_count(AGENTS) == AGENTS
+        yield watch
+
+
+def test_only_changed_chosen_and_restarted_agents_are_counted(watch: SlotWatch, client: Redis) -> None:
+    for task in ("first", "second"):
+        assert watch.to_count(AGENTS) == []
+        client.zadd("agent:agent-7:tasks", {task: 1})
+        assert until(lambda: watch.to_count(AGENTS)) == [AGENTS[7]]
+    watch.count_again(AGENTS[3])
+    restarted = Candidate("agent-0", "next", 1)
+    assert watch.to_count([restarted, *AGENTS[1:]]) == [restarted, AGENTS[3]]
+
+
+def test_all_agents_get_a_turn_in_case_a_hint_is_lost(watch: SlotWatch, clock: StoppedClock) -> None:
+    counted: set[Candidate] = set()
+    for _ in range(2):
+        clock.ahead += TURN_EVERY
+        counted.update(watch.to_count(AGENTS))
+    assert counted == set(AGENTS)
+
+
+def test_without_hints_agents_take_turns_at_each_look(watch: SlotWatch, client: Redis) -> None:
+    for connection in client.client_list():
+        if "t" in connection["flags"]:
+            client.client_kill_filter(_id=connection["id"])
+    until(lambda: watch.to_count(AGENTS))
+    watch.wait(3600)
+    assert {*watch.to_count(AGENTS), *watch.to_count(AGENTS)} == set(AGENTS)
+
+
+@pytest.mark.parametrize("key", ["agent:agent-7:tasks", "queue:pending"])
+def test_a_change_of_the_queue_or_of_an_agents_tasks_ends_the_wait(watch: SlotWatch, client: Redis, key: str) -> None:
+    watch.wait(3600)  # The first call only asks for hints.
+    with ThreadPoolExecutor(1) as thread:
+        waiting = thread.submit(watch.wait, 40)
+        client.zadd(key, {"task": 1})
+        until(waiting.done, within=20)
+    assert waiting.exception() is None
