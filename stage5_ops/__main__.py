@@ -127,20 +127,26 @@ def compose_scheduler(
     export_joined_load(metrics, joined.loads)
     leader = Leader(resources, joined.orders, StoreMetrics(metrics), narrow=SecretLabels, marks_late=True)
     leader.pause_after = Gathering(leader.store, resources.clock).pause_after
+    leader.start_room = joined.start_limit.room
+    leader.server_delay = joined.server_delay
 
     def duties(term: Term) -> Sequence[Service]:
         live, pulse = joined.live(), joined.heartbeats(term)
-        rebalance = leader.resting(
-            RebalanceScan(
-                leader.store, term, agents=live.agents, taking_back=leader.take_back, narrow=SecretLabels(leader.store)
-            )
+        rebalance = RebalanceScan(
+            leader.store,
+            term,
+            agents=live.agents,
+            taking_back=leader.take_back,
+            narrow=SecretLabels(leader.store),
+            server_delay=joined.server_delay,
         )
-        absence, *scans = joined.scans(leader.store, term)
+        absence, unstarted, inventory = joined.scans(leader.store, term)
         return [
             leader.activity.wakes(absence, 4, alone=4),
-            *map(leader.slowed, scans),
+            leader.slowed(unstarted),
+            leader.activity.wakes(inventory, 4, alone=8),
             *bus_services(leader, joined.orders, term, live, pulse),
-            rebalance,
+            leader.resting(rebalance),
             leader.activity.wakes(seen.of_term(term, live.agents), 2, alone=8),
             *([Ping(settings.ping_url, leader.store, resources.registry, term)] if settings.ping_url else []),
         ]

@@ -33,15 +33,20 @@ class AbsenceScan(Service):
     ) -> None:
         self._store, self._term = store, term
         self._roster, self._registry, self._presence = roster, registry, presence
+        self._all_present = True
 
     def step(self) -> float:
         view = self._roster.read()
         self._registry.announce(view)
         absent = [name for name, one in view.boots.items() if view.is_silent(one) or one.lease.revoked]
+        self._all_present = not absent
         if absent:
             self._take_back(absent)
             self._mark(view, absent)
         return min(EVERY_AT_MOST, EVERY + len(view.boots) / 1000)
+
+    def may_idle(self) -> bool:
+        return self._all_present
 
     def close(self) -> None:
         # Redis may be another one in the next term, and only a leader exports the agents' load.
@@ -60,11 +65,13 @@ class AbsenceScan(Service):
             log.info("taken back from agents that are silent or revoked: %d tasks", len(moved), extra=attempts)
 
     def _mark(self, view: RosterView, agents: Sequence[str]) -> None:
-        """Forget lost agents, and mark silent ones for lists of agents. An outage of the server marks none."""
+        """Forget lost agents, and mark silent ones for lists of agents. An outage or overload marks none."""
         absent = [view.boots[agent] for agent in agents]
         for one in [one for one in absent if view.is_lost(one)][:BATCH]:
             self._presence.lost(one.agent, one.boot, one.expiry)
             log.warning("%s is lost: its lease has ended", one.agent, extra={"boot": one.boot})
+        if view.server_delay:
+            return
         unmarked = [one for one in absent if one.lease.fields and not (one.lease.silent or one.lease.revoked)]
         for one in [one for one in unmarked if view.absent_for(one) > one.silent_after and view.now < one.expiry][
             :BATCH

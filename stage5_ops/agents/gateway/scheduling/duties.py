@@ -15,6 +15,7 @@ from stage5_ops.agents.gateway.scheduling.inventory import InventoryScan
 from stage5_ops.agents.gateway.scheduling.orders import OrdersWithJoined
 from stage5_ops.agents.gateway.scheduling.registry import RegistryWithJoined
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
+from stage5_ops.agents.gateway.scheduling.start_limit import StartLimit
 from stage5_ops.agents.gateway.scheduling.unstarted import UnstartedScan
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.presence.store import Presence
@@ -31,6 +32,11 @@ class JoinedScheduling:
         self._roster, self._presence, self._wakeups = Roster(redis, keys), Presence(redis, keys), Wakeups(redis, keys)
         resources.registry = self._registry = RegistryWithJoined(resources.registry, self._roster, self._store.leases)
         self.orders = OrdersWithJoined(resources.bus.orders(), self._wakeups, self._roster, self._store.leases)
+        self.start_limit = StartLimit(self._store, self._roster)
+
+    def server_delay(self) -> float:
+        """See RosterView.server_delay. Never blocks."""
+        return self._roster.view.server_delay
 
     def live(self) -> LiveAgents:
         """Return the list of live agents of both kinds, for one term."""

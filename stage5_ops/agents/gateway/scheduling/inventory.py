@@ -2,7 +2,7 @@
 
 import logging
 from collections.abc import Mapping, Set
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from common.domain.messages import Heartbeat
 from common.domain.status import Answer, Status
@@ -35,6 +35,8 @@ class Differences:
     missing: Mapping[Attempt, tuple[int, int]] = field(default_factory=dict)
     """Running attempts that it lacked: since when (ms), and in how many heartbeats in a row."""
     strays: Set[Attempt] = frozenset()
+    agreed: tuple[Set[Attempt], Mapping[str, float]] | None = None
+    """Its attempts and the store's assignments, if they agreed. No task is read again until one of both changes."""
 
 
 class InventoryScan(Service):
@@ -62,15 +64,23 @@ class InventoryScan(Service):
         self._wakeups.ring(drained ^ self._drained)
         self._drained = drained
         new = [(one, beat) for one in boots.values() if (beat := one.heartbeat) and self._is_new(one.agent, beat)]
-        for (one, beat), held in zip(new, self._store.held([one.agent for one, _ in new]), strict=True):
-            tasks = self._store.with_agent(one.agent) if held else []
-            self._compare(one, beat, {(task.task_id, task.attempt): task for task in tasks if task.boot == one.boot})
+        for (one, beat), assigned in zip(new, self._store.assigned_at([one.agent for one, _ in new]), strict=True):
+            seen = self._seen.get(one.agent)
+            if seen and seen.agreed == (beat.held, assigned) and not one.lease.strays:
+                self._seen[one.agent] = replace(seen, number=beat.number)
+            else:
+                self._compare(one, beat, assigned)
         return EVERY
+
+    def may_idle(self) -> bool:
+        return not any(seen.missing or seen.strays for seen in self._seen.values())
 
     def _is_new(self, agent: str, beat: Heartbeat) -> bool:
         return agent not in self._seen or beat.number > self._seen[agent].number
 
-    def _compare(self, one: JoinedBoot, beat: Heartbeat, tasks: Mapping[Attempt, Task]) -> None:
+    def _compare(self, one: JoinedBoot, beat: Heartbeat, assigned: Mapping[str, float]) -> None:
+        stored = self._store.with_agent(one.agent) if assigned else []
+        tasks = {(task.task_id, task.attempt): task for task in stored if task.boot == one.boot}
         before, now = self._seen.get(one.agent) or Differences(one.boot), self._roster.view.now
         missing = {}
         for attempt in tasks.keys() - beat.held - beat.waiting:
@@ -78,7 +88,7 @@ class InventoryScan(Service):
                 since, beats = before.missing.get(attempt, (now, 0))
                 missing[attempt] = since, beats + 1
         # Counted until the heartbeat came, so that several quick ones prove nothing.
-        settled = one.renewed - 1000 * SETTLE
+        settled = one.renewed - 1000 * (SETTLE + self._roster.view.server_delay)
         lost = [
             tasks[attempt] for attempt, (since, beats) in missing.items() if beats >= MISSING_IN and since <= settled
         ]
@@ -86,7 +96,8 @@ class InventoryScan(Service):
         strays = beat.held - tasks.keys()
         # An attempt that is in one heartbeat only has just ended.
         self._stop(one, sorted(strays & before.strays)[:BATCH])
-        self._seen[one.agent] = Differences(one.boot, beat.number, missing, strays)
+        agreed = (beat.held, assigned) if beat.held == tasks.keys() else None
+        self._seen[one.agent] = Differences(one.boot, beat.number, missing, strays, agreed)
 
     def _take_back(self, tasks: list[Task]) -> None:
         answers = self._store.requeue(tasks, "STUCK", self._term.leader, self._term.epoch) if tasks else []

@@ -5,6 +5,7 @@ import threading
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any
 
 from redis import Redis
@@ -21,10 +22,14 @@ from stage5_ops.base.store.leases import StoredLease
 
 LATE = 3.0
 """By how many seconds a renewal may be late before the agent counts as silent."""
+RECOVERY = 15.0
+"""For how many seconds after an overload the requests of agents may still be late, because agents wait to retry."""
+OVERLOAD_DELAY = 60.0
+"""By how many seconds an overload excuses a late request. Later, a broken agent must not keep its tasks any more."""
 _OF_LEASE = (StoredLease.boot, StoredLease.unready, StoredLease.silent, StoredLease.revoked, StoredLease.strays)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class JoinedBoot:
     """One boot of a joined agent, at its last renewal. Times are in ms, by the clock of Redis."""
 
@@ -45,7 +50,7 @@ class JoinedBoot:
     def renewed(self) -> int:
         return self.expiry - self.length
 
-    @property
+    @cached_property
     def silent_after(self) -> float:
         """For how long it may go without a renewal, and still get tasks."""
         return min(0.9 * self.length, 1000 * (renew_every(self.length / 1000) + LATE))
@@ -59,6 +64,14 @@ class RosterView:
     now: int = 0
     since: int = 0
     until: int = 0
+    overloaded_at: int = 0
+    """When a task-api last delayed or refused the requests of agents."""
+
+    @property
+    def server_delay(self) -> float:
+        """For how many seconds the server itself may have delayed a request; 0 unless it was just overloaded."""
+        is_recent = self.overloaded_at and 0 <= self.now - self.overloaded_at < 1000 * RECOVERY
+        return OVERLOAD_DELAY if is_recent else 0.0
 
     def absent_for(self, one: JoinedBoot) -> int:
         """Return for how long the agent could have renewed its lease, and has not. An outage resets the count."""
@@ -69,8 +82,13 @@ class RosterView:
         return self.absent_for(one) > one.length and self.now > one.expiry
 
     def is_silent(self, one: JoinedBoot) -> bool:
-        """Return whether its renewal is overdue, whoever is to blame."""
-        return not one.lease.fields or self.now - one.renewed > one.silent_after
+        """Return whether its renewal is overdue. An overload excuses that until the lease is about to end."""
+        if not one.lease.fields:
+            return True
+        waited = self.now - one.renewed
+        if waited <= one.silent_after:
+            return False
+        return one.lease.silent or not self.server_delay or waited > 0.9 * one.length
 
 
 class Roster:
@@ -98,13 +116,13 @@ class Roster:
         with self._lock, redis_errors():
             with self._redis.pipeline(transaction=True) as pipe:
                 pipe.time()
-                pipe.hmget(self._own.gateway, "since", "until")
+                pipe.hmget(self._own.gateway, "since", "until", "overloaded")
                 pipe.zrange(self._own.leases, 0, -1, withscores=True)
-                (seconds, micros), (since, until), expiries = pipe.execute()
+                (seconds, micros), times, expiries = pipe.execute()
             known = self.view.boots
             boots = {agent: one for agent, expiry in expiries if (one := known.get(agent)) and one.expiry == expiry}
             boots |= self._boots([(agent, int(expiry)) for agent, expiry in expiries if agent not in boots])
-            self.view = RosterView(boots, seconds * 1000 + micros // 1000, int(since or 0), int(until or 0))
+            self.view = RosterView(boots, seconds * 1000 + micros // 1000, *(int(time or 0) for time in times))
             return self.view
 
     def _boots(self, expiries: Sequence[tuple[str, int]]) -> dict[str, JoinedBoot]:

@@ -28,6 +28,8 @@ class UnstartedScan(Service):
 
     The agent may be healthy: a balancer can pass its renewals to one server, and its other requests to one that is cut
     off. Workflows with `onEach` wait for an unready agent, but leave out one in quarantine.
+
+    An overloaded server makes no agent unready, and takes tasks back much later.
     """
 
     name = "unstarted"
@@ -37,9 +39,10 @@ class UnstartedScan(Service):
 
     def step(self) -> float:
         view = self._roster.view
-        late = self._store.lingering(Status.DISPATCHED, TAKE_BACK, BATCH) if view.boots else []
+        patience = TAKE_BACK + view.server_delay
+        late = self._store.lingering(Status.DISPATCHED, patience, BATCH) if view.boots else []
         stuck = [task for task in late if _was_in_touch(view, task)]
-        agents = sorted({task.agent for task in stuck})
+        agents = [] if view.server_delay else sorted({task.agent for task in stuck})
         paused = [agent for agent in agents if self._pause_if_idle(view.boots[agent], view.now)]
         # The tasks of these agents wait for the next step. Until then, the assigner could choose the same agent again.
         if tasks := [task for task in stuck if task.agent not in paused]:
@@ -48,7 +51,7 @@ class UnstartedScan(Service):
             for task, (answer, after) in zip(tasks, answers, strict=True):
                 if answer is Answer.OK:
                     attempt = task_fields([(task.task_id, task.attempt)], epoch=self._term.epoch)
-                    log.warning("not started by %s within %g s: now %s", task.agent, TAKE_BACK, after, extra=attempt)
+                    log.warning("not started by %s within %g s: now %s", task.agent, patience, after, extra=attempt)
         return EVERY
 
     def _pause_if_idle(self, joined: JoinedBoot, now: int) -> bool:

@@ -32,6 +32,7 @@ from stage5_ops.agents.gateway.scheduling.inventory import InventoryScan
 from stage5_ops.agents.gateway.scheduling.orders import OrdersWithJoined
 from stage5_ops.agents.gateway.scheduling.registry import RegistryWithJoined
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
+from stage5_ops.agents.gateway.scheduling.start_limit import StartLimit
 from stage5_ops.agents.gateway.scheduling.unstarted import UnstartedScan
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.presence.keys import GatewayKeys
@@ -82,6 +83,7 @@ class JoinedLeader:
         self.heartbeats = beats = HeartbeatsWithJoined(bus, store, term.leader, clock, roster)
         choices = Placement(store, live.agents, {"least": LeastLoad()}, "least", clock, busy=beats.busy)
         self.assigner = Assigner(store, self.orders, term, choices=choices, bell=lambda _: True, clock=clock)
+        self.assigner.batches.start_room = StartLimit(store, roster).room
         self._services = [
             # First, because it must be right before any other has run.
             LostAgentScan(store, registry, term, agents=live.agents),
@@ -104,7 +106,8 @@ class JoinedLeader:
 
     def join(self, agent: str, boot: str = "b", **info: Any) -> None:
         registered = json.dumps({"boot": boot, "slots": 4, "types": ["SHELL"]} | info)
-        lease: dict[str, str | int] = {"joined": 1, "slots": 4, "fields": ",".join(FIELDS), "info": registered}
+        lease: dict[str, str | int] = {"joined": 1, "fields": ",".join(FIELDS), "info": registered}
+        lease["slots"] = info.get("slots", 4)
         assert self.leases.take(agent, boot, LEASE, lease)
         assert self.presence.renew(agent, boot, LEASE)
         self.presence.reachable()
@@ -134,6 +137,10 @@ class JoinedLeader:
             redis.hset(self._own.gateway, "until", int(1000 * self.store.now()))
         else:
             redis.hincrby(self._own.gateway, "until", -ms)
+
+    def overload(self, ago: float = 0.0) -> None:
+        """Note that a task-api was last overloaded so many seconds ago."""
+        self.redis.hset(self._own.gateway, "overloaded", int(1000 * (self.store.now() - ago)))
 
     def submit(self, **spec: Any) -> str:
         (one,) = self.store.submit([Submission.of(content="true", **spec)], "tester", self._ids)

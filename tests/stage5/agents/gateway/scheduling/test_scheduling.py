@@ -10,6 +10,7 @@ from stage2_zk.scheduler.scans.crash_loops import BOOTS
 from stage5_ops.agents.gateway.scheduling import inventory
 from stage5_ops.agents.presence.store import SILENT, STALLED
 from stage5_ops.base.store.leases import StoredLease
+from tests.stage2.conftest import record_calls
 from tests.stage5.agents.gateway.scheduling.scheduling import LEASE, JoinedLeader
 
 # Its scripts read the real clock of Redis, and a gap of 2.5 s counts as an outage.
@@ -240,3 +241,19 @@ def test_the_scheduler_knows_which_kinds_of_tasks_a_joined_agent_must_not_get(le
     leader.step()
     refused = {agent.agent: agent.lacks & KINDS for agent in leader.live.agents()}
     assert refused == {"db1": set(), "old": set(), "refusing": {"untrusted"}}
+
+
+def test_running_tasks_are_read_again_only_when_a_heartbeat_differs(
+    leader: JoinedLeader, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    task = leader.running_on("db1")
+    leader.renew("db1", held=[(task, 1)])
+    leader.step()
+    agents = leader.live.agents()
+    reads = record_calls(monkeypatch, leader.store, "with_agent")
+    leader.renew("db1", held=[(task, 1)])
+    leader.step()
+    assert (reads, leader.live.agents() is agents) == ([], True)
+    leader.renew("db1")
+    leader.step()
+    assert reads == ["db1"]
