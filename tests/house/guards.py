@@ -227,6 +227,15 @@ GUARDS = (
         ),
     ),
     *tested_by(
+        "stage5/agents/gateway/test_long_leases.py::test_no_request_ends_a_long_lease_earlier_than_the_agent_was_told",
+        (
+            "gateway: a renewal never shortens a lease",
+            f"{AGENTS}/presence/scripts/renew.lua",
+            "redis.call('PTTL', lease)",
+            "0",
+        ),
+    ),
+    *tested_by(
         "stage5/agents/gateway/test_attempts.py::test_an_attempt_cannot_read_output_that_is_withheld_from_it",
         (
             "gateway: withheld output stays withheld",

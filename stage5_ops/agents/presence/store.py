@@ -52,6 +52,8 @@ class Renewal(NamedTuple):
     """How many joined agents are connected."""
     servers: list[str]
     """Their URLs, sorted."""
+    usual_seconds: float
+    """Less than `seconds` around a restart of the server."""
 
 
 class Presence:
@@ -78,13 +80,22 @@ class Presence:
         beat = heartbeat.encode() if heartbeat else b""
         ttl = "" if seconds is None else milliseconds(seconds)
         args: list[str | int | bytes] = [boot, ttl, int(unready is not None), unready or "", beat, boot_score(boot)]
-        keys = [*self._keys_of(agent), self._keys.evicted, self._keys.seen_agents, self._own.servers, self._own.by_boot]
+        keys = [*self._keys_of(agent), self._keys.evicted, self._keys.seen_agents]
+        keys += [self._own.servers, self._own.by_boot, self._own.gateway]
         answer, *details = yield ScriptCall(self._scripts, "renew", agent, keys, args)
         if answer != Answer.OK:
             return None
-        length, failing, agents, servers = details
+        length, failing, agents, servers, usual_length = details
         urls = {str(url) for text in servers if (url := json_object(text).get("url"))}
-        return Renewal(length / 1000, failing, agents, sorted(urls))
+        return Renewal(length / 1000, failing, agents, sorted(urls), usual_length / 1000)
+
+    def stopping(self, lease: float, enough: float) -> int:
+        """Return how many agents with tasks have fewer than `enough` seconds of their leases left.
+
+        If there are any, all renewals of the next moments grant at least `lease` seconds.
+        """
+        keys = [self._own.gateway, self._own.leases, self._keys.agent("")]
+        return int(self._scripts.call("stopping", "", keys, [milliseconds(lease), milliseconds(enough)]))
 
     def left(self, agent: str, boot: str) -> None:
         """Hide a boot from schedulers, after it has released its lease."""

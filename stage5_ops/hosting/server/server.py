@@ -47,6 +47,7 @@ from stage5_ops.hosting.server.member.member import Member
 from stage5_ops.hosting.server.member.membership import found_cluster, member_address
 from stage5_ops.hosting.server.member.rpc_certificate import RpcCertificate
 from stage5_ops.hosting.server.parts import Host, roles, run_agent, run_watchdog, with_console
+from stage5_ops.hosting.server.planned_stop import lengthen_leases
 from stage5_ops.hosting.server.reserve import DiskReserve
 from stage5_ops.hosting.server.shared_keys import SharedKeys
 from stage5_ops.hosting.server.store import ServerStore
@@ -97,6 +98,7 @@ class Server:
         self._runs_agent = options.agent and not options.separate_agent
         self._agent: LocalIdentity | None = None
         self._agent_notes: list[str] = []
+        self._served = False
 
     def run(self) -> None:
         """Run until a signal stops it. It takes over this process. Raises DtsError or OSError if it can't start."""
@@ -242,6 +244,7 @@ class Server:
         )
         if not self._wait_until_ready(supervisor):
             return
+        self._served = True
         if self._agent and self._runs_agent:
             # Only now, because it would warn that the API is away.
             agent = partial(run_agent, data, self._agent, settings, cgroup)
@@ -336,6 +339,9 @@ class Server:
         log.info("stopping%s", waits)
         # The agent needs the others to report its last tasks, and the API needs the task-manager.
         supervisor.stop("agent")
+        others_take_over = supervisor.member and supervisor.member.can_fail_over()
+        if self._served and not others_take_over:
+            lengthen_leases(self._settings, supervisor)
         supervisor.stop("api")
         supervisor.stop("manager")
         log.info("stopped")

@@ -85,6 +85,10 @@ class Supervisor:
         """Return whether a signal has asked the server to stop."""
         return self._stop_requests > 0
 
+    def hurried(self) -> bool:
+        """Return whether a second signal has asked the server not to wait for tasks."""
+        return self._stop_requests > 1
+
     def goes_on(self) -> bool:
         """Restart what has died, without waiting, and return whether the server is to keep running."""
         self.step(0)

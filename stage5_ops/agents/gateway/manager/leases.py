@@ -56,8 +56,7 @@ class JoinedLeases:
                 "LEASE_HELD",
                 f"another boot of agent {agent!r} holds the lease; if it has stopped, that ends within {seconds:g} s",
             )
-        seconds = length
-        renewal = yield from self._presence.renewal(agent, boot, seconds, request.unready)
+        renewal = yield from self._presence.renewal(agent, boot, length, request.unready)
         if renewal is None:
             raise Unavailable("the lease ended while it was taken")
         if answer == Answer.OK:
@@ -65,14 +64,14 @@ class JoinedLeases:
         return protocol.LeaseAnswer(
             agent=agent,
             labels=dict(who.labels),
-            seconds=seconds,
-            renew_every=renew_every(seconds, len(renewal.servers)),
+            seconds=renewal.seconds,
+            renew_every=renew_every(renewal.usual_seconds, len(renewal.servers)),
             output_every=output_every(renewal.agents),
             servers=renewal.servers,
         )
 
     def renew(self, who: Identity, request: protocol.RenewRequest) -> Pipelined[protocol.RenewAnswer]:
-        """Extend the lease by the length with which it was taken.
+        """Extend the lease by the length with which it was taken, or by more around a restart of the server.
 
         With another server's setting, a renewal whose answer is lost could end the lease before the agent's deadline.
         """
@@ -88,7 +87,7 @@ class JoinedLeases:
                 self._presence.failing(agent, boot, failing)
         return protocol.RenewAnswer(
             seconds=renewal.seconds,
-            renew_every=renew_every(renewal.seconds, len(renewal.servers)),
+            renew_every=renew_every(renewal.usual_seconds, len(renewal.servers)),
             output_every=output_every(renewal.agents),
             servers=renewal.servers,
         )

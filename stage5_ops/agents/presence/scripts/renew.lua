@@ -1,23 +1,41 @@
 -- renew: a joined agent's boot renews its lease, and stores its heartbeat. One script, because each write is synced.
--- Returns {OK, the length of the lease (ms), its field `failing`, the number of joined agents, the servers' records}
+-- Returns {OK, the length of the lease (ms), its field `failing`, the number of joined agents, the servers' records,
+--          the usual length of the lease (ms)}
 --         {FENCED}: another boot has the lease, it has expired, or this boot was evicted
 local Agents = require 'lib.agents'
 local Time = require 'lib.time'
 
 -- `expiries` is joined:leases. `new_ttl` is in ms; without it the lease keeps its length. `unready` is why the agent is
 -- unready; it and `heartbeat` may be ''.
-local lease, expiries, boots, heartbeats, evicted, seen_agents, servers, by_boot = unpack(KEYS, 8, 15)
+local lease, expiries, boots, heartbeats, evicted, seen_agents, servers, by_boot, gateway = unpack(KEYS, 8, 16)
 local boot, new_ttl, reports_readiness = ARGV[3], tonumber(ARGV[4]), ARGV[5] == '1'
 local unready, heartbeat, boot_score = unpack(ARGV, 6, 8)
+-- For so many ms after a call of stopping.lua, renewals grant long leases.
+local STOPPING_FOR = 10000
 
-local holder, silent, was_unready, stalled_until, granted_ttl, failing =
-  unpack(redis.call('HMGET', lease, 'boot', 'silent', 'unready', 'stalledUntil', 'leaseMs', 'failing'))
-local ttl = new_ttl or tonumber(granted_ttl)
+local holder, silent, was_unready, stalled_until, granted_ttl, failing, ttl_before_stop =
+  unpack(redis.call('HMGET', lease, 'boot', 'silent', 'unready', 'stalledUntil', 'leaseMs', 'failing', 'usualMs'))
+local ttl = new_ttl or tonumber(ttl_before_stop or granted_ttl)
 if holder ~= boot or not ttl or redis.call('ZSCORE', evicted, boot) then
   return { 'FENCED' }
 end
+local usual_ttl = tonumber(ttl_before_stop) or ttl
+local stopping, long_ttl = unpack(redis.call('HMGET', gateway, 'stopping', 'stoppingLeaseMs'))
+if stopping and math.abs(Time.now - stopping) < STOPPING_FOR then
+  ttl = math.max(ttl, tonumber(long_ttl))
+end
+if ttl_before_stop then
+  -- A lease must never end earlier than the agent was told, because this answer may get lost. So a long one runs down.
+  ttl = math.max(ttl, math.min(redis.call('PTTL', lease), tonumber(granted_ttl)))
+end
 -- First, because renewing must work while Redis is full, and it refuses nothing after a script's first write.
 redis.call('PEXPIRE', lease, ttl)
+if ttl_before_stop or ttl > usual_ttl then
+  redis.call('HSET', lease, 'leaseMs', ttl, 'usualMs', usual_ttl)
+  if ttl == usual_ttl then
+    redis.call('HDEL', lease, 'usualMs')
+  end
+end
 -- A task-manager of an earlier version grants leases without this entry; see take_lease.lua.
 redis.call('ZADD', by_boot, boot_score, by)
 local stalled = unready == '' and (tonumber(stalled_until) or 0) > Time.now
@@ -41,7 +59,7 @@ if listed.boot ~= boot or listed.lease ~= ttl then
   redis.call('HSET', boots, by, cjson.encode({ boot = boot, lease = ttl, info = info or '',
     abilities = { fields = task_fields or '', users = users or nil, untrusted = untrusted or nil } }))
   redis.call('HDEL', heartbeats, by)
-  changed = true
+  changed = changed or listed.boot ~= boot
 end
 -- A leader without tasks looks at the agents less often.
 if changed and redis.call('LLEN', space .. 'bell:pending') == 0 then
@@ -51,4 +69,4 @@ if heartbeat ~= '' then
   redis.call('HSET', heartbeats, by, heartbeat)
 end
 redis.call('HSET', seen_agents, by, Agents.seen_entry(lease))
-return { 'OK', ttl, failing or '', redis.call('ZCARD', expiries), redis.call('HVALS', servers) }
+return { 'OK', ttl, failing or '', redis.call('ZCARD', expiries), redis.call('HVALS', servers), usual_ttl }
