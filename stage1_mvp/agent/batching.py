@@ -7,7 +7,7 @@ from typing import TypeVar
 
 from common.clock import Clock
 from common.contracts import Report
-from common.domain.attempt import FinishedAttempt
+from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.errors import Unavailable
 from common.process.failpoints import failpoint
 from common.process.service import UNTIL_WOKEN, Service
@@ -40,8 +40,8 @@ class Reporter(Service):
     """Reports output while tasks run, and results when they end, in batches.
 
     The threads that ran the tasks call `deliver` to report results. The service's own steps report the starts and the
-    output of tasks, and the results that `deliver` could not report. Only one thread reports at a time; that thread
-    "has the turn".
+    output of tasks, and the results that `deliver` could not report. Only one thread reports results at a time; that
+    thread "has the turn". Output is sent without the turn, so that no result waits for it.
 
     While the store is unavailable, output and results stay in the outbox, and the service tries again. `close` keeps
     trying for up to CLOSE_WITHIN seconds, or HURRIED_CLOSE_WITHIN if `hurry` is set. The Spooler must run until `close`
@@ -72,6 +72,8 @@ class Reporter(Service):
         """While this is True, results wait for `deliver_by`. The steps reset it, which limits their wait."""
         self._delivered = False
         """Whether `deliver_by` has reported results since the last step."""
+        self.output_is_due: Callable[[Sequence[LogChunk]], bool] = lambda _: True
+        """Internal. Returns whether to report this output now. If not, it stays in the outbox."""
 
     def deliver(self) -> None:
         """Write the results of ended attempts to disk, and report them.
@@ -138,11 +140,11 @@ class Reporter(Service):
                 # includes their start and their output.
                 running = [run for run in self._runs.running() if run.seconds >= LIVE_EVERY]
                 self._report_started([run for run in running if not run.start_reported])
-                self._send_logs(running)
                 self._sender.send_all()
         finally:
             self._own_turn = self.claim_follows = False
         self.deliver()
+        self._send_logs(running)
         if busy:
             return LIVE_EVERY
         return UNTIL_WOKEN if self._runs.quiet(self.wakeup) else 0
@@ -170,8 +172,9 @@ class Reporter(Service):
 
     def _send_logs(self, running: Sequence[RunningTask]) -> None:
         chunks = self._outbox.read(running)
-        if chunks:
-            failpoint("output-read")
+        if not (chunks and self.output_is_due(chunks)):
+            return
+        failpoint("output-read")
         # Each chunk stays in the outbox until it is reported. Reporting a chunk twice does no harm.
         for portion in batches(chunks, characters):
             self._report.logs(portion)

@@ -12,6 +12,8 @@ BATCH_CHARACTERS = 4_194_304
 """The most characters of output in one batch. Redis can't renew a lease while it stores a batch."""
 COMMAND_CHARACTERS = 1_048_576
 """The most characters of output in one Redis command, so that it is answered in time on a slow network."""
+SHORT_OUTPUT = 65_536
+"""Up to so many characters, a waiting chunk takes further output, and a result is among those that are sent first."""
 
 T = TypeVar("T")
 
@@ -29,12 +31,21 @@ class Outbox:
         self._ended: dict[RunningTask, FinishedAttempt] = {}
 
     def read(self, running: Iterable[RunningTask]) -> list[LogChunk]:
-        """Read new output of these attempts. Returns all output that is not reported yet."""
+        """Read new output of these attempts. Returns all output that is not reported yet.
+
+        The chunks of an earlier call may be replaced by longer ones, so that waiting output takes little memory.
+        """
         with self._lock:
+            newest = {id(chunk.task): at for at, chunk in enumerate(self._chunks)}
             for run in running:
                 # Once an attempt has ended, `finish` sends the rest of its output with the result.
                 offset, text = run.output.drain() if run.result is None else (0, "")
-                if text:
+                if not text:
+                    continue
+                at = newest.get(id(run.task))
+                if at is not None and characters(waiting := self._chunks[at]) <= SHORT_OUTPUT:
+                    self._chunks[at] = LogChunk(run.task, waiting.offset, waiting.text + text)
+                else:
                     self._chunks.append(LogChunk(run.task, offset, text))
             return list(self._chunks)
 
@@ -70,6 +81,13 @@ class Outbox:
         """Return all results that are not reported yet."""
         with self._lock:
             return list(self._ended.items())
+
+    def result_batches(self) -> list[list[tuple[RunningTask, FinishedAttempt]]]:
+        """Return the same results in batches. Those with much output come last, because they can take long."""
+        results = self.results()
+        short = [(run, end) for run, end in results if characters(end.log) <= SHORT_OUTPUT]
+        long = [(run, end) for run, end in results if characters(end.log) > SHORT_OUTPUT]
+        return [batch for ends in (short, long) for batch in batches(ends, lambda end: characters(end[1].log))]
 
     def remove_results(self, runs: Iterable[RunningTask]) -> None:
         """Remove the results of these attempts after they have been reported."""

@@ -104,7 +104,7 @@ class ResultSender:
 
     def send_all(self) -> None:
         """Report all results in the outbox. Raises Unavailable."""
-        for portion in batches(self._outbox.results(), lambda end: len(end[1].log.text)):
+        for portion in self._outbox.result_batches():
             self.send(portion, self._report.finished)
 
     def send(

@@ -16,6 +16,7 @@ from common.process.logs import secret_masker
 from common.process.service import Service
 from common.startup.resources import Resources
 from common.text.decoding import UNSAFE
+from stage5_ops.base.agent_api.errors import Overloaded
 
 GROUP = "failing-services"
 FAILS_FOR, HANGS_FOR = 10.0, 90.0
@@ -44,6 +45,9 @@ def failing_services(resources: Resources) -> list[FailingService]:
         error, began = health.error, health.step_began
         if began is not None and now - began >= HANGS_FOR:
             found.append(FailingService(name=health.name))
+        elif isinstance(error, Overloaded):
+            # The server reports this once, and not for each of its agents.
+            continue
         elif error and health.last_failure - health.first_failure >= min(FAILS_FOR, settings.problem_after):
             text = secret_masker(settings.secrets())(describe(error))
             found.append(FailingService(name=health.name, error=text, unexpected=not isinstance(error, DtsError)))

@@ -29,6 +29,7 @@ from stage5_ops.agents.joined.exchange import Exchange
 from stage5_ops.agents.joined.http import Connection
 from stage5_ops.agents.joined.lease import GatewayLeases
 from stage5_ops.agents.joined.orders import OrderPoller, Orders
+from stage5_ops.agents.joined.output_pacer import OutputPacer
 from stage5_ops.agents.joined.report import GatewayReport
 from stage5_ops.agents.sandbox.wiring import support_sandbox
 from stage5_ops.agents.secrets.wiring import support_secrets
@@ -88,6 +89,7 @@ def compose(
     leases.before_take = partial(process.spool.replay, report)
     orders.on_stop = partial(leases.set_unready, agent, boot, STOPPING)
     spooler, reporter = process.reporting(report)
+    reporter.output_is_due = OutputPacer(lambda: leases.output_every, lambda: poller.watched, clock).is_due
     exchange = Exchange(asking, backend, assigned, process.runs, reporter)
     exchange.on_few_left, poller.waiting = poller.wakeup.set, assigned
     wait = support_wait(process, assigned, exchange.start, backend.confirm)

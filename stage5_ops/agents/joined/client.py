@@ -11,13 +11,15 @@ from common.clock import Clock
 from common.domain.errors import Rejected, Unavailable, Unready
 from common.text.decoding import UNSAFE
 from stage5_ops.agents.joined.http import Connection, Response
-from stage5_ops.base.agent_api.errors import Refused, WrongServer
-from stage5_ops.base.agent_api.protocol import A, Call, Q
+from stage5_ops.base.agent_api.errors import ERRORS, NotServed, Overloaded, Refused, WrongServer
+from stage5_ops.base.agent_api.protocol import OUTPUT, A, Call, Q
 
 ANSWER_WITHIN = 20.0
 """The usual time limit of a request, in seconds."""
 FIRST_PAUSE, LONGEST_PAUSE = 0.2, 5.0
 """The pause after a failure doubles from the first to the longest. Up to half of it is left out at random."""
+LONGEST_RETRY_AFTER = 10.0
+"""A longer Retry-After counts as so many seconds. Connections stay open for that long."""
 REQUESTS = 3
 """How many requests one client makes at once. The server limits those of each agent."""
 _HINTS = {
@@ -40,16 +42,27 @@ class Backoff:
     def __init__(self, clock: Clock) -> None:
         self._clock, self._longest, self._until = clock, 0.0, 0.0
         self.jitter: Callable[[], float] = random.random
+        self._why = ""
+        self._overloaded = False
 
     @property
     def left(self) -> float:
         """How many seconds are left of the current pause."""
         return max(0.0, self._until - self._clock.monotonic())
 
-    def failed(self) -> None:
-        """Begin a pause, which is about twice as long as the one before."""
+    def failed(self, why: str = "", retry_after: float = 0.0, *, overloaded: bool = False) -> None:
+        """Begin a pause, which is about twice as long as the one before, and at least `retry_after` seconds."""
+        self._why = why
+        self._overloaded = overloaded
         self._longest = min(LONGEST_PAUSE, max(FIRST_PAUSE, 2 * self._longest))
-        self._until = self._clock.monotonic() + self._longest * (1 - self.jitter() / 2)
+        spread = self.jitter() / 2
+        asked = min(retry_after, LONGEST_RETRY_AFTER)
+        self._until = self._clock.monotonic() + max(self._longest * (1 - spread), asked * (1 + spread))
+
+    def check(self) -> None:
+        """Raise Unavailable during a pause."""
+        if self.left:
+            raise Overloaded(self._why) if self._overloaded else Unavailable(self._why)
 
     def succeeded(self) -> None:
         """End the pause. The next one is short again."""
@@ -70,7 +83,9 @@ class GatewayClient:
         self._all: list[Connection] = []
         self._idle: list[Connection] = []
         self._closed = False
-        self.backoff, self._failure = Backoff(clock), ""
+        self.backoff = Backoff(clock)
+        self.output_backoff = Backoff(clock)
+        """A busy server refuses output first, which must not delay results."""
 
     @property
     def pause(self) -> float:
@@ -82,28 +97,28 @@ class GatewayClient:
 
         During the pause after a failure it sends nothing and raises Unavailable, unless the request is `urgent`.
         """
+        backoff = self.output_backoff if call.name == OUTPUT.name else self.backoff
         if not urgent:
-            self.check_pause()
+            backoff.check()
+        retry_after = 0.0
         try:
-            answer = _read(call, *self._send(call.path, request.encode(), timeout))
+            response, server = self._send(call.path, request.encode(), timeout)
+            # A server that starts or fails over asks for a pause, too. The lease does not wait for that.
+            if response.overloaded or not (urgent and response.status == 503):
+                retry_after = response.retry_after
+            answer = _read(call, response, server)
         except Unavailable as error:
-            self.back_off(str(error))
+            backoff.failed(str(error), retry_after, overloaded=isinstance(error, Overloaded))
             raise
         except Revoked:
             self._on_revoked()
             raise
-        self.backoff.succeeded()
+        backoff.succeeded()
         return answer
 
     def back_off(self, why: str) -> None:
         """Begin a pause, as after a failure."""
-        self._failure = why
-        self.backoff.failed()
-
-    def check_pause(self) -> None:
-        """Raise Unavailable during a pause."""
-        if self.pause:
-            raise Unavailable(self._failure)
+        self.backoff.failed(why)
 
     def close(self) -> None:
         """Close all connections. Requests that wait for an answer raise Unavailable, and so do later ones."""
@@ -152,8 +167,12 @@ def _error(response: Response, server: str) -> Exception:
         return Refused(code, detail)
     hint = f"it redirects to {_shown(response.location)}" if response.location else _HINTS.get(status, "")
     hint = detail if detail and status != 404 else hint
-    passing = status in (408, 425, 429) or status >= 500
-    return (Unready if passing else WrongServer)(f"{server} answered HTTP {status}{': ' if hint else ''}{hint}")
+    text = f"{server} answered HTTP {status}{': ' if hint else ''}{hint}"
+    if status < 500 and status not in (408, 425, 429):
+        return WrongServer(text)
+    if response.overloaded:
+        return Overloaded(text)
+    return NotServed(text) if code in ERRORS else Unready(text)
 
 
 def _problem(body: bytes) -> tuple[str, str]:

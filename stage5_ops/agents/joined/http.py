@@ -20,6 +20,8 @@ from common.process.release import release
 from dts_client.dialer import Dialer, detect_lost_link, first_connection, peer_of
 from dts_client.errors import Untrusted
 from dts_client.tls import UNKNOWN_ISSUER, WRONG_ADDRESS, WRONG_HOST, handshake_error
+from stage5_ops.base.agent_api.errors import OVERLOADED
+from stage5_ops.base.agent_api.protocol import LEASE, RENEW
 
 CONNECT_WITHIN = 10.0
 IDLE = 20.0
@@ -39,6 +41,9 @@ class Response(NamedTuple):
     status: int
     body: bytes
     location: str = ""
+    retry_after: float = 0.0
+    """In seconds."""
+    overloaded: bool = False
 
 
 class Connection(Protocol):
@@ -157,7 +162,7 @@ class HttpConnection:
             served = False
             try:
                 response = self._send(path, body, timeout)
-                served = response.status in SERVED
+                served = _may_stay(path, response)
                 return response
             finally:
                 if self.peer and served:
@@ -212,7 +217,14 @@ class HttpConnection:
             why = f"no answer within {timeout:.3g} s" if isinstance(error, TimeoutError) else "the connection was cut"
             raise Unanswered(f"{self.name} did not answer: {why}") from error
         self._used_at = time.monotonic()
-        return Response(answer.status, content, answer.getheader("Location", ""))
+        retry_after = answer.getheader("Retry-After", "").strip()
+        return Response(
+            answer.status,
+            content,
+            answer.getheader("Location", ""),
+            retry_after=float(retry_after) if retry_after.isdecimal() else 0.0,
+            overloaded=answer.getheader(OVERLOADED) is not None,
+        )
 
     def _request(self, http: HTTPConnection, path: str, body: bytes) -> None:
         parts = body if len(body) <= BLOCK else (body[at : at + BLOCK] for at in range(0, len(body), BLOCK))
@@ -224,6 +236,13 @@ class HttpConnection:
         if self._http:
             self._http.close()
             self._http = None
+
+
+def _may_stay(path: str, response: Response) -> bool:
+    """Changing servers takes a TLS handshake for each connection. Under overload, only the lease is worth that."""
+    if response.overloaded:
+        return path not in (LEASE.path, RENEW.path)
+    return response.status in SERVED
 
 
 def connect(routes: Sequence[Route], timeout: float) -> tuple[Route, HTTPConnection]:

@@ -3,13 +3,14 @@
 import contextlib
 import json
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any
 
 from common.clock import Clock
 from common.domain.errors import Unavailable
 from common.domain.messages import Heartbeat
 from stage1_mvp.agent.safety.lease import LeaseTiming
-from stage5_ops.agents.joined.client import GatewayClient, Revoked
+from stage5_ops.agents.joined.client import FIRST_PAUSE, LONGEST_PAUSE, GatewayClient, Revoked
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.conversion import beat_to_wire
 from stage5_ops.base.agent_api.errors import Refused
@@ -40,18 +41,23 @@ class GatewayLeases:
         self._several_servers = False
         self._seconds, self._renew_every = USUAL_LEASE, USUAL_LEASE / 3
         self._renewed_at: float | None = None
+        self.output_every = 0.0
+        """As in the server's last answer."""
         self._beats = 0
         self._unready = self._unready_sent = ""
 
     def timing(self) -> LeaseTiming:
         """Return the times that the server has named. After a failure, the pauses are those of the back-off."""
-        pause = self._client.pause
+        pause = min(self._client.pause, LONGEST_PAUSE)
+        timing = LeaseTiming(self._seconds, max(0.2, self._seconds / 10), self._renew_every, take_after=max(0.2, pause))
+        if not pause:
+            return timing
         if self._several_servers:
             pause = min(pause, NEXT_SERVER_AFTER)
-        renew_after = min(pause, self._renew_every / 2) if pause else self._renew_every
-        return LeaseTiming(
-            self._seconds, max(0.2, self._seconds / 10), renew_after, take_after=max(0.2, self._client.pause)
-        )
+        if (left := self._until_last_try(timing)) > 0:
+            # Whatever the server asks for, several tries must fit into the rest of the lease.
+            pause = min(pause, max(FIRST_PAUSE, left / 3))
+        return replace(timing, renew_after=min(pause, self._renew_every / 2))
 
     def take(self, agent: str, boot: str, seconds: float, info: Mapping[str, str | int]) -> bool:
         """Raises Revoked. A new boot waits for the lease of another boot; one that has had the lease gives up."""
@@ -109,6 +115,7 @@ class GatewayLeases:
     def _note(self, answer: LeaseAnswer | RenewAnswer, sent: float, unready: str) -> None:
         self._seconds, self._renew_every = answer.seconds, min(answer.renew_every, answer.seconds / 2)
         self._renewed_at, self._unready_sent = sent, unready
+        self.output_every = answer.output_every
         if answer.servers is not None:
             self._several_servers = len(answer.servers) > 1
             self.on_servers(answer.servers)
@@ -116,9 +123,13 @@ class GatewayLeases:
     def _time_left(self) -> float:
         """Return the time limit of a renewal: generous, but over before the fence's deadline."""
         timing = self.timing()
-        left = (self._renewed_at or 0.0) + timing.seconds - timing.margin - self._clock.monotonic()
         usual = timing.seconds / (10 if self._several_servers else 5)
-        return max(timing.answer_within, min(left - timing.answer_within, max(SLOW_ANSWER, usual)))
+        return max(timing.answer_within, min(self._until_last_try(timing), max(SLOW_ANSWER, usual)))
+
+    def _until_last_try(self, timing: LeaseTiming) -> float:
+        """Return for how many more seconds a renewal can begin, and be answered before the fence's deadline."""
+        deadline = (self._renewed_at or 0.0) + timing.seconds - timing.margin
+        return deadline - timing.answer_within - self._clock.monotonic()
 
 
 def lease_request(

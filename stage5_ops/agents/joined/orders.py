@@ -16,12 +16,14 @@ from stage2_zk.agent.inbox import AssignedAttempts
 from stage5_ops.agents.joined.client import GatewayClient, Revoked
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.conversion import pairs
-from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.errors import NotServed, Overloaded, Refused
 from stage5_ops.base.agent_api.protocol import LONGEST_WAIT, PollAnswer
 
 log = logging.getLogger("dts.orders")
 
 SHORTEST_WAIT = 0.5
+WATCHED_WAIT = 5.0
+"""The longest wait while somebody reads a log. Only the next poll shows that the reader has left."""
 LATE = 10.0
 """How many seconds after the end of its wait a poll counts as unanswered."""
 REST = 0.3
@@ -103,6 +105,8 @@ class OrderPoller(Service):
         self._client, self._boot, self._follow, self._clock = client, boot, follow, clock
         self._version, self._hung_up = "", False
         self.wait = LONGEST_WAIT
+        self.watched = False
+        """As in the server's last answer."""
         self.wakeup: threading.Event = threading.Event()
         """Set it when only FEW attempts are left to start, and when none is."""
         self.waiting: Sized = ()
@@ -113,7 +117,8 @@ class OrderPoller(Service):
             return 1.0
         # After a failure the version is empty, so the next answer comes at once, and shows that the server is back.
         version, self._version, began = self._version, "", self._clock.monotonic()
-        request = protocol.PollRequest(boot=self._boot, version=version, wait=self.wait if version else 0.0)
+        wait = min(self.wait, WATCHED_WAIT) if self.watched else self.wait
+        request = protocol.PollRequest(boot=self._boot, version=version, wait=wait if version else 0.0)
         try:
             state = self._client.call(protocol.POLL, request, request.wait + LATE)
         except Revoked:
@@ -122,26 +127,34 @@ class OrderPoller(Service):
             # Without a lease. The LeaseKeeper notices that too, and takes it again or ends this boot.
             self._client.back_off(str(error))
             return max(REST, self._client.pause)
-        except Unavailable:
+        except Overloaded:
+            self._version = version
+            return self._client.pause
+        except Unavailable as error:
             waited = min(self._clock.monotonic() - began, request.wait)
-            if waited >= SHORTEST_WAIT:
-                self.wait = max(SHORTEST_WAIT, waited * 2 / 3)
-            elif not self._hung_up:
+            if waited < SHORTEST_WAIT and not self._hung_up:
                 raise
+            self._shorten_wait(error, waited)
             return self._client.pause
         self.wakeup.clear()
+        self.watched = state.watched
         self._follow(state)
         self._version = state.version
         if state.version == version:
-            return self._unchanged(self._clock.monotonic() - began)
+            return self._unchanged(self._clock.monotonic() - began, wait)
         rest = BACKLOG_REST if len(self.waiting) > FEW else BUSY_REST
         return rest if state.assigned else 0
 
-    def _unchanged(self, waited: float) -> float:
-        if waited < self.wait / 2:
+    def _shorten_wait(self, error: Unavailable, waited: float) -> None:
+        # If dts itself has answered, no proxy has cut the poll.
+        if not isinstance(error, NotServed):
+            self.wait = max(SHORTEST_WAIT, waited * 2 / 3)
+
+    def _unchanged(self, waited: float, wait: float) -> float:
+        if waited < wait / 2:
             # The server did not let it wait.
             return REST
-        self.wait = min(LONGEST_WAIT, self.wait * 1.05)
+        self.wait = max(self.wait, min(LONGEST_WAIT, wait * 1.05))
         return 0
 
     def hang_up(self) -> None:

@@ -47,7 +47,7 @@ class GatewayReport:
 
     def logs(self, chunks: Sequence[LogChunk]) -> None:
         # Checked first, or all that has piled up in an outage would be converted again and again.
-        self._client.check_pause()
+        self._client.output_backoff.check()
         with contextlib.suppress(Revoked):
             self._send_logs(_merged(chunks))
 
@@ -55,13 +55,20 @@ class GatewayReport:
         """Long output is sent before its result, because the server takes output only while an attempt runs."""
         if not ends:
             return
-        self._client.check_pause()
+        self._client.backoff.check()
         with contextlib.suppress(Revoked):
-            longest = self._largest // WIDEST // 2
-            self._send_logs([end.log for end in ends if len(end.log.text) > longest])
-            short = (end.without_log() if len(end.log.text) > longest else end for end in ends)
-            for batch in _batches(map(end_to_wire, short), self._largest):
+            for batch in _batches(map(self._with_short_log, ends), self._largest):
                 self._send_ends(batch)
+
+    def _with_short_log(self, end: FinishedAttempt) -> End:
+        """Convert a result. If its output does not fit into the same request, send that now."""
+        room = self._largest // 2
+        if len(end.log.text) <= room:
+            whole = end_to_wire(end)
+            if len(end.log.text) * WIDEST <= room or len(whole.encode()) <= room:
+                return whole
+        self.logs([end.log])
+        return end_to_wire(end.without_log())
 
     def _send_logs(self, chunks: Sequence[LogChunk]) -> None:
         done: dict[tuple[str, int], float] = {}

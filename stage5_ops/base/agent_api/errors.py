@@ -1,6 +1,6 @@
 """The refusals that a joined agent can get; see docs/reference/agent-protocol.md. Internal."""
 
-from common.domain.errors import Rejected, Unavailable
+from common.domain.errors import Rejected, Unavailable, Unready
 
 ERRORS = {
     "NOT_JSON": (400, "The body is not JSON"),
@@ -20,6 +20,8 @@ ERRORS = {
     "UNAVAILABLE": (503, "The server can't serve the request now; repeat it"),
 }
 """The `code` of a problem document -> its HTTP status and title. `join` has further ones."""
+OVERLOADED = "Dts-Overloaded"
+"""The header of a 503 from a server that works, but has too much to do."""
 
 
 class Refused(Rejected):
@@ -28,6 +30,14 @@ class Refused(Rejected):
     def __init__(self, code: str, detail: str) -> None:
         super().__init__(detail)
         self.code = code
+
+
+class NotServed(Unready):
+    """dts itself, and not a proxy, has answered that the request must be repeated."""
+
+
+class Overloaded(NotServed):
+    """The server works, but could not serve the request in time."""
 
 
 class WrongServer(Unavailable):

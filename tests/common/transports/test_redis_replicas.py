@@ -18,6 +18,7 @@ from common.messaging.dead_letters import DeadLetter, RedisDeadLetters
 from common.messaging.redis.list import RedisListQueue
 from common.store.keys import Keys
 from common.store.leases import Leases
+from common.store.pipelining import run_together
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect, redis_errors
 from dts_tools.lab.ports import LOOPBACK, free_ports
@@ -117,10 +118,17 @@ def push_by_hand(client: Redis) -> None:
         client.execute_command("lpush", KEYS.tasks_queue, "{}")  # type: ignore[no-untyped-call]
 
 
+def start_in_a_batch(client: Redis) -> None:
+    store = TaskStore(client, KEYS)
+    starts = [store.report_and_start([], [Attempt(name, 1)], AGENT, BOOT) for name in ("dispatched", "running")]
+    assert not [result for result in run_together(starts) if isinstance(result, Exception)]
+
+
 CHANGES: dict[str, Callable[[Redis], object]] = {
     "submit": submit,
     "cancel": lambda client: TaskStore(client, KEYS).cancel(["running"], "test"),
     "start": lambda client: TaskStore(client, KEYS).start([Attempt("dispatched", 1)], AGENT, BOOT),
+    "start in a batch": start_in_a_batch,
     "drain": lambda client: TaskStore(client, KEYS).drain(AGENT, "test"),
     "report by a list": put,
     "push by hand": push_by_hand,

@@ -100,4 +100,4 @@ class Joined(Tasks):
     def recover(self) -> None:
         """End the trouble, and the pause after it."""
         self.proxy = lambda _path, _body: None
-        self.clock.ahead += self.client.pause
+        self.clock.ahead += max(self.client.pause, self.client.output_backoff.left)

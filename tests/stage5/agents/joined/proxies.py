@@ -45,6 +45,7 @@ class ReverseProxy(_Proxy):
         self.loses: Callable[[str], bool] = lambda _: False
         self.cut_after, self.cuts = 60.0, 0
         self.seen: list[str] = []
+        self.more_headers: dict[str, str] = {}
 
 
 class _Forwarder(BaseHTTPRequestHandler):
@@ -70,6 +71,8 @@ class _Forwarder(BaseHTTPRequestHandler):
         if proxy.loses(path):
             raise ConnectionAbortedError
         self.send_response_only(status)
+        for name, value in proxy.more_headers.items():
+            self.send_header(name, value)
         self.send_header("Content-Length", str(len(content)))
         self.end_headers()
         self.wfile.write(content)

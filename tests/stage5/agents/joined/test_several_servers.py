@@ -22,8 +22,8 @@ from stage5_ops.agents.joined.http import HttpConnection, Peer, Response, Routes
 from stage5_ops.agents.joined.known_servers import KnownServers
 from stage5_ops.agents.joined.lease import GatewayLeases
 from stage5_ops.agents.presence.store import renew_every
-from stage5_ops.base.agent_api.errors import WrongServer
-from stage5_ops.base.agent_api.protocol import LeaseAnswer
+from stage5_ops.base.agent_api.errors import OVERLOADED, WrongServer
+from stage5_ops.base.agent_api.protocol import OUTPUT, POLL, RENEW, LeaseAnswer
 from tests.stage5.agents.joined.proxies import ReverseProxy
 from tests.stage5.agents.joined.test_connections import https, join
 from tests.support.patience import PATIENCE
@@ -113,6 +113,20 @@ def test_a_poll_leaves_a_server_at_which_another_request_has_failed(pair: Pair) 
         assert isinstance(poll.exception(PATIENCE), Unanswered)
         over.set()
         until(lambda: polls.send("/next", b"", PATIENCE).status == 200 and "/next" in second.seen, what="the next poll")
+
+
+def test_an_overloaded_server_is_left_only_if_it_refuses_a_renewal(pair: Pair) -> None:
+    first, _ = pair
+    first.before = lambda _: 503
+    first.more_headers = {OVERLOADED: "1", "Retry-After": "2"}
+    routes = Routes(ServerAddress.parse(first.url).route("", {}))
+    with closing(HttpConnection(routes)) as connection:
+        assert connection.send(POLL.path, b"", PATIENCE).retry_after == 2
+        opened = connection._http
+        routes.replace([ServerAddress.parse(server.url).route("", {}) for server in pair])
+        assert all(connection.send(call.path, b"", PATIENCE).overloaded for call in (POLL, OUTPUT, RENEW))
+        assert connection._http is opened
+        until(lambda: connection.send(RENEW.path, b"", PATIENCE).status == 200, what="the other server")
 
 
 class Failover(SystemClock):

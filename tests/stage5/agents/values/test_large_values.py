@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 from redis import Redis
 
+from common.clock import SystemClock
 from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.errors import Unavailable
 from common.domain.result import success
@@ -15,6 +16,7 @@ from common.features.stage5.fields import PARAM_FILES
 from common.features.upgrades.agents import fields_lacking, fields_used
 from common.features.upgrades.versions import FIELDS, RETURNS
 from common.store.codec import BRIEF, decode_brief
+from stage5_ops.agents.joined.client import Backoff
 from stage5_ops.agents.joined.report import GatewayReport
 from stage5_ops.agents.values.report import ValuesReport
 from stage5_ops.automation.jobs.flows.delivery import delivery_fields
@@ -39,8 +41,9 @@ class Sender:
         self.attempt = self.agent.running("a", returns="json", retries=2)
         self.before: Callable[[str, int], object] = lambda _name, _size: None
 
-    def check_pause(self) -> None:
-        pass
+    @property
+    def backoff(self) -> Backoff:
+        return Backoff(SystemClock())
 
     def call(self, call: Call[Q, A], request: Q, timeout: float = 0.0) -> A:
         self.before(call.name, len(request.encode()))

@@ -1,0 +1,32 @@
+"""OutputPacer: lets output wait while nobody watches it, so that a large fleet sends few requests. Internal."""
+
+import random
+from collections.abc import Callable, Sequence
+
+from common.clock import Clock
+from common.domain.attempt import LogChunk
+
+MUCH = 65_536
+"""So many characters of output don't wait any longer."""
+
+
+class OutputPacer:
+    """Use `is_due` in one thread. `every` returns the server's `outputEvery`, and `watched` that field of a poll."""
+
+    def __init__(self, every: Callable[[], float], watched: Callable[[], bool], clock: Clock) -> None:
+        self._every = every
+        self._watched = watched
+        self._clock = clock
+        # Otherwise all agents of a rollout would send at the same moments.
+        self._jitter = 0.8 + 0.4 * random.random()
+        self._since: dict[tuple[str, int, int], float] = {}
+        """When each waiting chunk was first seen, by its attempt and offset."""
+
+    def is_due(self, chunks: Sequence[LogChunk]) -> bool:
+        """Return whether to send these chunks now. They are all output that is not stored yet."""
+        now = self._clock.monotonic()
+        places = [(chunk.task.task_id, chunk.task.attempt, chunk.offset) for chunk in chunks]
+        self._since = {place: self._since.get(place, now) for place in places}
+        if self._watched() or sum(len(chunk.text) for chunk in chunks) >= MUCH:
+            return True
+        return now >= min(self._since.values(), default=now) + self._jitter * self._every()
