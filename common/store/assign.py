@@ -2,15 +2,16 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from common.domain.attempt import Attempt
+from common.domain.batches import batches
 from common.domain.status import ANSWERS, Answer, Status
 from common.domain.task import Task
 from common.store import BATCH
 from common.store.base import BaseWriter, decode_answers, encode_epoch
 from common.store.codec import BRIEF, decode_brief
-from common.store.reasons import encode_choice_id
+from common.store.reasons import encode_choice_id, encode_line_reason
 from common.text.phrases import encode_phrases, values_of
 from common.transports.redis.client import redis_errors
 
@@ -40,6 +41,24 @@ class Deferral:
     task_id: str
     why: str
     aside: float = 0.0
+    digest: str = ""
+    """Internal. If it is set, the leader parks the task instead, with all others that have this digest."""
+
+
+class Wake(NamedTuple):
+    """How many tasks of a line should be in the queue, and why no agent fits it, if that is so. Internal."""
+
+    line: str
+    wanted: int
+    why: str = ""
+
+
+class Woken(NamedTuple):
+    """How many tasks of a line have joined the queue, and how many are behind the wanted ones. Internal."""
+
+    answer: Answer
+    joined: int
+    behind: int
 
 
 class AssignOperations(BaseWriter):
@@ -96,6 +115,26 @@ class AssignOperations(BaseWriter):
             for arg in (one.task_id, int(one.aside * 1000), one.why, encode_phrases(values_of(one.why)))
         ]
         return Answer(self._scripts.call("defer", by, keys, [encode_epoch(epoch), *args]))
+
+    def park(self, task_ids: Sequence[str], digest: str, why: str, by: str, epoch: int) -> tuple[Answer, list[str]]:
+        """Move ready tasks with equal requirements from the queue to a line, until `wake`. Only the leader calls this.
+
+        Returns OK or FENCED, and their lines. There are several if large runs of stage 5 take turns.
+        """
+        answer = "OK"
+        lines: list[str] = []
+        for part in batches(task_ids, BATCH):
+            keys = [self.keys.epoch, self.keys.pending, *map(self.keys.task, part)]
+            args = [str(encode_epoch(epoch)), digest, encode_line_reason(why), *part]
+            answer, *used = self._scripts.call("park", by, keys, args)
+            lines += used
+        return Answer(answer), lines
+
+    def wake(self, wakes: Sequence[Wake], by: str, epoch: int) -> list[Woken]:
+        """Put the first tasks of lines into the queue, unless they are there. Only the leader calls this."""
+        items = ((list[str](), [line, wanted, encode_line_reason(why)]) for line, wanted, why in wakes)
+        answers = self._batch("wake", by, [self.keys.epoch], [encode_epoch(epoch)], items)
+        return [Woken(Answer(answer), joined, behind) for answer, joined, behind in answers]
 
     def abandon(self, tasks: Sequence[tuple[str, str]], by: str, epoch: int) -> list[Answer]:
         """Fail tasks that only a lost agent could run: PENDING -> FAILED. Only the leader calls this.

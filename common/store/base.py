@@ -18,7 +18,7 @@ from common.features import store_hooks
 from common.store import BATCH
 from common.store.codec import decode_task
 from common.store.keys import Keys
-from common.store.reasons import decode_entry, within_quota
+from common.store.reasons import decode_entry, decode_line_reason, within_quota
 from common.store.scripts import Scripts
 from common.text.phrases import decode_phrases, with_phrases
 from common.transports.redis.client import redis_errors
@@ -152,16 +152,31 @@ class BaseReader:
 
     def _listed(self, task_ids: Sequence[str]) -> list[Hash]:
         keys = [self.keys.task(task_id) for task_id in task_ids]
-        return [
+        hashes: list[Hash] = [
             ResponseError("WRONGTYPE") if flat is None else dict(zip(flat[::2], flat[1::2], strict=True))
             for flat in self._scripts.call("summaries", "", keys, [LISTED])
         ]
+        self._add_line_reasons(hashes)
+        return hashes
 
     def _hashes(self, task_ids: Sequence[str]) -> list[Hash]:
         hashes = read_hashes(self._redis, [self.keys.task(task_id) for task_id in task_ids])
         with redis_errors():
             store_hooks.add_shared(self._redis, self.keys, hashes, store_hooks.FOR_READERS)
+        self._add_line_reasons(hashes)
         return hashes
+
+    def _add_line_reasons(self, hashes: Sequence[Hash]) -> None:
+        """Give parked tasks the reason of their line, unless they have a newer one of their own."""
+        parked = [task for task in hashes if isinstance(task, dict) and "parkedIn" in task and "waiting" not in task]
+        if not parked:
+            return
+        lines = sorted({task["parkedIn"] for task in parked})
+        with redis_errors():
+            stored = self._redis.hmget(self.keys.line_reasons, lines)
+        reasons = dict(zip(lines, map(decode_line_reason, stored), strict=True))
+        for task in parked:
+            task.update(reasons[task["parkedIn"]])
 
 
 class BaseWriter(BaseReader):

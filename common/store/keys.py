@@ -10,7 +10,7 @@
     tasks:cancelling           zset     ids of running tasks with a cancel request, by its time (ms)
     tasks:unreachable          zset     ids of running tasks that wait for their unreachable agent, by since when (ms)
     tasks:expiring             zset     ids of tasks with a startBy that have not started, by that time (ms)
-    tasks:unplaceable          zset     ids of waiting tasks that no agent can run, by when a leader last saw that (ms)
+    tasks:unplaceable          zset     ids of tasks that are delayed because their strategy failed, by when (ms)
     tasks:ended                list     ids of ended tasks that others may wait for; only a hint
     tasks:dead                 list     JSON notes on tasks that were given up because they lost their agents
     figures                    hash     a minute's end (s) -> JSON: how many tasks had or got each status, for a day
@@ -27,6 +27,10 @@
     reports:applied            hash     agent -> "<boot> <number>" of its newest status update that was stored
     reports:refused            hash     answer -> how many status updates were refused with it
     queue:delayed              zset     ids of the tasks that wait for a time or a retry, by that time (ms)
+    parked:<line>              zset     ids of the tasks that wait for the same agents or limit, by their turn (ms)
+    parking:agents             zset     the lines of tasks that wait for an agent
+    parking:reasons            hash     such a line -> why no agent fits, as JSON; empty if it only waits for slots
+    parking:limits             zset     the lines of tasks that wait for a limit, by their next check (ms)
     retry:reserved             hash     by workflow, how many tasks a bulk retry is about to add; expires
     bell:pending               list     at most one element, which wakes a waiting agent
     bell:needs                 list     at most one element, which wakes whoever judges tasks that wait for others
@@ -103,6 +107,9 @@ class Keys:
         self.refused = f"{namespace}reports:refused"
         self.pending, self.retry_reserved = f"{namespace}queue:pending", f"{namespace}retry:reserved"
         self.delayed = f"{namespace}queue:delayed"
+        self.agent_lines = f"{namespace}parking:agents"
+        self.line_reasons = f"{namespace}parking:reasons"
+        self.limit_lines = f"{namespace}parking:limits"
         self.known_agents = f"{namespace}agents:known"
         self.seen_agents = f"{namespace}agents:seen"
         self.project_lanes, self.owner_log = f"{namespace}projects:lanes", f"{namespace}agents:projects:log"
@@ -161,6 +168,9 @@ class Keys:
 
     def limit(self, key: str) -> str:
         return f"{self.limit_prefix}{key}"
+
+    def parked(self, line: str) -> str:
+        return f"{self.namespace}parked:{line}"
 
     def needed(self, task_id: str) -> str:
         return f"{self.task_prefix}{task_id}:needed"

@@ -9,13 +9,27 @@ from typing import Any
 from pydantic_core import to_json
 
 from common.domain.errors import QueueFull
-from common.text.phrases import Phrase, decode_phrase, decode_phrases, id_of, values_of
+from common.text.phrases import Phrase, decode_phrase, decode_phrases, encode_phrases, id_of, values_of
 
 
 def encode_choice_id(why: str) -> bytes:
     """Return the id and the values of the reason in an Assignment's `why`, as JSON; empty if the reason has no id."""
     because, *_ = values_of(why) or ("",)
     return to_json(because.encoded()[1:]) if id_of(because) else b""
+
+
+def encode_line_reason(why: str) -> str:
+    """Return the reason of a line of parked tasks as JSON, with the fields in which a single task has its reason."""
+    return json.dumps({"waiting": why, "waitingIds": encode_phrases(values_of(why))}) if why else ""
+
+
+def decode_line_reason(stored: str | bytes | None) -> dict[str, str]:
+    """Return the fields from `encode_line_reason`. There are none if the reason is missing or invalid."""
+    try:
+        fields = json.loads(stored or "")
+        return {name: str(fields[name]) for name in ("waiting", "waitingIds")}
+    except (ValueError, KeyError, TypeError):
+        return {}
 
 
 def decode_entry(text: str | bytes) -> dict[str, Any]:

@@ -47,7 +47,8 @@ def _in_indexes(facts: TaskData, status: Status, keys: Keys) -> Iterator[Finding
 
 def _in_queues(facts: TaskData, status: Status, keys: Keys) -> Iterator[Finding]:
     queues = {keys.pending, keys.delayed} & facts.places
-    if status is Status.PENDING and not queues:
+    is_parked = any(place.startswith(keys.parked("")) for place in facts.places)
+    if status is Status.PENDING and not (queues or is_parked):
         yield Finding(QUEUES, facts.task_id, "PENDING, but in no queue")
     elif status is not Status.PENDING and queues:
         yield Finding(QUEUES, facts.task_id, f"{status}, but in {_list(queues)}")

@@ -94,7 +94,7 @@ class KeySpace:
             keys.limit_prefix: KeyKind.LIMIT,
         }
         plugins = {name: kind for module in plugin_modules("keys") for name, (kind, _) in module.KEYS.items()}
-        plugins |= dict.fromkeys(["project:<id>:tasks:<index>", "project:<id>:workflows:all"], "zset")
+        plugins |= dict.fromkeys(["project:<id>:tasks:<index>", "project:<id>:workflows:all", "parked:<line>"], "zset")
         plugins["project:<id>:names"] = "set"
         plugins["project:<id>:figures"] = "hash"
         plugins["project:<id>:audit"] = "stream"
@@ -110,7 +110,8 @@ class KeySpace:
             **dict.fromkeys([keys.known_agents, keys.drained, keys.used_features], "set"),
             **dict.fromkeys([keys.quarantined, keys.evicted, keys.cancelling, keys.expiring, keys.schedules], "zset"),
             keys.unreachable: "zset",
-            **dict.fromkeys([keys.unplaceable, keys.workflows], "zset"),
+            **dict.fromkeys([keys.unplaceable, keys.workflows, keys.agent_lines, keys.limit_lines], "zset"),
+            keys.line_reasons: "hash",
             keys.retry_reserved: "hash",
             **dict.fromkeys(
                 [keys.heartbeats, keys.applied, keys.refused, keys.schedule_outcomes, keys.seen_agents, keys.figures],

@@ -122,6 +122,12 @@ OVERDUE = Rule(
     repair="moves them there",
     verdict=Verdict.WARN,
 )
+PARKED = Rule(
+    "parked tasks",
+    "tasks that wait for a slot or a limit are woken",
+    "the leading scheduler, or the agent of stage 1, checks them every five seconds: start one, or read its log",
+    verdict=Verdict.WARN,
+)
 UNPLACED = Rule(
     "unplaceable tasks",
     "each waiting task has an agent that can run it",
@@ -168,7 +174,7 @@ FOREIGN = Rule(
 
 RULES = (
     *(INDEXES, QUEUES, HOLDINGS, CANCELS, DEADLINES, LIMITS, GHOSTS, EXPIRY, HASHES, HISTORIES, LEFTOVERS),
-    *(REQUESTS, KINDS, LEASES, ENDLESS, HELD, OVERDUE, UNPLACED, UNREACHABLE),
+    *(REQUESTS, KINDS, LEASES, ENDLESS, HELD, OVERDUE, PARKED, UNPLACED, UNREACHABLE),
     *(AGENTS, RETENTION, LETTERS, GIVEN_UP, FOREIGN),
 )
 """All rules, in the order of the report."""

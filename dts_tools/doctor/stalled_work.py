@@ -13,7 +13,7 @@ from common.domain.task import Task
 from common.features.queries.reader import TaskReader
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
-from dts_tools.doctor.rules import ENDLESS, HELD, KEPT, LEASES, OVERDUE, UNPLACED, UNREACHABLE, Finding
+from dts_tools.doctor.rules import ENDLESS, HELD, KEPT, LEASES, OVERDUE, PARKED, UNPLACED, UNREACHABLE, Finding
 from dts_tools.doctor.scanning import scan_members
 from dts_tools.doctor.task_data import TaskData, TaskInspector
 from dts_tools.doctor.tasks import BATCH
@@ -36,7 +36,18 @@ class StalledWorkCheck:
 
     def look(self) -> set[Finding]:
         """Return the current findings."""
-        return {*self._uncovered(), *self._endless(), *self._held(), *self._overdue(), *self._unplaced()}
+        waiting = {*self._overdue(), *self._unwoken(), *self._unplaced()}
+        return {*self._uncovered(), *self._endless(), *self._held(), *waiting}
+
+    def _unwoken(self) -> Iterator[Finding]:
+        keys = self._keys
+        with redis_errors():
+            now, _ = self._redis.time()
+            for name in self._redis.zrangebyscore(keys.limit_lines, "-inf", (now - LATE) * 1000, 0, KEPT):
+                yield Finding(PARKED, keys.parked(str(name)), f"its check was due more than {LATE:g} s ago")
+            for line in TaskReader(self._redis, keys).lines():
+                if line.since and not line.why and self._redis.zscore(keys.pending, line.first.task_id) is None:
+                    yield Finding(PARKED, line.first.task_id, f"is next for a free slot, but not in {keys.pending}")
 
     def _unplaced(self) -> Iterator[Finding]:
         for task in TaskReader(self._redis, self._keys).unplaceable(KEPT):

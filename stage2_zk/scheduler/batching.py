@@ -12,6 +12,7 @@ from common.startup.waker import Work
 from common.store.assign import Deferral
 from common.store.tasks import TaskStore
 from stage2_zk.scheduler.overtaking import Overtaking
+from stage2_zk.scheduler.parking import Parking
 from stage2_zk.scheduler.placement import Placement
 
 LIMIT = 500
@@ -70,7 +71,10 @@ class ReadyBatches:
     ) -> None:
         self._store, self._term, self._choices = store, term, choices
         self._bell, self._clock, self._activity = bell, clock, activity
-        self._overtaking = Overtaking(store, choices, clock)
+        self.parking = Parking(store, term, choices)
+        self._overtaking = Overtaking(store, choices, clock, self.parking)
+        self._parked = 0
+        """How many tasks were parked since the queue was last read. More of their kind may follow."""
         self._read_at = 0.0
         self._look_until = 0.0
         self._lacks_slots = False
@@ -103,7 +107,11 @@ class ReadyBatches:
         self._unmarked.append((self._clock.monotonic() + MARK_WITHIN, sent))
 
     def store_reasons(self, waiting: Sequence[Deferral]) -> None:
-        """Store why tasks wait, if the reason has changed."""
+        """Park the tasks that no agent fits. Store why the others wait, if the reason has changed."""
+        unplaceable = [one for one in waiting if one.digest]
+        self.parking.park(unplaceable)
+        self._parked += len(unplaceable)
+        waiting = [one for one in waiting if not one.digest]
         words = {one.task_id: one.why for one in waiting}
         new = [one for one in waiting if one.aside or self._stored_reasons.get(one.task_id) != one.why]
         self._stored_reasons = words
@@ -121,7 +129,7 @@ class ReadyBatches:
         self._choices.look()
         now, room = self._clock.monotonic(), self._choices.room
         self._mark_due(now)
-        if not room and now < self._read_at:
+        if not (room or self._parked) and now < self._read_at:
             # While all agents are full, the queue is read only now and then, to store why the next tasks wait.
             self._lacks_slots = True
             return LOOK_AGAIN
@@ -133,7 +141,9 @@ class ReadyBatches:
 
     def _offer_ready(self, assign: Assign, room: int, allowed: int, now: float) -> float:
         # Read no more than can be assigned: with short tasks, reading is most of the work.
-        most = min(allowed, max(room, FEW))
+        most = min(allowed, max(room, FEW, 2 * self._parked))
+        self._parked = 0
+        self.parking.wake(most)
         ready = self._store.ready(most)
         if len(ready) < most:
             self._overtaking.forget()
@@ -143,10 +153,10 @@ class ReadyBatches:
             return 0
         front = self._store.in_detail(ready) if self._choices.mixed else ready
         answers = assign(self._overtaking.for_lent_agents(front) if len(ready) == most else front)
-        blocked = len(answers) < len(ready) == most and self._choices.room
+        blocked = len(answers) + self._parked < len(ready) == most and self._choices.room
         if blocked and (behind := self._overtaking.next_tasks(ready)):
             answers = [*answers, *assign(behind[: allowed - len(answers)])]
-        if not answers:
+        if not (answers or self._parked):
             self._lacks_slots = not (blocked and self._overtaking.is_searching)
             return LOOK_AGAIN
         if len(ready) < most:

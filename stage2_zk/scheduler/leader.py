@@ -25,6 +25,7 @@ from stage2_zk.scheduler.scans.crash_loops import CrashLoopScan
 from stage2_zk.scheduler.scans.due import DueTaskScans
 from stage2_zk.scheduler.scans.lost_agents import LostAgentScan
 from stage2_zk.scheduler.scans.overdue import OverdueTaskScan
+from stage2_zk.scheduler.scans.parked import ParkedTaskScan
 from stage2_zk.scheduler.scans.pinned import PinnedTaskScan
 from stage2_zk.scheduler.scans.redis_failover import RedisFailoverScan
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
@@ -76,8 +77,10 @@ class Leader:
         self._narrow = narrow(self.store) if narrow else None
         keys, waker = resources.keys, resources.waker
         self.activity = waker.tasks
-        self._unplaceable = waker.work(keys.unplaceable)
-        self._due = waker.work(*self.activity.keys, keys.ended, due=[keys.delayed, keys.expiring], margin=0.2)
+        self._unplaceable = waker.work(keys.agent_lines, keys.unplaceable)
+        self._due = waker.work(
+            *self.activity.keys, keys.ended, due=[keys.delayed, keys.expiring, keys.limit_lines], margin=0.2
+        )
 
     def live(self) -> LiveAgents:
         """Return a new service that lists the live agents. Each term needs its own."""
@@ -136,6 +139,9 @@ class Leader:
         )
         assigner.batches.marks_late, assigner.batches.pause_after = self._marks_late, self.pause_after
         assigner.batches.start_room = self.start_room
+        parked = ParkedTaskScan(
+            store, term, assigner.batches.parking, agents=live.agents, clock=resources.clock, narrow=self._narrow
+        )
         judge.interrupt, schedules.interrupt = self._needs_bell.interrupt, self._schedules_bell.interrupt
         assigner.interrupt = self._bell.interrupt
         return [
@@ -145,6 +151,7 @@ class Leader:
             self.resting(StuckTaskScan(store, dispatches, term, spare=spare)),
             self.activity.wakes(overdue, alone=8),
             self.slowed(CrashLoopScan(store, term, agents=live.agents, clock=resources.clock), 0),
+            self._unplaceable.wakes(parked),
             self._unplaceable.wakes(PinnedTaskScan(store, term, agents=live.agents, clock=resources.clock)),
             self.slowed(judge, 0),
             self._due.wakes(due, 4, alone=8),

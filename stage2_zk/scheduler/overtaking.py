@@ -1,8 +1,10 @@
 """Overtaking: finds tasks for agents with room while the front of the queue waits for full agents. Internal.
 
-Without it, a backlog for one machine would keep all other machines idle.
+Without it, a backlog for one machine would keep all other machines idle. Most of a long backlog is parked, so that the
+queue stays short enough to search.
 """
 
+from collections import defaultdict
 from collections.abc import Sequence
 from functools import cache, partial
 from heapq import nsmallest
@@ -12,10 +14,13 @@ from common.clock import Clock
 from common.domain.task import Task
 from common.store.tasks import TaskStore
 from common.strategies.pool import Requirements
+from stage2_zk.scheduler.parking import Parking
 from stage2_zk.scheduler.placement import Placement
 
 AT_ONCE = 1000
 """The most tasks whose requirements one call reads."""
+LONGEST = 100
+"""How many tasks with equal requirements stay in the queue while their agents are full."""
 REST, REST_PER_TASK = 0.1, 1e-5
 """Seconds between two reads of all ids in the queue. A long queue is read less often."""
 
@@ -23,9 +28,9 @@ REST, REST_PER_TASK = 0.1, 1e-5
 class Overtaking:
     """Searches each project's part of the queue by itself, and only while one of its machines has room."""
 
-    def __init__(self, store: TaskStore, choices: Placement, clock: Clock) -> None:
+    def __init__(self, store: TaskStore, choices: Placement, clock: Clock, parking: Parking | None = None) -> None:
         self._choices = choices
-        self._lines_of = cache(partial(_Lines, store, choices, clock))
+        self._lines_of = cache(partial(_Lines, store, choices, clock, parking))
         self.is_searching = False
         """Whether the last call of `next_tasks` has left a part of the queue unread."""
 
@@ -57,7 +62,11 @@ class Overtaking:
 class _Lines:
     """Sorts a project's tasks into one line for each set of requirements. The lines are only hints, like the queue."""
 
-    def __init__(self, store: TaskStore, choices: Placement, clock: Clock, project: str) -> None:
+    def __init__(
+        self, store: TaskStore, choices: Placement, clock: Clock, parking: Parking | None, project: str
+    ) -> None:
+        self._parking = parking
+        self._woken = 0
         self._store, self._choices, self._clock, self._project = store, choices, clock, project
         self._lines: dict[Requirements, dict[str, int]] = {}
         """For each line, the ids of its tasks with their places in the queue, in the order of those places."""
@@ -66,7 +75,11 @@ class _Lines:
 
     def next_tasks(self, most: int) -> list[Task]:
         """Return the first ready tasks for which an agent has room. Raises Unavailable."""
-        if not self._unsorted and self._clock.monotonic() >= self._read_at:
+        # Woken tasks may come before those that are known.
+        woken = self._parking.woken if self._parking else 0
+        read_at = self._read_at if woken == self._woken else self._read_at - REST
+        if not self._unsorted and self._clock.monotonic() >= read_at:
+            self._woken = woken
             self._read_queue()
         if self._unsorted:
             self._sort_some()
@@ -98,14 +111,23 @@ class _Lines:
     def _sort_some(self) -> None:
         places = {task_id: self._unsorted.pop(task_id) for task_id in list(islice(self._unsorted, AT_ONCE))}
         disordered = set()
-        for task_id, requirements in self._choices.requirements(self._read(list(places))).items():
+        tasks = {task.task_id: task for task in self._read(list(places))}
+        has_room = cache(self._choices.has_room)
+        surplus = defaultdict(list)
+        for task_id, requirements in self._choices.requirements(list(tasks.values())).items():
             line = self._lines.setdefault(requirements, {})
             if places[task_id] < next(reversed(line.values()), 0):
                 # It has a higher priority than tasks that came earlier.
                 disordered.add(requirements)
+            elif self._parking and len(line) >= LONGEST and not has_room(requirements):
+                surplus[requirements].append(tasks[task_id])
+                continue
             line[task_id] = places[task_id]
         for requirements in disordered:
             self._lines[requirements] = dict(sorted(self._lines[requirements].items(), key=lambda item: item[1]))
+        if self._parking:
+            for requirements, alike in surplus.items():
+                self._parking.park_backlog(alike, requirements)
 
     def _read(self, task_ids: list[str]) -> list[Task]:
         ready = self._store.ready(len(task_ids), among=task_ids) if task_ids else []

@@ -4,6 +4,7 @@ The reasons are JSON, which is stored with the task. An agent's window is the nu
 advance, beyond its slots. PrefetchCredits computes the windows.
 """
 
+import hashlib
 import json
 import logging
 import math
@@ -49,7 +50,7 @@ log = logging.getLogger("dts.assigner")
 SHUT_EVERY = 0.5
 """Seconds between two reads of the drained agents."""
 ASIDE, ASIDE_AT_MOST = 1.0, 15.0
-"""For how many seconds a task that no agent can run is set aside: the first time, and at most, as the pause grows."""
+"""For how many seconds a task whose strategy fails is set aside: the first time, and at most, as the pause grows."""
 SLOTS_ONLY = 1.5
 """For how many seconds an agent gets no tasks in advance after waiting tasks were taken back from it."""
 MAX_EXPLAINED = 20
@@ -174,7 +175,7 @@ class Placement:
                 full.append(task)
             else:
                 why = self._why_unplaceable(task, note)
-                waiting.append(Deferral(task.task_id, why, self._next_aside(task)))
+                waiting.append(Deferral(task.task_id, why, ASIDE, digest_of(ready)))
         return given, waiting + ([] if given else self._no_room(full[:MAX_EXPLAINED]))
 
     @property
@@ -193,6 +194,21 @@ class Placement:
     def has_room(self, requirements: Requirements) -> bool:
         """Return whether an agent that meets these requirements can take a task."""
         return any(room_for(agent, requirements[4]) > 0 for agent in self._fitting(requirements))
+
+    def room_with(self, requirements: Requirements) -> int | None:
+        """Return how many tasks the agents that meet these requirements can take; None if there is no such agent."""
+        agents = self._fitting(requirements)
+        return sum(max(0, room_for(agent, requirements[4])) for agent in agents) if agents else None
+
+    def obstacles(self, tasks: Sequence[Task]) -> dict[str, str]:
+        """Return why no agent can run a task even with a free slot, by the task's id. Other tasks are left out."""
+        narrowed = self._narrow(tasks) if self._narrow else {}
+        reasons = {}
+        for waiting in tasks:
+            task, note = narrowed.get(waiting.task_id) or (waiting, "")
+            if all(agent.shut for agent in self._fitting(requirements_of(task))):
+                reasons[task.task_id] = self._why_unplaceable(task, note)
+        return reasons
 
     def has_room_in(self, project: str) -> bool:
         """Return whether any agent that a project may use can take a task."""
@@ -309,6 +325,13 @@ class PrefetchCredits:
         ended = max(0, before - held)
         self._changed[candidate] = now if ended or not held else changed, max(0, long - ended)
         return max(0, ended - long)
+
+
+def digest_of(task: Task) -> str:
+    """Return a name for all that decides which agents fit a task. Its secrets count, because they can add labels."""
+    type_, labels, fields, user, project = requirements_of(task)
+    asked = (type_, labels, sorted(fields), user, project, task.spec.secrets, task.spec.secret_files)
+    return hashlib.sha256(ascii(asked).encode()).hexdigest()[:24]
 
 
 def explain_choice(

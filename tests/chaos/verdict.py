@@ -134,9 +134,9 @@ def _is_idle(queue_client: QueueClient) -> bool:
 
 
 def _at_rest(queue_client: QueueClient) -> bool:
-    return not (
-        active_tasks(queue_client.redis, queue_client.store) or queue_client.redis.zcard(queue_client.keys.delayed)
-    )
+    keys = queue_client.keys
+    waiting = (keys.delayed, keys.agent_lines, keys.limit_lines)
+    return not (active_tasks(queue_client.redis, queue_client.store) or queue_client.redis.exists(*waiting))
 
 
 def _leftovers(queue_client: QueueClient, world: ClusterWorld) -> Leftovers:

@@ -19,6 +19,7 @@ from common.strategies.built_in import LeastLoad
 from stage2_zk.scheduler.assigner import Assigner
 from stage2_zk.scheduler.live_agents import POLL_INTERVAL, LiveAgents
 from stage2_zk.scheduler.placement import Placement
+from stage2_zk.scheduler.scans.parked import ParkedTaskScan
 from tests.support.fake_registry import FakeRegistry
 
 EPOCH = 5
@@ -72,6 +73,8 @@ class LeaderHarness:
         self.term = Term("scheduler-1", EPOCH)
         self.live = LiveAgents(self.registry, self.store.leases, self.clock)
         self.assigner = self.assigner_with(LeastLoad())
+        parking = self.assigner.batches.parking
+        self.parked = ParkedTaskScan(self.store, self.term, parking, agents=self.live.agents, clock=self.clock)
         self.ids = IdGenerator(self.clock)
 
     def assigner_with(self, strategy: Strategy, bell: Callable[[float], bool] = lambda _: True) -> Assigner:

@@ -52,12 +52,11 @@ def test_a_task_without_a_matching_agent_has_the_reason_and_blocks_no_others(har
         "candidates": {"agent-1": "has zone=a", "agent-2": "has no label zone"},
     }
     assert waits(harness, strange)["because"] == "can't be placed: 2 agents run no SQL"
-    assert harness.store.ready() == [], "both have stepped aside"
+    assert harness.store.ready() == [], "both are parked"
 
     harness.agent("agent-3", types=["SHELL", "SQL"], labels={"zone": "b"})
     harness.look()
-    harness.redis.zadd("queue:delayed", {odd: 0, strange: 0})
-    harness.store.promote("leader")
+    harness.parked.step()
     harness.assigner.step()
     assert {harness.task(task_id).agent for task_id in (odd, strange)} == {"agent-3"}
 

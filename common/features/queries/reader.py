@@ -3,6 +3,7 @@
 import json
 import time
 from collections.abc import Sequence
+from itertools import chain
 from typing import Any, NamedTuple
 
 from redis import Redis
@@ -21,8 +22,10 @@ from common.features.stage5.teams.indexes import ProjectIndexes, Projects, RunSc
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import read_projects
 from common.store.base import decode_valid_tasks
+from common.store.codec import BRIEF, decode_brief
 from common.store.dependencies import limit_text, needs_text
 from common.store.keys import Keys
+from common.store.reasons import decode_line_reason
 from common.store.scripts import STAGE5_SCRIPTS, Scripts
 from common.text.phrases import Phrase, decode_phrases, phrase
 from common.text.timestamps import from_ms, to_seconds_or_none
@@ -30,7 +33,7 @@ from common.transports.redis.client import redis_errors
 
 __all__ = ["LogPage", "Page", "Progress", "TaskReader", "decode_valid_tasks"]
 SEEN_WITHIN = 25
-"""Within how many seconds the leading scheduler checks a task again that no agent can run."""
+"""Within how many seconds the leading scheduler checks a task again that it has set aside."""
 
 
 class Progress(NamedTuple):
@@ -39,6 +42,23 @@ class Progress(NamedTuple):
     status: Status
     updated_at: str
     attempt: int
+
+
+class Line(NamedTuple):
+    """The parked tasks that wait for the same agents. Internal."""
+
+    name: str
+    size: int
+    why: str
+    """Why no agent fits, as JSON; '' if the tasks only wait for slots."""
+    first: Task
+    """Its first task, without content."""
+    since: str
+    """Since when that task is due; '' if it does not wait in this line any more."""
+
+    @property
+    def is_unplaceable(self) -> bool:
+        return UNPLACEABLE in self.why
 
 
 class TaskReader(AgentReader):
@@ -153,19 +173,45 @@ class TaskReader(AgentReader):
         since = turn % 10**13 / 1000 + (int(priority or 4) - 4) * 60
         return max(0.0, float(seconds + micros / 1_000_000 - since))
 
-    def unplaceable(self, limit: int = 1000, *, per_project: int = 0) -> list[Task]:
+    def lines(self, after: str = "", limit: int = 1000) -> list[Line]:
+        """Return up to `limit` lines of tasks that wait for an agent, whose names come after `after`. Internal."""
+        rows = self._scripts.call("lines", "", [self.keys.agent_lines, self.keys.task_prefix], [after, limit, *BRIEF])
+        lines = []
+        for name, size, reason, task_id, since, *values in rows:
+            task = decode_brief(task_id, [value or "" for value in values] or [""] * len(BRIEF))
+            lines.append(Line(name, size, decode_line_reason(reason).get("waiting", ""), task, since))
+        return lines
+
+    def parked_with(self, task_id: str, limit: int) -> list[str]:
+        """Return this id, and those of up to `limit` tasks that are parked in the same line. Internal."""
+        with redis_errors():
+            line, limited_by = self._redis.hmget(self.keys.task(task_id), ["parkedIn", "limitedBy"])
+            others = self._redis.zrange(self.keys.parked(str(line)), 0, limit - 1) if line and not limited_by else []
+        return list(dict.fromkeys([task_id, *map(str, others)]))
+
+    def unplaceable(self, limit: int = 1000, *, per_project: int = 0, per_line: int = 1000) -> list[Task]:
         """Return up to `limit` waiting tasks that no agent can run, oldest first.
 
         The cause may be a task's type or labels, or a drained agent. If there are more, the oldest `per_project`
         waiting tasks of each project are checked too, so that one project does not hide those of another.
+        Of the tasks that are parked together, it returns at most `per_line`.
         """
-        with redis_errors():
-            seconds, _ = self._redis.time()
-            since = (seconds - SEEN_WITHIN) * 1000
-            first = self._redis.zrange(self.keys.unplaceable, since, "+inf", byscore=True, offset=0, num=limit)
-            ids = list(map(str, first))
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            lines = self._redis.zrange(self.keys.agent_lines, 0, limit - 1)
+            for line in lines:
+                pipe.zrange(self.keys.parked(str(line)), 0, min(per_line, limit // len(lines)) - 1)
+            ids = [*self._set_aside(limit), *chain(*pipe.execute())][:limit]
             for project in read_projects(self._redis, self.keys) if per_project and len(ids) == limit else ():
                 ids += self._unplaceable_in(project, per_project)
+        return self._unplaceable_among(ids)
+
+    def _set_aside(self, limit: int) -> list[str]:
+        seconds, _ = self._redis.time()
+        since = (seconds - SEEN_WITHIN) * 1000
+        ids = self._redis.zrange(self.keys.unplaceable, since, "+inf", byscore=True, offset=0, num=limit)
+        return list(map(str, ids))
+
+    def _unplaceable_among(self, ids: Sequence[str]) -> list[Task]:
         found = decode_valid_tasks(self._hashes(list(dict.fromkeys(ids)))) if ids else []
         return sorted((one for one in found if one.waiting.startswith(UNPLACEABLE)), key=lambda one: one.created_at)
 
@@ -174,17 +220,21 @@ class TaskReader(AgentReader):
         (oldest,) = self._by_project.slices([project], pending, ("-inf", "+inf"), size, rising=True)
         with self._redis.pipeline(transaction=False) as pipe:
             for _, task_id in oldest:
-                pipe.zscore(self.keys.unplaceable, task_id)
-            return [task_id for (_, task_id), noted in zip(oldest, pipe.execute(), strict=True) if noted]
+                pipe.hmget(self.keys.task(task_id), "parkedIn", "waiting")
+            marks = zip(oldest, pipe.execute(raise_on_error=False), strict=True)
+        return [task_id for (_, task_id), fields in marks if isinstance(fields, list) and any(fields)]
 
     def unplaceable_waits(self) -> tuple[int, float]:
         """Return how many tasks no agent can run, and the age of the oldest in seconds."""
-        found = self.unplaceable()
-        if not found:
-            return 0, 0.0
         with redis_errors():
-            seconds, _ = self._redis.time()
-        return len(found), max(0.0, seconds - min(_seconds(one.due_at or one.created_at) for one in found))
+            if not self._redis.exists(self.keys.agent_lines, self.keys.unplaceable):
+                return 0, 0.0
+            aside = self._unplaceable_among(self._set_aside(1000))
+            now, _ = self._redis.time()
+        lines = [line for line in self.lines() if line.is_unplaceable]
+        times = [task.due_at or task.created_at for task in aside] + [line.since for line in lines]
+        oldest = min(map(_seconds, times), default=now)
+        return len(aside) + sum(line.size for line in lines), max(0.0, now - oldest)
 
     def given_up(self) -> int:
         """Return how many tasks failed because too many agents were lost while running them."""
@@ -234,16 +284,18 @@ class TaskReader(AgentReader):
             )
             pipe.zscore(self.keys.delayed, task_id)
             pipe.exists(self.keys.hold)
-            pipe.hmget(self.keys.task(task_id), UNRESOLVED, "project", "behind")
+            pipe.hmget(self.keys.task(task_id), UNRESOLVED, "project", "behind", "parkedIn")
             pipe.zscore(self.keys.pending, task_id)
             pipe.exists(self.keys.projects)
-            (word, ids, started_at, need, workflow, key), due, held, more, turn, projects = pipe.execute()
-        phase, project, behind = more
+            (own, ids, started_at, need, workflow, key), due, held, more, turn, projects = pipe.execute()
+        phase, project, behind, line = more
+        word = Phrase(str(own), "", *decode_phrases(ids)) if own else self._reason_of(line)
+        is_ready = turn is not None or (line and not (word or key))
         if held and (hold := self.hold()):
             return _decision({"because": hold.reason, "hold": hold.since})
         if need:
             return _decision({"because": needs_text(str(need), str(workflow or "")), "needs": need})
-        if projects and turn is not None and (quota := self.running_quota(project or DEFAULT_PROJECT)):
+        if projects and is_ready and (quota := self.running_quota(project or DEFAULT_PROJECT)):
             return _decision({"because": quota})
         if need == "":
             return _decision({"because": needs_text("", "", behind=behind or "")})
@@ -252,7 +304,7 @@ class TaskReader(AgentReader):
         if phase in (VALUES, OPEN) and not word:
             return _decision({"because": step_text(phase)})
         if word or due is None:
-            return Phrase(str(word or ""), "", *decode_phrases(ids))
+            return word
         because = (
             phrase("next-attempt", "it waits for its next attempt")
             if started_at
@@ -260,6 +312,11 @@ class TaskReader(AgentReader):
         )
         until = from_ms(due)
         return _decision({"because": because, "until": until})
+
+    def _reason_of(self, line: str | None) -> str:
+        with redis_errors():
+            reason = decode_line_reason(line and self._redis.hget(self.keys.line_reasons, line))
+        return Phrase(reason.get("waiting", ""), "", *decode_phrases(reason.get("waitingIds")))
 
     def running_quota(self, project: str) -> str:
         """Return why the ready tasks of a project wait, if it has reached its quota maxRunning; else ''. Internal."""

@@ -19,7 +19,19 @@ from common.transports.redis.replication import ReplicatedClient, run_confirmed,
 STAGE5_SCRIPTS = f"{__name__}.stage5.scripts"
 """The package of the scripts that `common` calls only for stage 5. Internal."""
 READING = frozenset(
-    {"leader", "summaries", "outline", "inspect", "in_projects", "members", "watch", "at_quota", "audit", "note_reader"}
+    {
+        "leader",
+        "summaries",
+        "outline",
+        "inspect",
+        "in_projects",
+        "members",
+        "watch",
+        "at_quota",
+        "lines",
+        "audit",
+        "note_reader",
+    }
 )
 """Scripts that write nothing that a replica must have."""
 

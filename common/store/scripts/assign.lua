@@ -16,13 +16,14 @@ local History = require 'lib.history'
 local Hooks = require 'hooks'
 local Leader = require 'lib.leader'
 local Limits = require 'lib.limits'
+local Parking = require 'lib.parking'
 local Queue = require 'lib.queue'
 local Status = require 'lib.status'
 local Watches = require 'lib.watches'
 
 local newest_epoch, pending, drained, quarantined, known_agents = unpack(KEYS, 8, 12)
 local epoch = ARGV[3]
-local FIELDS = { 'status', 'attempt', 'taskId', 'expiresAt', 'waiting', 'limits', 'watches',
+local FIELDS = { 'status', 'attempt', 'taskId', 'expiresAt', 'waiting', 'limits', 'watches', 'parkedIn',
   unpack(Hooks.fields.assign) }
 local count = (#ARGV - 3) / 6
 local function request(n)
@@ -67,7 +68,12 @@ end
 -- Takes the task out of the queue. Returns why it can't run now after all, or nil.
 local function take(task)
   local its_turn = task.limits and redis.call('ZSCORE', pending, task.id)
-  if redis.call('ZREM', pending, task.id) == 0 or not Hooks.may_assign.task(task) then
+  if redis.call('ZREM', pending, task.id) == 0 then
+    return 'STALE_STATE'
+  elseif task.parkedIn then
+    Parking.leave(task.key, task.id)
+  end
+  if not Hooks.may_assign.task(task) then
     return 'STALE_STATE'
   elseif task.expiresAt and Deadlines.too_late(hmget(task.key, 'startedAt'), task.expiresAt) then
     Ending.expire(task.id, task.key, task.history, 'PENDING', task.attempt, task.expiresAt)

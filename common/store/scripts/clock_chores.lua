@@ -95,6 +95,7 @@ if not reset_until then
     Clock.make_due(key, Time.now)
   end
   -- A check that comes too early only stores the right time again.
+  Clock.make_due(space .. 'parking:limits', Time.now)
   Clock.make_due(space .. 'schedules:next', from - Clock.SMALL_STEP, 2 * Clock.SMALL_STEP)
   Hooks.changed.clock(tonumber(from), LOCK)
   return 1

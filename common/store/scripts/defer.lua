@@ -1,7 +1,9 @@
 -- defer: stores why ready tasks can't run now. They stay PENDING, but can leave the queue for a while, so that the
--- tasks behind them are read. Such tasks are listed as unplaceable as long as this is repeated.
+-- tasks behind them are read. Such tasks are listed as unplaceable as long as this is repeated. That is for causes
+-- that concern one task, like a failing strategy; `park` is for those that many tasks share.
 -- Returns OK; FENCED: the epoch is old
 local Leader = require 'lib.leader'
+local Parking = require 'lib.parking'
 local Time = require 'lib.time'
 
 local newest_epoch, pending, delayed, unplaceable = unpack(KEYS, 8, 11)
@@ -27,6 +29,7 @@ for n = 1, count do
     end
     if aside > 0 then
       redis.call('ZREM', pending, id)
+      Parking.leave(task, id)
       redis.call('ZADD', delayed, Time.now + aside, id)
       redis.call('ZADD', unplaceable, Time.now, id)
       redis.call('PEXPIRE', unplaceable, NOTED_FOR)

@@ -1,6 +1,7 @@
--- enqueue: puts PENDING tasks that are in no queue back into their queue. The queues are only hints; this script makes
--- their loss harmless.
+-- enqueue: puts PENDING tasks that are in no queue and not parked back into their queue. The queues are only hints;
+-- this script makes their loss harmless.
 -- Returns {how many were put back, how many were checked}
+local Parking = require 'lib.parking'
 local Queue = require 'lib.queue'
 local Status = require 'lib.status'
 
@@ -11,8 +12,10 @@ local first, count = tonumber(ARGV[3]), tonumber(ARGV[4])
 local ids = redis.call('ZRANGE', Status.index.PENDING, first, first + count - 1)
 local back = 0
 for _, id in ipairs(ids) do
-  if not redis.call('ZSCORE', pending, id) and not redis.call('ZSCORE', delayed, id) then
-    Queue.wait_in_turn(delayed, pending, bell, id, Queue.turn(task_prefix .. id))
+  local task = task_prefix .. id
+  if not (redis.call('ZSCORE', pending, id) or redis.call('ZSCORE', delayed, id) or Parking.place_of(task, id)) then
+    Parking.leave(task, id)
+    Queue.wait_in_turn(delayed, pending, bell, id, Queue.turn(task))
     back = back + 1
   end
 end

@@ -325,6 +325,11 @@ function Hooks.turn.task(id, at)
   return may_have_lane and Lanes.in_lane(id, at) or at
 end
 
+-- Returns the part of the queue that a score is in. Parts take turns, so their tasks are parked apart.
+function Hooks.turn.lane(score)
+  return string.format('%d', math.floor(score / Used.FIRST_LANE))
+end
+
 -- Returns the next ready tasks, or a false value if they are the first ones of the queue.
 function Hooks.turn.ready_tasks(pending, limit)
   local has_lanes = Used.has_project_indexes() or redis.call('ZCOUNT', pending, Used.FIRST_LANE, '+inf') > 0

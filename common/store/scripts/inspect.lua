@@ -2,6 +2,7 @@
 -- Returns per task {type of its key ('none' if it does not exist), the fields NAMES of the hash ('' if missing), the
 --         sorted sets that contain the id, its keys that have a TTL, the owner of its further indexes or ''}
 local Hooks = require 'hooks'
+local Parking = require 'lib.parking'
 local Status = require 'lib.status'
 
 -- The task's hash has its agent, so the script builds the key of the agent's list of tasks.
@@ -35,6 +36,7 @@ local function look(task, history, id)
   for place in pairs(further_indexes) do
     standing[#standing + 1] = redis.call('ZSCORE', place, id) and place or nil
   end
+  standing[#standing + 1] = found.status == 'PENDING' and Parking.place_of(task, id) or nil
   local held = agent_prefix .. (found.agent or '') .. ':tasks'
   if redis.call('ZSCORE', held, id) then
     standing[#standing + 1] = held

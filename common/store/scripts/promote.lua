@@ -1,4 +1,4 @@
--- promote: makes due delayed tasks ready, and judges tasks whose needed tasks may have ended.
+-- promote: makes due delayed tasks ready, judges tasks whose needed tasks may have ended, and checks limits.
 -- The script finds out which tasks these are, so it builds their keys.
 -- Returns how many were due, or `limit` if there is more to do
 local Hooks = require 'hooks'
@@ -47,4 +47,5 @@ for _, id in ipairs(due) do
     end
   end
 end
-return (has_read_enough or redis.call('EXISTS', hints) == 1) and limit or #due
+local has_more_lines = redis.call('EXISTS', space .. 'parking:limits') == 1 and Limits.check_lines(limit)
+return (has_read_enough or has_more_lines or redis.call('EXISTS', hints) == 1) and limit or #due

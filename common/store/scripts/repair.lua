@@ -4,6 +4,7 @@
 --         can't be read
 local Deadlines = require 'lib.deadlines'
 local Hooks = require 'hooks'
+local Parking = require 'lib.parking'
 local Queue = require 'lib.queue'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
@@ -37,7 +38,8 @@ local function enters(place, id, ms)
 end
 
 local function stands_in_one_queue(task, id)
-  if not redis.call('ZSCORE', pending, id) and not redis.call('ZSCORE', delayed, id) then
+  if not (redis.call('ZSCORE', pending, id) or redis.call('ZSCORE', delayed, id) or Parking.place_of(task, id)) then
+    Parking.leave(task, id)
     Queue.wait_in_turn(delayed, pending, bell, id, Queue.turn(task))
     done[#done + 1] = 'put into ' .. (redis.call('ZSCORE', pending, id) and pending or delayed)
   elseif redis.call('ZSCORE', pending, id) then

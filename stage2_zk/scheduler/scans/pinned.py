@@ -17,6 +17,8 @@ log = logging.getLogger("dts.scans")
 
 EVERY = 1.0
 """Seconds between two checks."""
+AT_ONCE = 1000
+"""About how many tasks one check fails."""
 GRACE_PERIOD = 30.0
 """Seconds that an agent may be away, for example to restart."""
 
@@ -44,7 +46,7 @@ class PinnedTaskScan(Service):
         """Since when each agent has been away for a project, or its rollouts. It is away if they may not use it."""
 
     def step(self) -> float:
-        waiting = self._store.unplaceable(per_project=100)
+        waiting = self._store.unplaceable(per_project=100, per_line=1)
         pinned = [(task, name) for task in waiting if (name := task.spec.labels.get(AGENT_LABEL))]
         live, now = {one.agent: one.ownership for one in self._agents()}, self._clock.monotonic()
         away = {
@@ -59,7 +61,8 @@ class PinnedTaskScan(Service):
             if now - self._gone.get((name, task.project, task.trust.in_rollout), now) >= self._grace_period
         ]
         if late:
-            abandoned = [(task.task_id, name) for task, name in late]
+            share = 1 + AT_ONCE // len(late)
+            abandoned = [(other, name) for task, name in late for other in self._store.parked_with(task.task_id, share)]
             answers = self._store.abandon(abandoned, self._term.leader, self._term.epoch)
             self._term.check(answers)
             log.warning("%d tasks failed: the only agents that could run them are lost", answers.count(Answer.OK))

@@ -133,9 +133,11 @@ class RandomFaults:
         for _ in range(20):
             if waiting := flow.redis.zrange("queue:delayed", 0, -1):
                 flow.redis.zadd("queue:delayed", dict.fromkeys(waiting, 1))
+            if lines := flow.redis.zrange("parking:limits", 0, -1):
+                flow.redis.zadd("parking:limits", dict.fromkeys(lines, 1))
             flow.takes()
             running = flow.store.with_agent(AGENT)
-            if not waiting and not running:
+            if not (waiting or lines or running):
                 return
             for task in running:
                 cancelled = Result(Status.CANCELLED, Reason.CANCELLED)

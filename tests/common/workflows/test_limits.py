@@ -67,8 +67,41 @@ def test_others_are_let_through_where_the_next_one_finds_no_agent(flow: Workflow
     flow.life.report("first", success())
     # The second is ready now; no agent may run it, so the leader puts it aside.
     flow.redis.zrem("queue:pending", "second")
-    flow.redis.zadd("queue:delayed", {"second": 10**14, "third": 1})
+    flow.redis.zadd("queue:delayed", {"second": 10**14})
+    flow.redis.zadd("parking:limits", {"limits:1:key": 1}, xx=True)
     assert flow.takes() == ["third"]
+
+
+def test_waiting_tasks_have_no_timers_and_an_end_wakes_one(flow: WorkflowHarness) -> None:
+    for name in "abcd":
+        flow.life.submit(name, limits={"key": 1})
+    flow.takes()
+    assert flow.store.enqueue("leader") == (0, 3)
+    assert not flow.redis.exists("queue:delayed", "queue:pending")
+    flow.life.report("a", success())
+    assert [task.task_id for task in flow.store.ready()] == ["b"]
+
+
+def test_a_task_that_allows_more_places_passes_those_that_allow_fewer(flow: WorkflowHarness) -> None:
+    for name, places in {"a": 2, "b": 2, "c": 1, "d": 2}.items():
+        flow.life.submit(name, limits={"key": places})
+    assert flow.takes() == ["a", "b"]
+    flow.life.report("a", success())
+    flow.redis.zadd("parking:limits", {"limits:1:key": 1, "limits:2:key": 1}, xx=True)
+    assert flow.takes() == ["d"]
+
+
+def test_a_task_with_the_timer_of_an_older_release_is_parked_and_starts(flow: WorkflowHarness) -> None:
+    for name in "ab":
+        flow.life.submit(name, limits={"key": 1})
+    flow.takes()
+    flow.redis.delete(*flow.redis.keys("park*"))
+    flow.redis.hdel("task:b", "parkedIn")
+    flow.redis.zadd("queue:delayed", {"b": 1})
+    assert flow.takes() == []
+    assert not flow.redis.exists("queue:delayed")
+    flow.life.report("a", success())
+    assert flow.takes() == ["b"]
 
 
 @pytest.mark.parametrize("limits", [{"a": 0}, {"a:b": 1}, {"a": "1x"}, {str(number): 1 for number in range(11)}])
@@ -92,7 +125,7 @@ def test_no_blow_exceeds_a_limit_or_leaks_a_place(redis: Redis) -> None:
                     assert redis.scard(f"limit:{key}") <= int(key[1]), f"DTS_SEED={seed}"
         _rest(flow)
         assert all(flow.life.task(name).status.final for name in names), f"DTS_SEED={seed}"
-        assert redis.keys("limit:*") == [], f"DTS_SEED={seed}"
+        assert redis.keys("limit:*") == redis.keys("park*") == [], f"DTS_SEED={seed}"
 
 
 def _inject_fault(flow: WorkflowHarness, chance: random.Random, names: list[str]) -> bool:
@@ -115,8 +148,8 @@ def _inject_fault(flow: WorkflowHarness, chance: random.Random, names: list[str]
 def _rest(flow: WorkflowHarness) -> None:
     """No more trouble: everything comes to its end."""
     for _ in range(50):
-        if waiting := flow.redis.zrange("queue:delayed", 0, -1):
-            flow.redis.zadd("queue:delayed", dict.fromkeys(waiting, 1))
+        if waiting := flow.redis.zrange("parking:limits", 0, -1):
+            flow.redis.zadd("parking:limits", dict.fromkeys(waiting, 1))
         flow.takes()
         running = flow.store.with_agent(AGENT)
         if not waiting and not running:

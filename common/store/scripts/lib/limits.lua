@@ -1,7 +1,24 @@
 -- Limits by key. A task takes its places when it goes to an agent, and frees them when it leaves.
 local Hooks = require 'hooks'
+local Parking = require 'lib.parking'
 local Queue = require 'lib.queue'
 local Time = require 'lib.time'
+
+local checks = space .. 'parking:limits'
+local WOKEN_BY_CHECK, CHECK_SOON = 100, 200
+
+-- All lines are checked at a common tick, so that they wake a resting leader together.
+local function next_tick()
+  return string.format('%d', Time.now + Queue.LOOK_AGAIN - Time.now % Queue.LOOK_AGAIN)
+end
+
+-- Parks a task. Tasks may give one key different numbers of places, and each number has a line of its own.
+-- limit:<key>:waiting has the order of them all.
+local function wait_for_place(task, id, key, most, its_turn)
+  redis.call('HSET', task, 'limitedBy', key)
+  redis.call('ZADD', space .. 'limit:' .. key .. ':waiting', its_turn, id)
+  Parking.park(task, id, 'limits:' .. most .. ':' .. key, its_turn, next_tick())
+end
 
 -- Takes a place under each limit of a task that is about to be given to an agent. If a limit has no free place, the
 -- task takes no place and waits in that limit's queue, with its turn. Returns whether the task may be given out.
@@ -10,9 +27,7 @@ local function take_places(task, id, limits, its_turn)
   for key, most in pairs(limits) do
     local limit = space .. 'limit:' .. key
     if redis.call('SCARD', limit) >= (tonumber(most) or 1) and redis.call('SISMEMBER', limit, id) == 0 then
-      redis.call('HSET', task, 'limitedBy', key)
-      redis.call('ZADD', limit .. ':waiting', its_turn, id)
-      redis.call('ZADD', space .. 'queue:delayed', Time.now + Queue.LOOK_AGAIN, id)
+      wait_for_place(task, id, key, tonumber(most) or 1, its_turn)
       return false
     end
   end
@@ -24,6 +39,7 @@ end
 
 local function stop_waiting(task, id, its_turn)
   redis.call('HDEL', task, 'limitedBy')
+  Parking.leave(task, id)
   redis.call('ZREM', space .. 'queue:delayed', id)
   Queue.ready_at(space .. 'queue:pending', space .. 'bell:pending', id, its_turn)
 end
@@ -43,16 +59,40 @@ local function next_in_limit(limit)
   end
 end
 
--- Checks a task that waits for a place under a limit. Normally the task before it wakes it. But that task may not have
--- found an agent, so this task becomes ready if there is a free place.
-local function look_for_place(task, id, key)
-  local limit, most = space .. 'limit:' .. key, tonumber(decoded(hmget(task, 'limits'))[key]) or 1
-  if redis.call('SCARD', limit) >= most then
-    return Queue.check_later(id, Queue.LOOK_AGAIN)
+-- Checks up to `count` lines that are due. Normally a task that frees a place wakes the next one. But that one may be
+-- cancelled or find no agent, like many behind it. So while a place stays free, one batch after another becomes ready.
+-- Returns whether more lines may be due.
+local function check_lines(count)
+  local work = 0
+  for _, line in ipairs(redis.call('ZRANGEBYSCORE', checks, '-inf', Time.now_text, 'LIMIT', 0, count)) do
+    local most, key = string.match(line, '^limits:([^:]*):(.*)')
+    local limit = space .. 'limit:' .. (key or '')
+    local is_full = redis.call('SCARD', limit) >= (tonumber(most) or 1)
+    redis.call('ZADD', checks, is_full and next_tick() or Time.now + CHECK_SOON, line)
+    for _, task in ipairs(is_full and {} or Parking.front(line, WOKEN_BY_CHECK)) do
+      redis.call('ZREM', limit .. ':waiting', task.id)
+      stop_waiting(task.key, task.id, task.turn)
+      work = work + 1
+    end
+    work = work + 1
+    if work >= count then
+      return true
+    end
   end
-  local its_turn = redis.call('ZSCORE', limit .. ':waiting', id)
-  redis.call('ZREM', limit .. ':waiting', id)
-  stop_waiting(task, id, its_turn or Hooks.turn.task(id, Time.now))
 end
 
-return { take_places = take_places, next_in_limit = next_in_limit, look_for_place = look_for_place }
+-- Parks a task that waits for a place among the delayed tasks, or makes it ready. Older releases and repairs put it there.
+local function look_for_place(task, id, key)
+  local limit, most = space .. 'limit:' .. key, tonumber(decoded(hmget(task, 'limits'))[key]) or 1
+  local its_turn = redis.call('ZSCORE', limit .. ':waiting', id) or Hooks.turn.task(id, Time.now)
+  if redis.call('SCARD', limit) >= most then
+    redis.call('ZREM', space .. 'queue:delayed', id)
+    return wait_for_place(task, id, key, most, its_turn)
+  end
+  redis.call('ZREM', limit .. ':waiting', id)
+  stop_waiting(task, id, its_turn)
+end
+
+return {
+  take_places = take_places, next_in_limit = next_in_limit, check_lines = check_lines, look_for_place = look_for_place,
+}

@@ -1,5 +1,6 @@
 -- A task's status, and the index of the tasks in each status.
 local Hooks = require 'hooks'
+local Parking = require 'lib.parking'
 local Time = require 'lib.time'
 
 -- The key of each index. They are the first keys of every script, in the order of common.domain.status.Status.
@@ -30,6 +31,9 @@ local function move(id, task, before, after, ...)
   redis.call('HSET', task, 'status', after, 'updatedAt', Time.stamp, ...)
   redis.call('ZREM', index[before], id)
   redis.call('ZADD', index[after], Time.now_text, id)
+  if final[after] and before == 'PENDING' then
+    Parking.leave(task, id)
+  end
   Hooks.moved.task(id, task, before, after)
 end
 

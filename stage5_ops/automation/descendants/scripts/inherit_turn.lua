@@ -1,6 +1,7 @@
 -- inherit_turn: moves ready tasks to just before the earliest turn that one of their waiting parents had in the queue.
 -- Returns OK
 local Lanes = require 'stage5.lanes'
+local Parking = require 'lib.parking'
 local Time = require 'lib.time'
 
 -- `parents` are hashes. A step among `ids` stands for its newest items, so the script builds the keys.
@@ -12,13 +13,19 @@ for _, parent in ipairs(parents) do
   turn = math.min(turn, (created_at and Time.instant(created_at) or turn) - ((tonumber(priority) or 4) - 4) * 60000)
 end
 
-local function move(id)
-  local limit = hmget(space .. 'task:' .. id, 'limitedBy')
-  local queue = limit and space .. 'limit:' .. limit .. ':waiting' or pending
+local function move_in(queue, id)
   local score = tonumber(redis.call('ZSCORE', queue, id))
   if score then
     local earlier = math.floor(score / Lanes.LANE) * Lanes.LANE + turn - 1
     redis.call('ZADD', queue, string.format('%.0f', math.min(score, earlier)), id)
+  end
+end
+
+local function move(id)
+  local limit, line = hmget(space .. 'task:' .. id, 'limitedBy', 'parkedIn')
+  move_in(limit and space .. 'limit:' .. limit .. ':waiting' or pending, id)
+  if line then
+    move_in(Parking.key_of(line), id)
   end
 end
 

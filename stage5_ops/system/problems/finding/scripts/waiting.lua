@@ -1,6 +1,7 @@
 -- waiting: lists the tasks that wait for an agent. It writes nothing.
 -- Returns a JSON object: id -> a text that changes with the task
 local Cancels = require 'stage5.cancels'
+local Parking = require 'lib.parking'
 local ProjectIndexes = require 'stage5.project_indexes'
 local ProjectLists = require 'stage5.project_lists'
 local Status = require 'lib.status'
@@ -36,14 +37,19 @@ add(redis.call('ZRANGE', unreachable, 0, most - 1), 'RUNNING', 'unreachableSince
 add(redis.call('ZRANGE', unplaceable, -most, -1), 'PENDING', 'waiting')
 -- tasks:unplaceable expires while no scheduler leads.
 add(redis.call('ZRANGEBYSCORE', delayed, '-inf', Time.now + aside_ms, 'LIMIT', 0, most), 'PENDING', 'waiting')
+local lines = redis.call('ZRANGE', space .. 'parking:agents', 0, most - 1)
+for _, line in ipairs(lines) do
+  add(redis.call('ZRANGE', Parking.key_of(line), 0, math.floor(most / #lines) - 1), 'PENDING', 'parkedIn')
+end
 add(redis.call('ZRANGE', pending, 0, most - 1), 'PENDING', 'status')
 if Used.has_project_indexes() then
   add(Turns.ready_by_lanes(pending, most), 'PENDING', 'status')
   -- The many tasks of one project that fit no agent must not hide those of another.
-  local crowded, share = redis.call('ZCARD', unplaceable) > most, math.ceil(most / 20)
+  local crowded, share = #lines == most or redis.call('ZCARD', unplaceable) > most, math.ceil(most / 20)
   for _, project in ipairs(crowded and { 'default', unpack(ProjectIndexes.indexed_projects(), 2) } or {}) do
     for _, id in ipairs(ProjectLists.project_range(project, Status.index.PENDING, '-inf', '+inf', share, true)) do
       add({ redis.call('ZSCORE', unplaceable, id) and id or nil }, 'PENDING', 'waiting')
+      add({ not hmget(task_prefix .. id, 'limitedBy') and id or nil }, 'PENDING', 'parkedIn')
     end
   end
 end

@@ -1,0 +1,68 @@
+"""Parking: keeps tasks that no agent can take out of the queue, and wakes as many as can start. Internal.
+
+Tasks with equal requirements wait in one line, in the order of the queue. A line is open while an agent fits it.
+ParkedTaskScan finds out which lines are open, and the assigner calls `wake` before it reads the queue.
+"""
+
+from collections import defaultdict
+from collections.abc import Sequence
+
+from common.domain.task import Task
+from common.domain.term import Term
+from common.store.assign import Deferral, Wake
+from common.store.tasks import TaskStore
+from common.strategies.pool import Requirements
+from stage2_zk.scheduler.placement import Placement, digest_of
+
+
+class Parking:
+    """Only the assigner's thread may use it, except for `open`. Its methods raise Unavailable."""
+
+    def __init__(self, store: TaskStore, term: Term, choices: Placement) -> None:
+        self._store = store
+        self._term = term
+        self._choices = choices
+        self._open: dict[str, Requirements] = {}
+        self.woken = 0
+        """How many tasks `wake` has put into the queue so far."""
+
+    def park(self, waiting: Sequence[Deferral]) -> list[str]:
+        """Move tasks from the queue to their lines, and return those lines."""
+        alike = defaultdict(list)
+        for deferral in waiting:
+            alike[deferral.digest, deferral.why].append(deferral.task_id)
+        lines = []
+        for (digest, why), task_ids in alike.items():
+            answer, used = self._store.park(task_ids, digest, why, self._term.leader, self._term.epoch)
+            self._term.check([answer])
+            lines += used
+        return lines
+
+    def park_backlog(self, tasks: Sequence[Task], requirements: Requirements) -> None:
+        """Park tasks with these requirements, for which no agent has room."""
+        why = self._choices.obstacles(tasks[:1]).get(tasks[0].task_id, "")
+        for line in self.park([Deferral(task.task_id, why, digest=digest_of(task)) for task in tasks]):
+            self.open(line, requirements)
+
+    def open(self, line: str, requirements: Requirements) -> None:
+        """Let `wake` look for free slots for the tasks of a line."""
+        self._open[line] = requirements
+
+    def wake(self, most: int) -> None:
+        """Wake as many tasks of each open line as its agents have room for, up to `most`."""
+        wakes = []
+        for line, requirements in self._open.copy().items():
+            room = self._choices.room_with(requirements)
+            if room is None:
+                del self._open[line]
+            elif room:
+                # One more task stays in the queue, so that the assigner keeps looking for a free slot.
+                wakes.append(Wake(line, min(room, most) + 1))
+        if not wakes:
+            return
+        results = self._store.wake(wakes, self._term.leader, self._term.epoch)
+        self._term.check([result.answer for result in results])
+        for wake, result in zip(wakes, results, strict=True):
+            self.woken += result.joined
+            if not result.behind:
+                del self._open[wake.line]
