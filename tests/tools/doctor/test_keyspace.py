@@ -14,6 +14,7 @@ PLUGINS = {name: kind for module in plugin_modules("keys") for name, (kind, _) i
 KINDS = {
     "project:<id>:tasks:<index>": KeyKind.PLUGIN,
     "project:<id>:audit": KeyKind.PLUGIN,
+    "parked:<line>": KeyKind.PLUGIN,
     "project:<id>:workflows:all": KeyKind.PLUGIN,
     "project:<id>:names": KeyKind.PLUGIN,
     "project:<id>:figures": KeyKind.PLUGIN,
