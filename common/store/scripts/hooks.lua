@@ -222,11 +222,11 @@ end
 ---- may_queue: may a task that waits for nothing else join the queue?
 
 -- A feature that says no lets it wait elsewhere.
-function Hooks.may_queue.new_task(task, delayed)
+function Hooks.may_queue.new_task(task)
   if task.itemOf and GroupPlaces.is_full_for(task) then
     GroupPlaces.wait_for_place(task.key, task.id)
   elseif task.group or task.behind then
-    Needs.wait_for_needs(delayed, task.key, task.id, nil, task.workflow)
+    Needs.wait_for_needs(task.key, task.id, nil, task.workflow)
   elseif task.unresolved then
     Steps.wait_for_server(task.id)
   elseif task.unapproved then

@@ -159,7 +159,7 @@ local function reopen(id, follows)
   end
   local is_held = Hooks.retried.task(task, call)
   if task.needs or is_held then
-    Needs.wait_for_needs(delayed, task.key, id, task.needs, task.workflow)
+    Needs.wait_for_needs(task.key, id, task.needs, task.workflow)
   elseif Hooks.may_queue.retried_task(task) then
     -- A task that was cancelled before its due time still waits for that time.
     Queue.wait_in_turn(delayed, pending, bell, id, Queue.turn(task.key))

@@ -31,3 +31,18 @@ def test_a_task_behind_a_long_wait_is_checked_twice_a_minute_and_follows_at_once
     store.cancel(["tomorrow"], "ann")
     store.promote("leader")
     assert [task.task_id for task in store.ready()] == ["then"]
+
+
+def test_among_very_many_waiting_tasks_the_checks_become_rare(harness: ScheduleHarness) -> None:
+    store, ids = harness.store, IdGenerator(SystemClock())
+    store.submit([Submission.of(task_id="tomorrow", content="true", delay=86_400)], "ann", ids)
+    store.submit([Submission.of(task_id="then", content="true", needs=["tomorrow"], when="always")], "ann", ids)
+    harness.redis.zadd("queue:delayed", {f"other-{number}": 10**14 for number in range(5000)})
+    checks = []
+    for _ in range(4):
+        harness.now += 40
+        checks.append(store.promote("leader"))
+    assert checks == [1, 0, 0, 1]
+    store.cancel(["tomorrow"], "ann")
+    store.promote("leader")
+    assert [task.task_id for task in store.ready()] == ["then"]

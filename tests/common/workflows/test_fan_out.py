@@ -22,6 +22,15 @@ def test_shards_know_their_number_and_what_follows_waits_for_all(flow: WorkflowH
     assert [(one.name, one.output) for one in join.needed] == [(f"part.{n}", f"{n}\n".encode()) for n in range(3)]
 
 
+@pytest.mark.parametrize("needs", [[], ["first"]])
+def test_shards_are_ready_in_the_order_of_their_numbers(flow: WorkflowHarness, needs: list[str]) -> None:
+    flow.submit({"first": {"content": "x"}, "part": {"content": "x", "shards": 12, "needs": needs}})
+    flow.store.claim(AGENT, "boot-1", 1)
+    flow.ends("first")
+    flow.judges()
+    assert [task.task_id for task in flow.store.ready()] == [f"nightly.part.{number}" for number in range(12)]
+
+
 def test_each_live_agent_gets_a_task_and_the_others_are_named(flow: WorkflowHarness) -> None:
     flow.life.leases.take("agent-2", "b", 60, {"slots": 1, "labels": '{"zone": "a"}'})
     flow.life.leases.take("agent-3", "b", 60, {"slots": 1, "labels": '{"zone": "a"}'})

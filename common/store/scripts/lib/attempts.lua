@@ -1,5 +1,6 @@
 -- The attempts of a task: their numbers, agents, results and output.
 local Hooks = require 'hooks'
+local Order = require 'lib.order'
 local Time = require 'lib.time'
 
 -- Returns the number of the last attempt, or a false value if the hash is not a valid task with this id.
@@ -15,7 +16,7 @@ end
 -- Adds a task to its agent's list. Returns 1 if it is new there, else 0. The list limits how many tasks an agent gets,
 -- and says which ones to take back if the agent is lost.
 local function hold(held, id)
-  return redis.call('ZADD', held, Time.now_text, id)
+  return redis.call('ZADD', held, string.find(id, '.', 1, true) and Order.by_number(id, Time.now) or Time.now_text, id)
 end
 
 -- Removes a task from its agent's list.

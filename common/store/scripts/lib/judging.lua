@@ -173,11 +173,11 @@ local function judge(id, hint)
     -- Most checks without a hint come too early, so first check only the task that this task waits for.
     local how, again = ended_as(task.waitsFor)
     if not how then
-      return Queue.check_later(id, again)
+      return Queue.check_rarely(id, again)
     end
   end
   if has_read_enough() then
-    redis.call('ZADD', delayed, Time.now, id)
+    Queue.check_now(id)
     return
   end
   local verdict = verdict_on(task.needs or '[]')

@@ -21,7 +21,7 @@ end
 -- Lets a PENDING task wait until all tasks in its field `needs` have ended. It waits for one needed task at a time, so
 -- only the end of that task has to be followed. A task outside of a workflow joins the `needed` sets of all its needed
 -- tasks, because that keeps them from being deleted.
-local function wait_for_needs(delayed, task, id, needs, workflow)
+local function wait_for_needs(task, id, needs, workflow)
   needs = decoded(needs)
   if needs[1] then
     Deadlines.suspend_deadline(task)
@@ -35,7 +35,7 @@ local function wait_for_needs(delayed, task, id, needs, workflow)
     Queue.check_later(id, Queue.LOOK_AGAIN)
   else
     -- The needed task has ended or is gone, so no hint may come any more. Check this task at once.
-    redis.call('ZADD', delayed, Time.now_text, id)
+    Queue.check_now(id)
     Queue.ring('bell:needs')
   end
 end

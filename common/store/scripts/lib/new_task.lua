@@ -50,8 +50,8 @@ local function create(task)
   local due = set_times(task)
   Hooks.created.task(task, keys.all)
   if task.needs then
-    Needs.wait_for_needs(keys.delayed, task.key, task.id, task.needs, task.workflow)
-  elseif Hooks.may_queue.new_task(task, keys.delayed) then
+    Needs.wait_for_needs(task.key, task.id, task.needs, task.workflow)
+  elseif Hooks.may_queue.new_task(task) then
     Queue.wait_in_turn(keys.delayed, keys.pending, keys.bell, task.id, due, task.priority)
   end
 end

@@ -1,5 +1,6 @@
 -- The queues of ready and of delayed tasks. They are only hints: the hash of a task decides.
 local Hooks = require 'hooks'
+local Order = require 'lib.order'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
 
@@ -33,7 +34,8 @@ end
 local function ready(pending, bell, id, priority, since)
   local usual = not (priority or since)
   local at = usual and Time.now_text or (since or Time.now) - ((tonumber(priority) or 4) - 4) * 60000
-  ready_at(pending, bell, id, Hooks.turn.task(id, at))
+  local score = Hooks.turn.task(id, at)
+  ready_at(pending, bell, id, string.find(id, '.', 1, true) and Order.by_number(id, score) or score)
 end
 
 -- Adds a PENDING task to the delayed ones if it is due later, else to the ready ones. `due` is ISO 8601 text or nil.
@@ -50,7 +52,7 @@ local function wait_in_turn(delayed, pending, bell, id, due, priority)
   end
 end
 
--- A task that waits for other tasks, a place under a limit or a feature is checked again after this many ms.
+-- A task that waits for other tasks or a feature is checked again after this many ms, and so is a limit.
 local LOOK_AGAIN = 5000
 
 -- Has `promote` check a waiting task after about `ms` or later, in case the hint that should wake it is lost. Each
@@ -59,6 +61,24 @@ local function check_later(id, ms)
   local after = Hooks.turn.check(id, ms)
   local earlier = after == LOOK_AGAIN and math.min(Time.now % LOOK_AGAIN, 1000) or 0
   redis.call('ZADD', space .. 'queue:delayed', string.format('%d', Time.now + after - earlier), id)
+end
+
+-- Like `check_later`, for a wait whose end surely leaves a hint. Among thousands of delayed tasks, one that has waited
+-- long is checked ever more rarely, down to 50 checks a second for them all.
+local MANY, LONG_WAIT = 3000, 30000
+local function check_rarely(id, ms)
+  local count = ms >= LOOK_AGAIN and redis.call('ZCARD', space .. 'queue:delayed') or 0
+  local since = count > MANY and Time.instant(hmget(space .. 'task:' .. id, 'updatedAt') or '')
+  if not since or Time.now - since < LONG_WAIT then
+    return check_later(id, ms)
+  end
+  local at = Time.now + math.min(20 * count, 20 * (Time.now - since))
+  redis.call('ZADD', space .. 'queue:delayed', string.format('%d', at - at % LOOK_AGAIN), id)
+end
+
+-- Has the next `promote` check a waiting task. `by_number` adds less than 25 ms.
+local function check_now(id)
+  redis.call('ZADD', space .. 'queue:delayed', Order.by_number(id, Time.now - 25), id)
 end
 
 -- Postpones `due` if one of the further values is set.
@@ -78,5 +98,5 @@ end
 
 return {
   ring = ring, forget_id = forget_id, ready_at = ready_at, ready = ready, wait_in_turn = wait_in_turn,
-  LOOK_AGAIN = LOOK_AGAIN, check_later = check_later, turn = turn,
+  LOOK_AGAIN = LOOK_AGAIN, check_later = check_later, check_rarely = check_rarely, check_now = check_now, turn = turn,
 }

@@ -50,7 +50,7 @@ end
 local function hold_again(task, id, group)
   hold_member(task, id, group)
   redis.call('ZREM', space .. 'queue:pending', id)
-  Needs.wait_for_needs(space .. 'queue:delayed', task, id)
+  Needs.wait_for_needs(task, id)
 end
 
 -- Returns whether a member in the queue has no place, and holds it again then. The scripts of an older command or agent
@@ -68,7 +68,7 @@ end
 local function wake_held(held, first, last, later)
   local ids = redis.call('ZRANGE', held, first, last)
   for _, id in ipairs(ids) do
-    redis.call('ZADD', space .. 'queue:delayed', Time.now_text, id)
+    Queue.check_now(id)
   end
   if ids[1] and not later then
     Queue.ring('bell:needs')

@@ -55,7 +55,7 @@ local function release(id)
       and own.role == approval.role then
       pass_approval(id, task)
     end
-    Needs.wait_for_needs(NewTask.keys.delayed, task, id)
+    Needs.wait_for_needs(task, id)
   end
 end
 
