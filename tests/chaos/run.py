@@ -40,6 +40,7 @@ from tests.chaos.teams.loads import SETTINGS as TEAM_SETTINGS
 from tests.chaos.teams.loads import TeamLoad
 from tests.chaos.teams.projects import ProjectLoad
 from tests.chaos.verdict import Verdict, check_run
+from tests.chaos.wake_ups import LOST_WAKE_UP, WakeUpFaults
 from tests.chaos.witnesses import check_witnesses
 from tests.stage5.agents.joined.servers import JoinedAgent
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
@@ -97,15 +98,17 @@ class Run:
             load.waiting = WAITING if self._number == "5" else 0.0
             admin = cleanup.enter_context(_api_client(cluster)) if self._number == "5" else None
             on_call = OnCall(receiver, admin, queue_client.store, journal) if admin else None
-            lease = JOINED_LEASES * self._lease
-            setting = Setting(cluster, queue_client.store, folder, journal, lease, on_call, AGENT_SETTINGS)
+            setting = Setting(
+                cluster, queue_client.store, folder, journal, JOINED_LEASES * self._lease, on_call, AGENT_SETTINGS
+            )
             joined = JoinedFaults(setting, faults, load, self._seed, cleanup)
             joined.join(plan.joined)
+            wake_ups = WakeUpFaults(setting.store, load, journal, joined)
             of_stage_5 = [*CRASHES, FAILING_SERVICE] if admin else []
-            wanted = _selected_kinds([*kinds(cluster), *joined.kinds(), *of_stage_5], plan.only)
+            wanted = _selected_kinds([*kinds(cluster), *joined.kinds(), LOST_WAKE_UP, *of_stage_5], plan.only)
             storm, over = (
                 FaultLoop(
-                    Crashes(cluster, folder, faults, ServiceFaults(setting.store, on_call, joined)), rng, plan.every
+                    Crashes(cluster, folder, faults, ServiceFaults(setting.store, on_call, wake_ups)), rng, plan.every
                 ),
                 time.monotonic() + plan.seconds,
             )
