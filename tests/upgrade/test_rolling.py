@@ -4,12 +4,13 @@ import json
 import re
 import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
 import pytest
 
 from common.process.release import release
+from common.transports.redis.client import connect
 from dts_tools.lab.until import until
 from tests.conftest import AddressOf, OwnRedis
 from tests.stage5.roles import WITHIN, Roles, roles
@@ -136,3 +137,22 @@ def test_a_rolling_upgrade_and_the_way_back_lose_nothing(
     assert_ran_once(system, journal, confirmed)
     checked = system.dts("doctor", "--history", "--json")
     assert checked.returncode == 0, json.loads(checked.stdout)
+
+
+@pytest.mark.parametrize("system", ["Redis alone"], indirect=True)
+def test_waiting_tasks_start_although_old_and_new_leaders_take_turns(system: Roles, source_of: SourceOf) -> None:
+    old = source_of("0.13.2")
+    system.start("manager-1", "scheduler-1", "api-1", "agent-1", source=old)
+    until(lambda: system.dts("agent", "drain", "agent-1").returncode == 0, WITHIN)
+    for name in "abcd":
+        assert system.ask("POST", "/tasks", {"taskId": name, "content": "true", "limits": {"db": 1}})[0] == 201
+    with closing(connect(system._environ["DTS_REDIS_URL"])) as redis:
+        until(lambda: redis.zcard("tasks:unplaceable") == 4, WITHIN)
+        system.restart("scheduler-1")
+        until(lambda: all(redis.hget(f"task:{name}", "parkedIn") for name in "abcd"), WITHIN)
+        assert system.dts("cancel", "a").returncode == 0
+        system.restart("scheduler-1", source=old)
+        assert system.dts("agent", "resume", "agent-1").returncode == 0
+        until(lambda: all(map(system.ended_well, "bcd")), WITHIN, every=0.2)
+        system.restart("scheduler-1")
+        until(lambda: not redis.keys("park*"), WITHIN, what="the outdated line to be removed")
