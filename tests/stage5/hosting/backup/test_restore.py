@@ -14,6 +14,7 @@ from common.domain.status import Status
 from common.process.settings import Settings
 from common.startup.announcer import FeatureAnnouncer
 from common.startup.resources import Resources
+from common.store.assign import Wake
 from common.store.tasks import TaskStore
 from stage5_ops.hosting.backup import file as backup_file
 from stage5_ops.hosting.backup.errors import BackupError, BadBackup
@@ -41,6 +42,19 @@ def test_it_prints_what_it_restored_and_which_tasks_were_unfinished(backup: Path
         assert part in printed
     found = dts_json("restore", backup, "--redis-url", target.url, namespace="again:")["unfinished"]
     assert [(one["taskId"], one["status"]) for one in found] == [("runs", "RUNNING"), ("waits", "PENDING")]
+
+
+def test_parked_tasks_keep_their_reason_and_order(source: RedisProcess, target: RedisProcess, file: Path) -> None:
+    driver = driver_on(source.client())
+    task_ids = [driver.submit(name, priority=priority) for name, priority in (("b", 9), ("a", 4))]
+    _, (line,) = driver.store.park(task_ids, "digest", '{"because": "no GPU"}', "leader", 1)
+    dts("backup", file, "--redis-url", source.url)
+    dts("restore", file, "--redis-url", target.url)
+    dts("resume", "--redis-url", target.url)
+    store = TaskStore(target.client())
+    assert [task.waiting for task in store.summaries(task_ids)] == ["no GPU", "no GPU"]
+    store.wake([Wake(line, 2)], "leader", 1)
+    assert [task.task_id for task in store.ready()] == ["b", "a"]
 
 
 def test_a_target_with_data_is_refused_and_unchanged(backup: Path, source: RedisProcess, target: RedisProcess) -> None:
