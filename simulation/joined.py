@@ -10,30 +10,44 @@ from common.domain.errors import Unanswered, Unavailable
 from common.service.tasks import TaskService
 from simulation.rpc import LATE, RpcRouter
 from simulation.threads import Event, FakeThreading, now, process
+from stage5_ops.agents.gateway.api.load import Load
 from stage5_ops.agents.gateway.api.polls import LongPolls
-from stage5_ops.agents.gateway.endpoints import Endpoints
+from stage5_ops.agents.gateway.api.request_queue import AgentRequest, RequestQueue
+from stage5_ops.agents.gateway.api.wakeups import WakeupReader
+from stage5_ops.agents.gateway.endpoints import Endpoints, Outcome
 from stage5_ops.agents.gateway.operations import Gateway
 from stage5_ops.agents.joined.http import Response
+from stage5_ops.base.agent_api.calls import CALLS
 from stage5_ops.base.agent_api.errors import ERRORS, Refused
-from stage5_ops.base.agent_api.parsing import parse
 from stage5_ops.base.agent_api.protocol import POLL, credential_hash
 
 
 class SimulatedGateway:
-    """Answers agents in place of the WSGI middleware. `polls` must run beside it."""
+    """Answers agents in place of the WSGI middleware. Its `services` must run beside it."""
 
     def __init__(self, service: TaskService, lease: float, clock: Clock) -> None:
-        self._endpoints = Endpoints(service, lease)
-        self.polls = LongPolls(Gateway.on(service).agent_wakeups, clock, most=100)
+        self._queue = RequestQueue(Endpoints(service, lease), Load(clock), lambda: len(self.polls), clock)
+        self.polls: LongPolls = LongPolls(self._queue.add, clock, most=100)
+        self.services = [WakeupReader(Gateway.on(service).agent_wakeups, self.polls), self.polls]
 
     def answer(self, path: str, agent: str, credential: str, body: bytes) -> Response:
-        ask = partial(self._endpoints.answer, path, credential_hash(credential), body)
+        outcomes: list[Outcome] = []
+        answered = Event()
+
+        def collect(outcome: Outcome) -> None:
+            outcomes.append(outcome)
+            answered.set()
+
+        add = self.polls.add if path == POLL.path else self._queue.add
         try:
-            return Response(200, self.polls.answer(agent, parse(POLL, body), ask) if path == POLL.path else ask())
-        except Refused as refused:
-            return _problem(refused.code, refused)
-        except Unavailable as error:
-            return _problem("UNAVAILABLE", error)
+            add(AgentRequest(CALLS[path], agent, credential_hash(credential), body, collect))
+        except (Refused, Unavailable) as error:
+            collect(error)
+        answered.wait()
+        (outcome,) = outcomes
+        if isinstance(outcome, bytes):
+            return Response(200, outcome)
+        return _problem(outcome.code if isinstance(outcome, Refused) else "UNAVAILABLE", outcome)
 
 
 def _problem(code: str, error: Exception) -> Response:

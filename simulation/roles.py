@@ -33,5 +33,5 @@ def _api(stage: int, settings: Settings, clients: Any, exchange: RpcRouter) -> L
     server = SimulatedApiServer(service, exchange, settings.api)
     if stage == 5:
         server.gateway = SimulatedGateway(service, settings.joined_lease, resources.clock)
-    beside = [server.gateway.polls] if server.gateway else []
+    beside = server.gateway.services if server.gateway else []
     return ApiProcess(resources, server, *beside)  # type: ignore[arg-type]

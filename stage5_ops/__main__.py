@@ -267,7 +267,9 @@ def compose_api(
     app = create_app(service, settings, resources.clock, resources.ids, ready=ready, more=more, unlisted=unlisted)
     measured = RequestMetrics(metrics)
     measured.watch(app)
-    first = [*first, add_agent_api(app, settings, measured.posted)]
+    gateway = add_agent_api(app, settings, measured.posted)
+    measured.overloaded.set_function(gateway.load.is_overloaded)
+    first = [*first, *gateway.services]
     alerts = add_console(app, settings).alerts
     if settings.api_proxies:
         app.wsgi_app = TrustedProxies(app.wsgi_app, settings.api_proxies)  # type: ignore[method-assign]

@@ -90,6 +90,7 @@ class _Provider:
     """The number of running calls."""
     doubted_until: float = 0.0
     doubt: float = FIRST_DOUBT
+    answered_at: float = float("-inf")
 
 
 class TryAnotherProvider(Exception):
@@ -190,6 +191,7 @@ class ConnectionPool:
         with self._lock:
             provider = self._known[line.address]
             provider.doubt, provider.doubted_until = FIRST_DOUBT, 0.0
+            provider.answered_at = self._clock.monotonic()
         self._keep(line)
 
     def _keep(self, line: Connected) -> None:
@@ -207,8 +209,12 @@ class ConnectionPool:
             first = provider.doubt == FIRST_DOUBT
             provider.doubted_until = self._clock.monotonic() + provider.doubt
             provider.doubt = min(2 * provider.doubt, LONGEST_DOUBT)
-            idle, provider.idle = provider.idle, []
-        for line in idle:
+            stale: list[Connected] = []
+            # A provider that answers other calls is only slow, and new connections would add to its load.
+            if self._clock.monotonic() - provider.answered_at >= self._within:
+                stale = provider.idle
+                provider.idle = []
+        for line in stale:
             line.close()
         if first:
             log.warning("%s; other providers are preferred for a while", error)

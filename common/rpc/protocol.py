@@ -14,6 +14,7 @@ import hmac
 import secrets
 import socket
 import ssl
+import time
 from typing import Any
 
 from pydantic_core import PydanticSerializationError, from_json, to_json
@@ -75,6 +76,10 @@ class HandshakeFailed(Exception):
     """The other side does not know the secret, uses another version, or does not use this protocol."""
 
 
+class _Closed(HandshakeFailed):
+    """The other side has closed the connection during the handshake."""
+
+
 def server_handshake(sock: socket.socket, secret: str, service: str) -> None:
     """Authenticate a client. Raises HandshakeFailed, or OSError if the connection breaks."""
     own = secrets.token_bytes(NONCE)
@@ -96,7 +101,13 @@ def client_handshake(sock: socket.socket, secret: str, service: str) -> None:
     theirs = _read_greeting(sock)
     own = secrets.token_bytes(NONCE)
     sock.sendall(_greeting(own) + _proof(secret, b"client", service, theirs, own))
-    if not hmac.compare_digest(_read(sock, PROOF), _proof(secret, b"server", service, own, theirs)):
+    try:
+        proof = _read(sock, PROOF)
+    except _Closed as closed:
+        raise HandshakeFailed(
+            "it closed the connection: another secret (DTS_RPC_SECRET), or another version"
+        ) from closed
+    if not hmac.compare_digest(proof, _proof(secret, b"server", service, own, theirs)):
         raise HandshakeFailed("it does not know the secret (DTS_RPC_SECRET)")
 
 
@@ -107,6 +118,7 @@ def dial(address: str, secret: str, service: str, tls: ssl.SSLContext | None = N
     """
     host, _, port = address.rpartition(":")
     host = host.strip("[]")
+    began = time.monotonic()
     try:
         sock = socket.create_connection((host, int(port)), WITHIN)
     except (OSError, ValueError) as error:
@@ -121,6 +133,11 @@ def dial(address: str, secret: str, service: str, tls: ssl.SSLContext | None = N
         raise Unavailable(f"{service} at {address} does not answer; it may {causes}") from error
     except (OSError, HandshakeFailed) as error:
         sock.close()
+        # After its time limit, the server closes a connection just as it does for a wrong secret.
+        if time.monotonic() - began >= WITHIN:
+            raise Unavailable(f"connecting to {service} at {address} took too long; a machine is overloaded") from error
+        if isinstance(error, _Closed | ConnectionError):
+            raise Unavailable(f"can't reach {address}: {error}") from error
         raise Unavailable(f"{address} can't be trusted: {error}") from error
     except BaseException:
         sock.close()
@@ -147,7 +164,7 @@ def _read(sock: socket.socket, count: int) -> bytes:
     while len(data) < count:
         part = sock.recv(count - len(data))
         if not part:
-            raise HandshakeFailed("it closed the connection: another secret (DTS_RPC_SECRET), or another version")
+            raise _Closed("it closed the connection; it may be overloaded or stopping, or have another version")
         data += part
     return data
 

@@ -124,6 +124,8 @@ class Api(Flask):
     """How many extra threads and connections the server needs for requests that a later stage serves in front of this
     application.
     """
+    worker_class: type | None = None
+    """Internal. A subclass of the server's Worker for those requests."""
 
     def leave(self) -> None:
         """Report that this process is not ready any more. It still serves requests."""
@@ -211,7 +213,7 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
         request = Request(ids, query, body, sent.headers, by, name, jobs, admin, token.rights if token else None)
         context = access.context_for(token, app.context, project)
         # Health checks are answered even if the API is busy.
-        with context.working if route.role else nullcontext():
+        with context.worker() if route.role else nullcontext():
             answer = _handle(app, route, request, context, token)
         if not isinstance(answer, Response):
             return make_response(answer)

@@ -8,6 +8,7 @@ import hashlib
 import json
 import logging
 import re
+import select
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -38,6 +39,7 @@ from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.process.tokens import Role
 from common.service import stage5
 from common.service.tasks import TaskService
+from common.text.phrases import phrase
 from stage4_api.api import problems
 from stage4_api.api.problems import CONTENT_TYPE, UNANSWERED, Problem, ProblemType, problem_from_error, task_not_found
 from stage4_api.api.task_watcher import HintedWatcher
@@ -51,6 +53,11 @@ IN_PATH = {
     "workflowId": (r"^[A-Za-z0-9][A-Za-z0-9._-]{0,83}$", "workflow"),
 }
 """Parameters in paths: their pattern, and the type of object that they identify."""
+WORKER_WITHIN = 10.0
+"""How many seconds a request waits for its turn before it is refused."""
+SHORT_WAIT = 1.0
+"""After so many of these seconds it counts against the limit of waiting requests."""
+BUSY = phrase("access.busy", "the server is handling too many requests; try again in a moment")
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +83,8 @@ class Context:
     """Internal. The project that the request has chosen, or the only one in which its caller can submit."""
     longest_rest: float = field(default=float("inf"), kw_only=True)
     """Internal. A request that waits reads its task again after at most so many seconds."""
+    record_wait: Callable[[float], None] = field(default=lambda _: None, kw_only=True)
+    """Internal. Is called with the seconds that a request has waited for `working`."""
     placing: PlacementCheck = field(init=False)
 
     def __post_init__(self) -> None:
@@ -114,6 +123,30 @@ class Context:
         except DtsError:
             # Task-managers before 0.9.0 lack the operation.
             return []
+
+    @contextmanager
+    def worker(self) -> Iterator[None]:
+        """Hold `working` for this request. Raises Problem if that takes too long, or the client has left. Internal."""
+        began = self.clock.monotonic()
+        acquired = self.working.acquire(timeout=SHORT_WAIT) or self._wait_longer()
+        waited = self.clock.monotonic() - began
+        self.record_wait(waited)
+        if not acquired:
+            raise Problem(problems.UNAVAILABLE, BUSY)
+        try:
+            if waited >= SHORT_WAIT and client_has_left(request.environ):
+                raise Problem(problems.UNAVAILABLE, BUSY)
+            yield
+        finally:
+            self.working.release()
+
+    def _wait_longer(self) -> bool:
+        if not self.streams.acquire(blocking=False):
+            return False
+        try:
+            return self.working.acquire(timeout=WORKER_WITHIN - SHORT_WAIT)
+        finally:
+            self.streams.release()
 
     @contextmanager
     def resting(self) -> Iterator[bool]:
@@ -353,3 +386,13 @@ def register_error_handlers(app: Flask) -> None:
 def etag_of(text: bytes) -> str:
     """Return the ETag of a document."""
     return hashlib.blake2b(text, digest_size=12).hexdigest()
+
+
+def client_has_left(environ: Mapping[str, Any]) -> bool:
+    """Return whether the client of a WSGI request has closed its connection. Internal."""
+    connection = environ.get("gunicorn.socket")
+    if connection is None:
+        return False
+    closed = select.poll()
+    closed.register(connection, select.POLLRDHUP)
+    return bool(closed.poll(0))

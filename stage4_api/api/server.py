@@ -47,7 +47,7 @@ LINGER = 0.02
 """How many seconds a thread waits for the next request on its connection. That saves two switches between threads."""
 SMALL = 16_384
 """Answers of up to so many bytes are sent together with their headers, so that the client wakes up only once."""
-BACKLOG = 1024
+BACKLOG = 4096
 CONNECTIONS = 2000
 REST_WHEN_FULL = 0.1
 """How many seconds to wait if no more connections can be opened."""
@@ -84,7 +84,8 @@ class ApiServer(Service):
         if self._thread is None or not self._thread.is_alive():
             if self._thread:
                 log.error("the worker ended unexpectedly; starting another one")
-            self._worker = Worker(
+            worker_class = self._app.worker_class or Worker
+            self._worker = worker_class(
                 self._app, self._listener, self._threads, STOP_WITHIN, self._keepalive, certificate=self._certificate
             )
             self._thread = threading.Thread(target=self._worker.init_process, name="api-worker", daemon=True)
@@ -189,7 +190,7 @@ class Connection(socket.socket):
             try:
                 rest = rest[super().send(rest, flags) :]
             except BlockingIOError:
-                if not _is_ready(self, select.POLLOUT, SEND_WITHIN):
+                if self._limit == 0.0 or not _is_ready(self, select.POLLOUT, SEND_WITHIN):
                     raise _cut() from None
 
 
@@ -293,7 +294,7 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
 
     def handle(self, conn: Any) -> Any:
         while True:
-            keep_alive = self._handle_https(conn, self._certificate) if self._certificate else super().handle(conn)
+            keep_alive = self._handle_https(conn) if self._certificate else super().handle(conn)
             if keep_alive is not True or not self._sends_more(conn):
                 break
         if keep_alive is not _DEFER and not keep_alive:
@@ -311,10 +312,15 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
             return False
         return _is_ready(conn.sock, select.POLLIN, LINGER)
 
-    def _handle_https(self, conn: Any, certificate: ServerCertificate) -> Any:
+    def add_tls(self, conn: Any) -> None:
+        """Put TLS on a new connection, if the server has a certificate. Internal."""
+        if self._certificate and not isinstance(conn.sock, TlsConnection):
+            conn.sock = TlsConnection(conn.sock, self._certificate.context, RECEIVE_WITHIN)
+            conn.data_ready = True
+
+    def _handle_https(self, conn: Any) -> Any:
         """Serve the requests that have arrived. Until a request arrives, the connection waits without a thread."""
-        if not isinstance(conn.sock, TlsConnection):
-            conn.sock, conn.data_ready = TlsConnection(conn.sock, certificate.context, RECEIVE_WITHIN), True
+        self.add_tls(conn)
         try:
             if not conn.initialized and not conn.sock.poll():
                 return _DEFER
@@ -365,22 +371,27 @@ class _Served:
         return self._serve
 
     def _serve(self, environ: dict[str, Any], start_response: Any) -> Any:
-        environ["wsgi.input"] = _Body(environ["wsgi.input"])
-        if isinstance(environ["gunicorn.socket"], TlsConnection):
-            environ["wsgi.url_scheme"] = "https"
+        prepare_environ(environ)
         body, response = self._app(environ, start_response), start_response.__self__
         if not 0 < (response.response_length or 0) <= SMALL:
             return body
         try:
-            _send_whole(response, b"".join(body))
+            send_whole(response, b"".join(body))
         finally:
             if hasattr(body, "close"):
                 body.close()
         return ()
 
 
-def _send_whole(response: Any, body: bytes) -> None:
-    """Send headers and body with one system call. gunicorn would use two."""
+def prepare_environ(environ: dict[str, Any]) -> None:
+    """Complete the WSGI environment that gunicorn has made for a request. Internal."""
+    environ["wsgi.input"] = _Body(environ["wsgi.input"])
+    if isinstance(environ["gunicorn.socket"], TlsConnection):
+        environ["wsgi.url_scheme"] = "https"
+
+
+def send_whole(response: Any, body: bytes) -> None:
+    """Send headers and body with one system call. gunicorn would use two. Internal."""
     parts: list[bytes] = []
     connection, response.sock = response.sock, SimpleNamespace(sendall=parts.append)
     response.write(body)

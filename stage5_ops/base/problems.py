@@ -28,6 +28,7 @@ class ProblemKind(StrEnum):
     CLOCK_JUMPED = "clock-jumped"
     DISK_FULL = "disk-full"
     MEMORY_FULL = "memory-full"
+    OVERLOADED = "overloaded"
     SERVICE_FAILING = "service-failing"
     AGENT_LOST = "agent-lost"
     AGENT_UNREADY = "agent-unready"

@@ -1,12 +1,17 @@
 """Endpoints: answers the requests of joined agents through a task-manager, without HTTP or waiting. Internal."""
 
-from common.domain.errors import Rejected, Unavailable
+from collections.abc import Sequence
+
+from common.domain.errors import Rejected, Unavailable, UnknownMethod
 from common.service.tasks import TaskService
 from stage5_ops.agents.gateway.operations import Gateway
 from stage5_ops.base.agent_api.calls import CALLS
 from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.parsing import too_large
 from stage5_ops.base.agent_api.protocol import PREFIX
+
+Outcome = bytes | Refused | Unavailable
+"""The answer to a request as JSON, or why there is none."""
 
 
 class Endpoints:
@@ -33,6 +38,32 @@ class Endpoints:
         if code:
             raise Refused(code, text)
         return text.encode()
+
+    def answer_all(self, path: str, requests: Sequence[tuple[str, bytes]]) -> list[Outcome]:
+        """Answer requests of one kind with one call. Each is the hash of a credential and a body.
+
+        Raises Unavailable if all should be repeated.
+        """
+        if len(requests) == 1:
+            return self._one_by_one(path, requests)
+        try:
+            texts = [(credential_hash, body.decode()) for credential_hash, body in requests]
+            answers = self._gateway.agent_requests(path, texts, self._lease)
+        except (UnknownMethod, UnicodeDecodeError):
+            # The task-manager is older, or one of the requests must be refused.
+            return self._one_by_one(path, requests)
+        except Rejected as error:
+            raise Unavailable(str(error)) from error
+        return [Refused(code, text) if code else text.encode() for code, text in answers]
+
+    def _one_by_one(self, path: str, requests: Sequence[tuple[str, bytes]]) -> list[Outcome]:
+        outcomes: list[Outcome] = []
+        for credential_hash, body in requests:
+            try:
+                outcomes.append(self.answer(path, credential_hash, body))
+            except Refused as refused:
+                outcomes.append(refused)
+        return outcomes
 
 
 def unknown_path() -> Refused:

@@ -79,6 +79,11 @@ class Gateway(Operations):
         self._presence.reachable()
         return Wakeups(self._store.redis, self._store.keys).after(cursor, min(wait, REACHABLE_EVERY))
 
+    @changes(None, None)
+    def report_overload(self) -> None:
+        """Store that requests wait too long at a task-api now."""
+        self._presence.overloaded()
+
     def _answer(self, path: str, who: Identity | None, body: str, lease: float) -> Pipelined[tuple[str, str]]:
         try:
             call = CALLS.get(path)

@@ -9,7 +9,7 @@ KEYS = {
     "joined:heartbeats": ("hash", "joined agent -> its newest heartbeat as JSON"),
     "joined:gateway": (
         "hash",
-        "when the last outage began (before) and ended (since); the last time without one (until)",
+        "the last outage (before, since), time without one (until), and overload (overloadedSince, overloaded)",
     ),
     "joined:wakeups": ("stream", "ids of joined agents whose long polls should look again; only a hint"),
 }

@@ -16,12 +16,17 @@ from common.store.pipelining import Pipelined, run_alone
 from common.store.scripts import ScriptCall, Scripts
 from common.text.formatting import json_object
 from common.text.phrases import encode_phrases, phrase
+from common.transports.redis.client import redis_errors
 from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.base.store.leases import StoredLease
 
 SCRIPTS = f"{__package__}.scripts"
 REACHABLE_EVERY = 1.0
 """The most seconds between two calls of `reachable` by a task-api that works."""
+OVERLOAD_COUNTS_AFTER = 10.0
+"""A shorter overload is no problem, in seconds. Requests also wait for a moment after each outage."""
+OVERLOAD_ENDS_AFTER = 10.0
+"""After so many seconds without a report, an overload is over."""
 REVOKED = phrase("revoked", "is revoked")
 SILENT = phrase("silent", "does not renew its lease; check the machine and its connection to the server")
 STALLED = phrase("not-fetching", "does not fetch its tasks; check its connection, and each server behind its proxy")
@@ -61,6 +66,7 @@ class Presence:
 
     def __init__(self, redis: Redis, keys: Keys) -> None:
         self._keys, self._own = keys, GatewayKeys(keys)
+        self._redis = redis
         self._scripts = Scripts(redis, keys, SCRIPTS)
 
     def renew(
@@ -116,6 +122,20 @@ class Presence:
         self._scripts.call(
             "reachable", "", keys, [milliseconds(OUTAGE), milliseconds(REACHABLE_EVERY / 2), milliseconds(BACK_WITHIN)]
         )
+
+    def overloaded(self) -> None:
+        """Note that the server can't keep up now. Call it about once a second while that lasts."""
+        self._scripts.call("overloaded", "", [self._own.gateway], [milliseconds(OVERLOAD_ENDS_AFTER)])
+
+    def overloaded_since(self, now: float) -> float | None:
+        """Return when the present overload began, if it has lasted for OVERLOAD_COUNTS_AFTER. Times are seconds."""
+        with redis_errors():
+            since, last = self._redis.hmget(self._own.gateway, ["overloadedSince", "overloaded"])
+        if not since or not last or abs(now - int(last) / 1000) > OVERLOAD_ENDS_AFTER:
+            return None
+        if int(last) - int(since) < milliseconds(OVERLOAD_COUNTS_AFTER):
+            return None
+        return int(since) / 1000
 
     def lost(self, agent: str, boot: str, expiry: int) -> None:
         """Forget a boot whose lease ended at `expiry` (ms), unless it has come back."""

@@ -43,6 +43,11 @@ class DirectWaiting(RemoteService):
         gateway = self._own_gateway if path == POLL.path else self._gateway
         return gateway.agent_request(path, credential_hash, body, lease)
 
+    def agent_requests(self, path: str, requests: Sequence[Sequence[str]], lease: float) -> list[tuple[str, str]]:
+        """See Gateway.agent_requests."""
+        gateway = self._own_gateway if path == POLL.path else self._gateway
+        return gateway.agent_requests(path, requests, lease)
+
     def agent_wakeups(self, cursor: str, wait: float) -> tuple[str, list[str]]:
         """See Gateway.agent_wakeups. Only a call through a task-manager proves that agents can reach the server."""
         now = self._clock.monotonic()

@@ -43,7 +43,8 @@ class Rules(RunnerRules):
         if rights.limited:
             projects = {grant.project for grant in rights.grants if grant.project}
             working, streams = ProjectWorkers(context.working, projects), ProjectStreams(context.streams, projects)
-            context = replace(context, working=working, streams=streams)
+            # A team that waits for its own share is no overload, and must not delay the tasks of other teams.
+            context = replace(context, working=working, streams=streams, record_wait=lambda _: None)
         if token and token.task_id:
             if project not in ("", token.grants[0].project):
                 raise NeedsAdmin("a task can use only its own project; leave out --project and DTS_PROJECT")

@@ -44,6 +44,9 @@ class RequestMetrics:
             registry=own,
         )
         self._open = Gauge("dts_api_open_requests", "Open requests, including streams and waiting ones.", registry=own)
+        self.overloaded = Gauge(
+            "dts_api_overloaded", "1 while requests wait over a second for their turn.", registry=own
+        )
 
     def posted(self, route: str, status: int, seconds: float | None) -> None:
         """Count a request that Flask does not handle. `seconds` is None if it may have waited."""

@@ -14,11 +14,13 @@ from common.text.phrases import phrase
 from stage5_ops.base.overview import FullOverview, full_cluster
 from stage5_ops.base.problems import Problem, ProblemList, split_id
 from stage5_ops.base.problems import ProblemKind as Kind
+from stage5_ops.system.problems.finding import overload
 
 FOR_ALL = {
     Kind.ON_HOLD: phrase("team.hold", "The server is on hold after a restore, and starts no task or schedule."),
     Kind.NO_LEADER: phrase("found.leader", "No scheduler is leading, so tasks are accepted but not started."),
     Kind.SERVER_DOWN: phrase("team.server", "A part of the server does not answer, so tasks may not start."),
+    Kind.OVERLOADED: overload.SUMMARY,
     Kind.STEPS_STUCK: phrase("team.steps", "The server does not start some steps of workflows."),
     Kind.CHECK_FAILING: phrase("team.check", "The server can't check for all problems, so some may go unnoticed."),
 }

@@ -225,3 +225,21 @@ def test_providers_come_from_the_registry_and_are_kept_if_it_returns_none(serve:
 
 def test_an_invalid_registered_address_is_ignored() -> None:
     assert provider_addresses({"rubbish": {}, "rpc%3A%2F%2Fhost%3A1": {}, "http%3A%2F%2Fhost": {}}) == ["host:1"]
+
+
+def test_a_lost_answer_closes_the_idle_connections_only_of_a_silent_provider(serve: Serve) -> None:
+    def lose(_: object) -> None:
+        raise Unanswered("the store has not answered")
+
+    def nested(_: object) -> str:
+        return str(many.ask())
+
+    (server,) = named(serve, "a", lose=lose, nested=nested)
+    with closing(RecordingClient(server.address)) as many:
+        for silent_for, new_connections in ((0, 0), (30, 1)):
+            many.ask("nested")  # leaves two idle connections
+            many.dialled.clear()
+            many.caller._pool._known[server.address].answered_at -= silent_for
+            with pytest.raises(Unanswered):
+                many.ask("lose")
+            assert (many.ask(), len(many.dialled)) == ("a", new_connections)

@@ -100,6 +100,26 @@ def test_a_frozen_server_is_not_called_untrusted(monkeypatch: pytest.MonkeyPatch
         RpcConnection(f"127.0.0.1:{frozen.getsockname()[1]}", SECRET, SERVICE, 30)
 
 
+def test_a_full_server_does_not_blame_the_secret(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("common.rpc.server.MOST", 0)
+    with pytest.raises(Unavailable, match=r"^can't reach .* overloaded"):
+        connection_to(serve())
+
+
+def test_a_client_that_is_too_slow_does_not_blame_the_secret(
+    serve: Serve, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    def late_handshake(sock: socket.socket, secret: str, service: str) -> None:
+        until(lambda: "a connection was closed" in caplog.text, what="the server to give up")
+        client_handshake(sock, secret, service)
+
+    monkeypatch.setattr("common.rpc.protocol.WITHIN", 0.2)
+    monkeypatch.setattr("common.rpc.protocol.client_handshake", late_handshake)
+    with pytest.raises(Unavailable, match="overloaded") as refusal:
+        connection_to(serve())
+    assert "SECRET" not in str(refusal.value) + caplog.text
+
+
 def test_a_client_of_another_service_is_refused(serve: Serve) -> None:
     with pytest.raises(Unavailable, match="can't be trusted"):
         RpcConnection(serve().address, SECRET, "another", 30)

@@ -1,19 +1,34 @@
-"""KnownCredentials: finds out whose request it is, before its body is read. Internal."""
+"""KnownCredentials: finds out whose request it is, before a large body is read. Internal."""
 
 import threading
 from collections.abc import Callable, Sequence
+from queue import SimpleQueue
+from typing import NamedTuple
 
 from common.clock import Clock
-from common.domain.errors import Rejected, Unavailable
+from common.domain.errors import DtsError, Unavailable
+from common.domain.tracing import Caller, called_by
+from stage5_ops.agents.gateway.api.batcher import Batcher, Pace, Queued
+from stage5_ops.agents.gateway.api.limits import MOST_AGENTS
 from stage5_ops.base.agent_api.errors import Refused
 
 LOOK_UP_EVERY = 0.05
 """The fewest seconds between two calls to a task-manager for unknown credentials."""
+MOST_QUEUED = 2 * MOST_AGENTS
+"""How many requests may wait for such a call. After a restart, all credentials are unknown."""
 MOST_WAITING = 256
-"""How many requests may wait for such a call."""
+"""How many of these may wait with a thread."""
+TOO_MANY = "too many unknown credentials are being checked"
 
 Check = Callable[[Sequence[str]], Sequence[Sequence[str]]]
 """Gateway.check_credentials."""
+Owner = str | Refused | Unavailable
+"""The id of a credential's agent, or why there is none."""
+
+
+class _Question(NamedTuple):
+    credential_hash: str
+    answer: Callable[[Owner], None]
 
 
 class KnownCredentials:
@@ -24,49 +39,61 @@ class KnownCredentials:
     """
 
     def __init__(self, check: Check, clock: Clock) -> None:
-        self._check, self._clock = check, clock
+        self._check = check
         self._known: dict[str, str] = {}
-        self._places = threading.BoundedSemaphore(MOST_WAITING)
-        self._lock, self._asking = threading.Lock(), threading.Lock()
-        self._next: dict[str, Sequence[str]] = {}
-        """The credentials of the next call. It fills in their answers."""
-        self._ask_at = 0.0
+        self._threads = threading.BoundedSemaphore(MOST_WAITING)
+        pace = Pace(threads=1, batch=MOST_QUEUED, spacing=lambda: LOOK_UP_EVERY)
+        self._questions = Batcher("credentials", self._ask, pace, clock)
 
-    def agent(self, credential_hash: str) -> str:
-        """Return the id of its agent. Raises Refused and Unavailable."""
+    def look_up(self, credential_hash: str, answer: Callable[[Owner], None]) -> None:
+        """Never blocks. `answer` is called once, in any thread."""
+        if agent := self._known.get(credential_hash):
+            answer(agent)
+        elif len(self._questions) >= MOST_QUEUED:
+            answer(Unavailable(TOO_MANY))
+        else:
+            self._questions.add(_Question(credential_hash, answer))
+
+    def owner(self, credential_hash: str) -> Owner:
+        """Wait for the answer of `look_up`."""
         if agent := self._known.get(credential_hash):
             return agent
-        if not self._places.acquire(blocking=False):
-            raise Unavailable("too many unknown credentials are being checked")
+        if not self._threads.acquire(blocking=False):
+            return Unavailable(TOO_MANY)
         try:
-            code, text = self._looked_up(credential_hash)
+            answers: SimpleQueue[Owner] = SimpleQueue()
+            self.look_up(credential_hash, answers.put)
+            return answers.get()
         finally:
-            self._places.release()
-        if code:
-            raise Refused(code, text)
-        self._known[credential_hash] = text
-        return text
+            self._threads.release()
 
     def forget(self, credential_hash: str) -> None:
         """Call it when a task-manager has refused a credential."""
         self._known.pop(credential_hash, None)
 
-    def _looked_up(self, credential_hash: str) -> Sequence[str]:
-        with self._lock:
-            batch = self._next
-            batch[credential_hash] = ("UNAVAILABLE", "no task-manager can check the credential now")
-        with self._asking:
-            if batch is self._next:
-                self._ask(batch)
-        return batch[credential_hash]
+    def stop(self) -> None:
+        """Let its thread end when it has no work."""
+        self._questions.stop()
 
-    def _ask(self, batch: dict[str, Sequence[str]]) -> None:
-        self._clock.wait(threading.Event(), max(0.0, self._ask_at - self._clock.monotonic()))
-        with self._lock:
-            self._next = {}
+    def _ask(self, batch: Sequence[Queued[_Question]]) -> None:
+        owners: dict[str, Owner] = {}
+        failure = Unavailable("no task-manager can check the credential now")
         try:
-            batch.update(zip(list(batch), self._check(list(batch)), strict=True))
-        except Rejected as error:
-            raise Unavailable(str(error)) from error
+            owners = self._owners(list({queued.item.credential_hash for queued in batch}))
+        except DtsError as error:
+            failure = Unavailable(str(error))
         finally:
-            self._ask_at = self._clock.monotonic() + LOOK_UP_EVERY
+            for queued in batch:
+                queued.item.answer(owners.get(queued.item.credential_hash, failure))
+
+    def _owners(self, hashes: Sequence[str]) -> dict[str, Owner]:
+        with called_by(Caller(admin=False)):
+            answers = self._check(hashes)
+        owners: dict[str, Owner] = {}
+        for credential_hash, (code, text) in zip(hashes, answers, strict=True):
+            if code:
+                owners[credential_hash] = Refused(code, text)
+            else:
+                owners[credential_hash] = text
+                self._known[credential_hash] = text
+        return owners

@@ -24,13 +24,11 @@ FILES = 32_768
 """More than the server's connections, so that those to task-managers can always be opened."""
 KEPT_CONNECTIONS = 8
 """How many connections of an agent stay open. Further ones are closed after their answer."""
-TURN_WITHIN = 5.0
-"""How many seconds a request waits for its call to a task-manager."""
 
 
 @dataclass(frozen=True, slots=True)
 class Lane:
-    """Requests that share their limits. Lanes never wait for each other."""
+    """Requests that share their limits."""
 
     name: str
     at_once: int
@@ -40,17 +38,15 @@ class Lane:
     burst: float
     unit: int
     """A body counts as one more request for each so many bytes."""
-    of_all: int
-    """How many requests of all agents are served at the same time."""
-    calls: int
-    """How many of these call task-managers at the same time. The others wait for their turn."""
+    threads: int
+    """How many requests of all agents may have a thread at the same time. Only large or slow ones need one."""
 
 
-LEASES = Lane("leases", 4, 20, 200, 16_384, 512, 32)
-POLLS = Lane("polls", 4, 500, 500, 16_384, MOST_AGENTS + 128, 12)
-TASKS = Lane("starts and reports", 8, 1000, 1000, 65_536, 256, 16)
-OUTPUT = Lane("output and needs", 8, 500, 500, 131_072, 128, 12)
-ARTIFACTS = Lane("artifacts", 8, 1000, 1000, 262_144, 64, 8)
+LEASES = Lane("leases", 4, 20, 200, 16_384, 128)
+POLLS = Lane("polls", 4, 500, 500, 16_384, MOST_AGENTS + 128)
+TASKS = Lane("starts and reports", 8, 1000, 1000, 65_536, 256)
+OUTPUT = Lane("output and needs", 8, 500, 500, 131_072, 128)
+ARTIFACTS = Lane("artifacts", 8, 1000, 1000, 262_144, 64)
 LANES = (LEASES, POLLS, TASKS, OUTPUT, ARTIFACTS)
 _LANE_OF: dict[Call[Any, Any], Lane] = {
     protocol.LEASE: LEASES,
@@ -84,45 +80,30 @@ class AgentLimits:
     def __init__(self, clock: Clock) -> None:
         self._clock, self._lock = clock, threading.Lock()
         self._open: Counter[tuple[str, str]] = Counter()
-        """Running requests by lane and agent; '' for all agents."""
+        """Running requests by lane and agent; '' counts those of all agents that have a thread."""
         self._budgets: dict[tuple[str, str], tuple[float, float]] = {}
         """By lane and agent: how many requests it had left, and when."""
         self._connections: defaultdict[str, WeakSet[Any]] = defaultdict(WeakSet)
-        self._calls = {lane.name: threading.BoundedSemaphore(lane.calls) for lane in LANES}
 
     @contextmanager
-    def serving(self, agent: str, call: Call[Any, Any], size: int) -> Iterator[None]:
+    def serving(self, agent: str, call: Call[Any, Any], size: int, *, in_thread: bool = True) -> Iterator[None]:
         """Count a request with a body of `size` bytes while the block runs. Raises Refused and Unavailable."""
         lane = _LANE_OF.get(call, OUTPUT)
         own, every = (lane.name, agent), (lane.name, "")
         with self._lock:
             if self._open[own] >= lane.at_once:
                 raise Refused("RATE_LIMITED", f"{lane.name}: an agent may send {lane.at_once} requests at once")
-            if self._open[every] >= lane.of_all:
+            if in_thread and self._open[every] >= lane.threads:
                 raise Unavailable(f"{lane.name}: this task-api serves too many requests of agents")
             self._spend(lane, own, 1 + size / lane.unit)
             self._open[own] += 1
-            self._open[every] += 1
+            self._open[every] += int(in_thread)
         try:
             yield
         finally:
             with self._lock:
                 self._open[own] -= 1
-                self._open[every] -= 1
-
-    @contextmanager
-    def calling(self, call: Call[Any, Any]) -> Iterator[None]:
-        """Wait for a turn to call a task-manager. Raises Unavailable.
-
-        After an outage all agents ask at once, and each call takes a thread and connections in the task-manager.
-        """
-        turns = self._calls[_LANE_OF.get(call, OUTPUT).name]
-        if not turns.acquire(timeout=TURN_WITHIN):
-            raise Unavailable("the task-managers answer too slowly")
-        try:
-            yield
-        finally:
-            turns.release()
+                self._open[every] -= int(in_thread)
 
     def may_keep(self, agent: str, connection: Any) -> bool:
         """Return whether this connection of the agent may stay open after its answer."""

@@ -6,24 +6,30 @@ It is plain WSGI: agents need none of the API's tokens, sessions or CORS, and mu
 import logging
 import time
 from collections.abc import Callable, Iterable
+from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import partial
 from http import HTTPStatus
+from queue import SimpleQueue
 from typing import Any
 
 from pydantic_core import to_json
 
 from common.domain.errors import Unavailable
-from common.domain.tracing import Caller, called_by
 from common.rpc.privacy import is_local_peer
 from stage4_api.api.problems import CONTENT_TYPE
+from stage4_api.api.routes import client_has_left
 from stage5_ops.access.secrets.transport import is_confidential
-from stage5_ops.agents.gateway.api.credentials import KnownCredentials
+from stage5_ops.agents.gateway.api.credentials import KnownCredentials, Owner
 from stage5_ops.agents.gateway.api.limits import AgentLimits
+from stage5_ops.agents.gateway.api.load import Load, Priority
 from stage5_ops.agents.gateway.api.polls import LongPolls
-from stage5_ops.agents.gateway.endpoints import Endpoints, unknown_path
+from stage5_ops.agents.gateway.api.request_queue import AgentRequest, RequestQueue
+from stage5_ops.agents.gateway.api.worker import SEND_LATER
+from stage5_ops.agents.gateway.endpoints import Outcome, unknown_path
 from stage5_ops.base.agent_api.calls import CALLS
 from stage5_ops.base.agent_api.errors import ERRORS, Refused
-from stage5_ops.base.agent_api.parsing import parse, too_large
+from stage5_ops.base.agent_api.parsing import too_large
 from stage5_ops.base.agent_api.protocol import JOIN, POLL, START, Call, credential_hash
 
 log = logging.getLogger("dts.gateway")
@@ -42,10 +48,11 @@ MORE_HEADERS = {401: [("WWW-Authenticate", "Bearer")], 405: [("Allow", "POST")]}
 class AgentApiParts:
     """What AgentApi uses."""
 
-    endpoints: Endpoints
+    queue: RequestQueue
     credentials: KnownCredentials
     limits: AgentLimits
     polls: LongPolls
+    load: Load
     denied: Callable[[str, str, str], object]
     """Called for each refusal in STRANGERS with its code, the caller's address, and the route."""
     measured: Callable[[str, int, float | None], object]
@@ -61,43 +68,23 @@ class AgentApi:
     def __call__(self, environ: Environ, start_response: Any) -> Iterable[bytes]:
         path = environ.get("PATH_INFO", "")
         if not path.startswith("/agent/") or (path == JOIN.path and self._private(environ)):
+            self._parts.load.give_way(Priority.PEOPLE)
             return self._others(environ, start_response)
-        begun, call = time.perf_counter(), CALLS.get(path)
-        with called_by(Caller(admin=False, exposed=call is START and not is_confidential(environ))):
-            status, body, keep = self._outcome(call, environ)
-        # gunicorn ignores the header Connection from applications.
-        if not keep and (close := getattr(getattr(start_response, "__self__", None), "force_close", None)):
-            close()
-        content = [("Content-Type", "application/json" if status == 200 else CONTENT_TYPE)]
-        headers = [*content, ("Content-Length", str(len(body))), *HEADERS, *MORE_HEADERS.get(status, ())]
-        start_response(f"{status} {HTTPStatus(status).phrase}", headers)
-        self._parts.measured(path if call else "", status, None if call is POLL else time.perf_counter() - begun)
-        return [body]
+        if send := environ.get(SEND_LATER):
+            self._begin(environ, start_response, send)
+            return []
+        bodies: SimpleQueue[bytes] = SimpleQueue()
+        self._begin(environ, start_response, bodies.put)
+        return [bodies.get()]
 
-    def _outcome(self, call: Call[Any, Any] | None, environ: Environ) -> tuple[int, bytes, bool]:
-        """Return status, body, and whether the connection may stay open."""
-        parts, digest, keep = self._parts, "", False
+    def _begin(self, environ: Environ, start_response: Any, send: Callable[[bytes], None]) -> None:
+        exchange = _Exchange(self._parts, environ, start_response, send)
         try:
-            call, digest = self._checked(call, environ)
-            agent = parts.credentials.agent(digest)
-            size = _size(call, environ)
-            with parts.limits.serving(agent, call, size):
-                body = _read(call, environ)
-                # Only now: after an earlier refusal, the unread body would have to be skipped.
-                keep = "gunicorn.socket" not in environ or parts.limits.may_keep(agent, environ["gunicorn.socket"])
-                return 200, self._answer(call, agent, digest, body), keep
+            call, digest = self._checked(CALLS.get(environ["PATH_INFO"]), environ)
         except Refused as refused:
-            if refused.code in STRANGERS:
-                keep = False
-                parts.credentials.forget(digest)
-                parts.denied(refused.code, environ.get("REMOTE_ADDR", ""), f"POST {call.path if call else '(unknown)'}")
-            return *_problem(refused.code, str(refused)), keep
-        except Unavailable as error:
-            # Its text can name the addresses of servers, which are not for strangers.
-            return *_problem("UNAVAILABLE", str(error) if keep else "the server is busy, or not ready"), keep
-        except Exception:
-            log.exception("a request of an agent failed with an unexpected error")
-            return *_problem("INTERNAL", "see the log of the server"), False
+            exchange.answer(refused)
+        else:
+            exchange.authenticate(call, digest)
 
     def _checked(self, call: Call[Any, Any] | None, environ: Environ) -> tuple[Call[Any, Any], str]:
         """Return the kind of request and the hash of its credential."""
@@ -116,18 +103,101 @@ class AgentApi:
             raise Refused("UNAUTHENTICATED", "send the agent's credential as `Authorization: Bearer CREDENTIAL`")
         return call, credential_hash(credential.strip())
 
-    def _answer(self, call: Call[Any, Any], agent: str, digest: str, body: bytes) -> bytes:
-        def ask() -> bytes:
-            with self._parts.limits.calling(call):
-                return self._parts.endpoints.answer(call.path, digest, body)
-
-        return self._parts.polls.answer(agent, parse(POLL, body), ask) if call is POLL else ask()
-
     def _private(self, environ: Environ) -> bool:
         """Return whether nobody on the network can read this request."""
         return (
             self._behind_proxy or environ["wsgi.url_scheme"] == "https" or is_local_peer(environ.get("REMOTE_ADDR", ""))
         )
+
+
+class _Exchange:
+    """One request, from the check of its credential to its answer. Its steps can run in different threads."""
+
+    def __init__(
+        self, parts: AgentApiParts, environ: Environ, start_response: Any, send: Callable[[bytes], None]
+    ) -> None:
+        self._parts = parts
+        self._environ = environ
+        self._start_response = start_response
+        self._send = send
+        self._begun = time.perf_counter()
+        self._in_thread = SEND_LATER not in environ
+        self._body_has_arrived = not self._in_thread
+        self._digest = ""
+        self._agent = ""
+        self._counted = ExitStack()
+
+    def authenticate(self, call: Call[Any, Any], digest: str) -> None:
+        self._digest = digest
+        if self._in_thread:
+            self._admit(call, self._parts.credentials.owner(digest))
+        else:
+            self._parts.credentials.look_up(digest, partial(self._admit, call))
+
+    def _admit(self, call: Call[Any, Any], owner: Owner) -> None:
+        if not isinstance(owner, str):
+            self.answer(owner)
+            return
+        self._agent = owner
+        try:
+            self._enqueue(call)
+        except (Refused, Unavailable) as error:
+            self.answer(error)
+        except Exception:
+            log.exception("a request of an agent failed with an unexpected error")
+            self.answer(Refused("INTERNAL", "see the log of the server"))
+
+    def _enqueue(self, call: Call[Any, Any]) -> None:
+        environ = self._environ
+        serving = self._parts.limits.serving(self._agent, call, _size(call, environ), in_thread=self._in_thread)
+        self._counted.enter_context(serving)
+        body = _read(call, environ)
+        self._body_has_arrived = True
+        exposed = call is START and not is_confidential(environ)
+        has_left = partial(client_has_left, environ)
+        request = AgentRequest(call, self._agent, self._digest, body, self.answer, exposed, has_left)
+        if call is POLL:
+            self._parts.polls.add(request)
+        else:
+            self._parts.queue.add(request)
+
+    def answer(self, outcome: Outcome) -> None:
+        self._counted.close()
+        path = self._environ["PATH_INFO"]
+        route = path if path in CALLS else ""
+        if isinstance(outcome, Refused) and outcome.code in STRANGERS:
+            self._parts.credentials.forget(self._digest)
+            self._parts.denied(outcome.code, self._environ.get("REMOTE_ADDR", ""), f"POST {route or '(unknown)'}")
+            self._close_connection()
+        elif not self._may_keep_connection():
+            self._close_connection()
+        status, body = self._encode(outcome)
+        content = [("Content-Type", "application/json" if status == 200 else CONTENT_TYPE)]
+        headers = [*content, ("Content-Length", str(len(body))), *HEADERS, *MORE_HEADERS.get(status, ())]
+        self._start_response(f"{status} {HTTPStatus(status).phrase}", headers)
+        self._parts.measured(route, status, None if route == POLL.path else time.perf_counter() - self._begun)
+        self._send(body)
+
+    def _encode(self, outcome: Outcome) -> tuple[int, bytes]:
+        if isinstance(outcome, bytes):
+            return 200, outcome
+        if isinstance(outcome, Refused):
+            return _problem(outcome.code, str(outcome))
+        # Its text can name the addresses of servers, which are not for strangers.
+        return _problem("UNAVAILABLE", str(outcome) if self._agent else "the server is busy, or not ready")
+
+    def _may_keep_connection(self) -> bool:
+        connection = self._environ.get("gunicorn.socket")
+        if not self._body_has_arrived or connection is None:
+            # An unread body would have to be skipped.
+            return False
+        return not self._agent or self._parts.limits.may_keep(self._agent, connection)
+
+    def _close_connection(self) -> None:
+        # gunicorn ignores the header Connection from applications.
+        response = getattr(self._start_response, "__self__", None)
+        if close := getattr(response, "force_close", None):
+            close()
 
 
 def _size(call: Call[Any, Any], environ: Environ) -> int:

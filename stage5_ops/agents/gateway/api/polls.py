@@ -1,109 +1,147 @@
-"""LongPolls: lets the polls of agents wait, and wakes them when a scheduler has news. Internal."""
+"""LongPolls: lets the polls of agents wait, without a thread for each. Internal."""
 
 import logging
 import threading
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
+from functools import partial
 
 from common.clock import Clock
-from common.domain.errors import DtsError, Unavailable
-from common.process.service import Service
+from common.domain.errors import Unavailable
+from common.process.service import UNTIL_WOKEN, Service
+from stage5_ops.agents.gateway.api.request_queue import AgentRequest
+from stage5_ops.agents.gateway.endpoints import Outcome
 from stage5_ops.base.agent_api.news import has_news
-from stage5_ops.base.agent_api.protocol import PollAnswer, PollRequest
+from stage5_ops.base.agent_api.parsing import parse
+from stage5_ops.base.agent_api.protocol import POLL, PollAnswer
 
 log = logging.getLogger("dts.gateway")
 
-LISTEN = 1.0
-"""How long one step waits for wake-ups, in seconds. It is short, so that the process can stop soon."""
-AGAIN = 0.2
-"""Seconds before task-managers are asked again after an error."""
+SHORTEST_REST = 0.1
+"""Polls whose waits end within so many seconds are answered together."""
 
-WakeupSource = Callable[[str, float], tuple[str, list[str]]]
-"""Gateway.agent_wakeups."""
+
+@dataclass(slots=True)
+class _Poll:
+    request: AgentRequest
+    version: str
+    until: float
+    state: bytes | None = None
+    """The answer for the end of its wait; None while the store is being read."""
+    outdated: bool = False
+    """Whether a wake-up came while the store was being read."""
 
 
 class LongPolls(Service):
-    """One thread asks for the wake-ups of all agents. A waiting poll takes only its own idle thread. Thread-safe."""
+    """Its steps answer the polls whose wait is over. Thread-safe."""
 
-    name = "polls"
+    name = "poll-timer"
 
-    def __init__(self, wakeups: WakeupSource, clock: Clock, most: int) -> None:
-        """`most` agents may wait."""
-        self._wakeups, self._clock, self._most = wakeups, clock, most
+    def __init__(self, read: Callable[[AgentRequest], None], clock: Clock, most: int) -> None:
+        """`read` is RequestQueue.add. `most` agents may wait."""
+        self._read = read
+        self._clock = clock
+        self._most = most
         self._lock = threading.Lock()
-        self._waiting: dict[str, threading.Event] = {}
-        self._cursor = ""
-        self._stopped = self._was_full = False
+        self._waiting: dict[str, _Poll] = {}
+        self._next_step = float("inf")
+        self._stopped = False
+        self._was_full = False
+        self.wakeup: threading.Event = threading.Event()
 
     def __len__(self) -> int:
         return len(self._waiting)
 
-    def step(self) -> float:
-        try:
-            cursor, agents = self._wakeups(self._cursor, LISTEN)
-        except DtsError as error:
-            # /readyz and the requests themselves report this. The next store may have other cursors.
-            log.debug("no wake-ups for agents: %s", error)
-            if self._cursor:
-                # If this server is cut off from the store, the polls fail, and their agents go to another server.
-                self._wake(None)
-            self._cursor = ""
-            return AGAIN
-        # Without a cursor, any wake-up may have been missed.
-        self._wake(agents if self._cursor else None)
-        self._cursor = cursor
-        return 0
+    def add(self, request: AgentRequest) -> None:
+        """Answer a poll as soon as there is news or its wait is over. A newer poll of the agent ends it.
 
-    def stop(self) -> None:
-        """Answer all polls, now and from now on."""
-        self._stopped = True
-        self._wake(None)
-
-    def answer(self, agent: str, request: PollRequest, read: Callable[[], bytes]) -> bytes:
-        """Return what `read` returns, as soon as it has news or the wait is over. A newer poll of the agent ends it.
-
-        Raises what `read` raises, and Unavailable.
+        Never blocks. Raises Refused and Unavailable.
         """
-        if not request.wait:
-            return read()
-        until = self._clock.monotonic() + request.wait
-        woken = self._enter(agent)
-        try:
-            while True:
-                # Before reading, so that no wake-up gets lost in between.
-                woken.clear()
-                state = read()
-                if self._over(agent, woken) or has_news(PollAnswer.model_validate_json(state), request.version):
-                    return state
-                left = until - self._clock.monotonic()
-                # Without a wake-up the store is not read again, because the next poll does that at once.
-                if left <= 0 or not self._clock.wait(woken, left) or self._over(agent, woken):
-                    return state
-        finally:
-            with self._lock:
-                if self._waiting.get(agent) is woken:
-                    del self._waiting[agent]
-
-    def _enter(self, agent: str) -> threading.Event:
+        asked = parse(POLL, request.body)
+        if not asked.wait:
+            self._read(request)
+            return
+        poll = _Poll(request, asked.version, self._clock.monotonic() + asked.wait)
         with self._lock:
-            if self._stopped:
-                raise Unavailable("this task-api is stopping")
-            if older := self._waiting.get(agent):
-                older.set()
-            elif len(self._waiting) >= self._most:
-                full = f"this task-api serves {self._most} agents at most; start another, or raise its `ulimit -Hn`"
-                if not self._was_full:
-                    self._was_full = True
-                    log.warning("%s", full)
-                raise Unavailable(full)
-            woken = self._waiting[agent] = threading.Event()
-            return woken
+            self._check_room(request.agent)
+            older = self._waiting.get(request.agent)
+            self._waiting[request.agent] = poll
+            if poll.until < self._next_step:
+                self.wakeup.set()
+        if older:
+            _end(older)
+        self._read_state(poll)
 
-    def _over(self, agent: str, woken: threading.Event) -> bool:
-        with self._lock:
-            return self._stopped or self._waiting.get(agent) is not woken
-
-    def _wake(self, agents: Iterable[str] | None) -> None:
+    def wake(self, agents: Iterable[str] | None) -> None:
+        """Read the store again for the polls of these agents; with None, for all."""
+        woken = []
         with self._lock:
             for agent in self._waiting if agents is None else agents:
-                if woken := self._waiting.get(agent):
-                    woken.set()
+                poll = self._waiting.get(agent)
+                if poll and poll.state is None:
+                    poll.outdated = True
+                elif poll:
+                    poll.state = None
+                    woken.append(poll)
+        for poll in woken:
+            self._read_state(poll)
+
+    def step(self) -> float:
+        now = self._clock.monotonic()
+        self._end_until(now)
+        with self._lock:
+            self._next_step = min((poll.until for poll in self._waiting.values()), default=now + UNTIL_WOKEN)
+            return max(SHORTEST_REST, self._next_step - now)
+
+    def stop(self) -> None:
+        """Answer all polls, and let no further one wait."""
+        self._stopped = True
+        self._end_until(float("inf"))
+
+    def _check_room(self, agent: str) -> None:
+        if self._stopped:
+            raise Unavailable("this task-api is stopping")
+        if agent not in self._waiting and len(self._waiting) >= self._most:
+            full = f"this task-api serves {self._most} agents at most; start another, or raise its `ulimit -Hn`"
+            if not self._was_full:
+                self._was_full = True
+                log.warning("%s", full)
+            raise Unavailable(full)
+
+    def _end_until(self, moment: float) -> None:
+        with self._lock:
+            over = [poll for poll in self._waiting.values() if poll.until <= moment]
+            for poll in over:
+                del self._waiting[poll.request.agent]
+        for poll in over:
+            _end(poll)
+
+    def _read_state(self, poll: _Poll) -> None:
+        self._read(replace(poll.request, answer=partial(self._on_state, poll)))
+
+    def _on_state(self, poll: _Poll, outcome: Outcome) -> None:
+        unchanged = None
+        if isinstance(outcome, bytes) and not has_news(PollAnswer.model_validate_json(outcome), poll.version):
+            unchanged = outcome
+        with self._lock:
+            waits = self._waiting.get(poll.request.agent) is poll
+            if waits and unchanged is None:
+                del self._waiting[poll.request.agent]
+                waits = False
+            if waits and not poll.outdated:
+                poll.state = unchanged
+                return
+            poll.outdated = False
+        if waits:
+            self._read_state(poll)
+        else:
+            poll.request.answer(outcome)
+
+
+def _end(poll: _Poll) -> None:
+    """Answer a poll that no longer waits. If the store is being read for it, the end of that read answers it.
+
+    The store is not read again, because the agent's next poll does that at once.
+    """
+    if poll.state is not None:
+        poll.request.answer(poll.state)

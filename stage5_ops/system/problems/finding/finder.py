@@ -22,6 +22,7 @@ from stage5_ops.system.problems.finding import (
     followers,
     hooks,
     late,
+    overload,
     redundancy,
     services,
     space,
@@ -43,7 +44,7 @@ log = logging.getLogger("dts.problems")
 _ORDER = {kind: rank for rank, kind in enumerate(Kind)}
 _OF_SERVER = (
     *("hold", "cluster", "clock", "steps", "memory", "archive", "settings"),
-    *("certificates", "redundancy", "two-servers"),
+    *("certificates", "redundancy", "two-servers", "overload"),
 )
 """These checks run once, together with those of `default`. All others run for each project."""
 
@@ -84,6 +85,7 @@ class ProblemFinder:
             Check("hold", cluster.hold, [Kind.ON_HOLD]),
             Check("cluster", cluster.servers, [Kind.SERVER_DOWN, Kind.NO_LEADER]),
             Check("clock", clock.jump, [Kind.CLOCK_JUMPED]),
+            Check("overload", overload.find_overload, [Kind.OVERLOADED]),
             Check("agents", agents.find, [Kind.AGENT_LOST, Kind.AGENT_UNREADY, Kind.NO_AGENT_FITS]),
             Check("stalls", stalls.StallCheck(agents).find, stalls.KINDS),
             Check("steps", steps.stuck_steps, [Kind.STEPS_STUCK]),

@@ -1,7 +1,9 @@
 """The agents' endpoints in a real HTTP server: long polls, limits, and strangers."""
 
 import json
+import re
 import selectors
+import socket
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing
@@ -12,7 +14,6 @@ import pytest
 from werkzeug.test import Client
 
 from common.clock import SystemClock
-from common.domain.errors import Unavailable
 from common.features.audit.entry import AuditQuery
 from common.process.service import ServiceHost
 from common.process.settings import Settings
@@ -20,17 +21,15 @@ from dts_tools.lab.until import until
 from stage4_api.api.app import Api, create_app
 from stage4_api.api.server import ApiServer
 from stage5_ops.agents.gateway.api.credentials import KnownCredentials
-from stage5_ops.agents.gateway.api.limits import KEPT_CONNECTIONS, LEASES, OUTPUT, POLLS, AgentLimits
-from stage5_ops.agents.gateway.api.polls import LongPolls
-from stage5_ops.agents.gateway.api.wiring import add_agent_api
+from stage5_ops.agents.gateway.api.limits import KEPT_CONNECTIONS, LEASES, OUTPUT, AgentLimits
+from stage5_ops.agents.gateway.api.wiring import AgentGateway, add_agent_api
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.errors import Refused
-from stage5_ops.base.agent_api.protocol import PollRequest
 from tests.stage5.agents.gateway.rig import Agent, Document, Rig
 
 
-def application(rig: Rig, settings: Settings) -> tuple[Api, LongPolls]:
+def application(rig: Rig, settings: Settings) -> tuple[Api, AgentGateway]:
     app = create_app(rig.service, settings, SystemClock(), rig.ids, ready=str)
     return app, add_agent_api(app, settings, lambda *_: None)
 
@@ -41,9 +40,10 @@ class Http:
     def __init__(self, rig: Rig, stack: ExitStack) -> None:
         settings = Settings(api_listen="127.0.0.1:0", api_threads=1)
         self.rig, self._stack = rig, stack
-        self.app, self.polls = application(rig, settings)
+        self.app, self.gateway = application(rig, settings)
+        self.polls = self.gateway.polls
         self.server = ApiServer(self.app, settings)
-        host = ServiceHost([self.polls, self.server], SystemClock())
+        host = ServiceHost([*self.gateway.services, self.server], SystemClock())
         host.start()
         stack.callback(host.stop)
 
@@ -79,7 +79,7 @@ def answer(connection: HTTPConnection) -> Document:
 @pytest.fixture
 def http(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> Iterator[Http]:
     # Each test would wait so long at its end.
-    monkeypatch.setattr("stage5_ops.agents.gateway.api.polls.LISTEN", 0.02)
+    monkeypatch.setattr("stage5_ops.agents.gateway.api.wakeups.LISTEN", 0.02)
     with ExitStack() as stack:
         yield Http(rig, stack)
 
@@ -119,15 +119,12 @@ def test_a_started_attempt_is_no_news_but_the_end_of_a_drain_is(rig: Rig, http: 
 
 
 @pytest.mark.parametrize("count", [40, pytest.param(600, marks=[pytest.mark.long, pytest.mark.timed])])
-def test_waiting_agents_leave_the_threads_to_people_and_are_answered_at_a_stop(
-    rig: Rig, http: Http, count: int
-) -> None:
+def test_waiting_agents_take_no_threads_and_are_answered_at_a_stop(rig: Rig, http: Http, count: int) -> None:
     agents = [rig.agent(f"agent-{number}") for number in range(count)]
-    polls: list[HTTPConnection] = []
-    # In steps, because only so many unknown credentials are checked at once.
-    for first in range(0, count, 200):
-        polls += [http.send(agent, "poll", version="none", wait=25) for agent in agents[first : first + 200]]
-        until(lambda: len(http.polls) == len(polls), what="all polls to wait")  # noqa: B023
+    threads = threading.active_count()
+    polls = [http.send(agent, "poll", version="none", wait=25) for agent in agents]
+    until(lambda: len(http.polls) == count, what="all polls to wait")
+    assert threading.active_count() < threads + 20
     person = http.connect()
     person.request("GET", "/api/v1/counts")
     assert person.getresponse().status == 200
@@ -241,18 +238,18 @@ def test_invented_credentials_share_their_calls_and_known_agents_need_none() -> 
         return [("", "db1") if one == "valid" else ("UNAUTHENTICATED", "no") for one in hashes]
 
     def stranger(number: int) -> None:
-        with pytest.raises(Refused) as refusal:
-            credentials.agent(f"invented-{number}")
-        refused.append(refusal.value.code)
+        refusal = credentials.owner(f"invented-{number}")
+        assert isinstance(refusal, Refused)
+        refused.append(refusal.code)
 
     credentials = KnownCredentials(check, SystemClock())
     go.set()
-    assert credentials.agent("valid") == "db1"
+    assert credentials.owner("valid") == "db1"
     go.clear()
     strangers = [threading.Thread(target=stranger, args=[number]) for number in range(100)]
     for thread in strangers:
         thread.start()
-    assert credentials.agent("valid") == "db1"
+    assert credentials.owner("valid") == "db1"
     go.set()
     for thread in strangers:
         thread.join()
@@ -284,18 +281,72 @@ def test_an_agent_that_asks_too_often_uses_up_only_its_own_budget() -> None:
     ask("db1", protocol.RENEW)
 
 
-def test_polls_that_wake_up_together_take_turns_but_no_turn_of_a_renewal(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stage5_ops.agents.gateway.api.limits.TURN_WITHIN", 0)
-    limits = AgentLimits(SystemClock())
-    with ExitStack() as calls:
-        for _ in range(POLLS.calls):
-            calls.enter_context(limits.calling(protocol.POLL))
-        calls.enter_context(limits.calling(protocol.RENEW))
-        with pytest.raises(Unavailable, match="too slowly"):
-            calls.enter_context(limits.calling(protocol.POLL))
+def raw_request(agent: Agent, name: str, *headers: str, **fields: Any) -> bytes:
+    body = json.dumps({"boot": agent.boot, **fields})
+    head = [f"POST /agent/v1/{name} HTTP/1.1", "Host: localhost", f"Authorization: Bearer {agent.credential}", *headers]
+    return "\r\n".join([*head, f"Content-Length: {len(body)}", "", body]).encode()
 
 
-def test_an_api_that_has_no_room_for_another_agent_says_what_to_do() -> None:
-    polls = LongPolls(lambda cursor, _: (cursor, []), SystemClock(), 0)
-    with pytest.raises(Unavailable, match="start another"):
-        polls.answer("db1", PollRequest(boot="some-boot", wait=25), bytes)
+def statuses(http: Http, *parts: bytes) -> list[bytes]:
+    """Send these parts on one connection, and return the status of each answer until the server closes it."""
+    with socket.create_connection(("127.0.0.1", http.server.port), 20) as line, line.makefile("rb") as answers:
+        line.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        for part in parts:
+            line.sendall(part)
+        return re.findall(rb"HTTP/1.1 (\d+)", answers.read())
+
+
+def test_a_proxy_may_mix_small_and_large_requests_of_agents_and_people_on_one_connection(rig: Rig, http: Http) -> None:
+    agent = rig.agent("db1")
+    small = raw_request(agent, "renew")
+    large = raw_request(agent, "renew", padding="x" * 100_000)
+    invalid = raw_request(agent, "renew", unready=1)
+    person = b"GET /api/v1/nothing HTTP/1.1\r\nHost: localhost\r\n\r\n"
+    last = raw_request(agent, "renew", "Connection: close")
+    assert statuses(http, small + invalid + person + small + last) == [b"200", b"422", b"404", b"200", b"200"]
+    assert statuses(http, small, large, invalid, last) == [b"200", b"200", b"422", b"200"]
+
+
+def test_a_request_may_arrive_in_any_pieces(rig: Rig, http: Http) -> None:
+    request = raw_request(rig.agent("db1"), "renew", "Connection: close")
+    for size in (1, 40, len(request) - 1):
+        assert statuses(http, *(request[at : at + size] for at in range(0, len(request), size))) == [b"200"]
+
+
+@pytest.mark.parametrize("header", ["Content-Length: 2", "Transfer-Encoding: chunked", "No colon", "A b: c"])
+def test_a_request_with_invalid_headers_is_refused_and_ends_its_connection(rig: Rig, http: Http, header: str) -> None:
+    agent = rig.agent("db1")
+    assert statuses(http, raw_request(agent, "renew", header) + raw_request(agent, "renew")) == [b"400"]
+
+
+def test_a_refusal_under_load_names_a_time_and_keeps_the_connection(
+    rig: Rig, http: Http, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("stage5_ops.agents.gateway.api.request_queue.MOST_QUEUED", 0)
+    with http.send(rig.agent("db1"), "output", chunks=[]).getresponse() as response:
+        assert (response.status, response.headers["Retry-After"], response.will_close) == (503, "1", False)
+        assert "overloaded" in json.load(response)["detail"]
+
+
+def test_a_person_who_gets_no_turn_is_refused_and_the_overload_is_stored(
+    rig: Rig, http: Http, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("stage4_api.api.routes.SHORT_WAIT", 0.01)
+    monkeypatch.setattr("stage4_api.api.routes.WORKER_WITHIN", 0.02)
+    monkeypatch.setattr("stage5_ops.agents.gateway.api.load.OVERLOADED", 0.01)
+    monkeypatch.setattr("stage5_ops.agents.gateway.api.load.REMEMBERED", 60)
+    person = http.connect()
+    with http.app.context.working:
+        person.request("GET", "/api/v1/counts")
+        with person.getresponse() as response:
+            assert (response.status, response.headers["Retry-After"]) == (503, "1")
+    until(lambda: rig.redis.hexists(rig.store.keys.joined("gateway"), "overloaded"), what="the report")
+
+
+def test_the_request_of_a_person_who_has_left_is_dropped(http: Http, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage4_api.api.routes.SHORT_WAIT", 0)
+    person = http.connect()
+    with http.app.context.working:
+        person.request("GET", "/api/v1/counts")
+        person.sock.shutdown(socket.SHUT_WR)
+    assert answer(person)["code"] == "UNAVAILABLE"

@@ -1,0 +1,23 @@
+"""A server that gets more work than it can do. Internal."""
+
+from collections.abc import Iterator
+
+from common.text.phrases import phrase
+from common.text.timestamps import from_seconds
+from stage5_ops.agents.presence.store import Presence
+from stage5_ops.base.problems import Problem, ProblemKind
+from stage5_ops.system.problems.finding.survey import Survey
+
+SUMMARY = phrase("found.overloaded", "The server is overloaded, so tasks start late and their output arrives late.")
+ADVICE = phrase(
+    "found.overloaded-do",
+    "No task is lost, and it recovers when the load ends. If it lasts, give it more cores or a faster disk, "
+    "add servers, or give each task more work. Upgrade agents older than 0.17.0: they send output much more often.",
+)
+
+
+def find_overload(survey: Survey) -> Iterator[Problem]:
+    """Task-apis report an overload while their requests wait too long."""
+    since = Presence(survey.store.redis, survey.store.keys).overloaded_since(survey.now)
+    if since is not None:
+        yield Problem(ProblemKind.OVERLOADED, "", SUMMARY, ADVICE, since=from_seconds(since), page="/system")

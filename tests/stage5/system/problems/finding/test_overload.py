@@ -1,0 +1,19 @@
+"""The server gets more work than it can do."""
+
+from stage5_ops.agents.presence.store import Presence
+from tests.stage5.system.problems.finding.conftest import Watched
+
+
+def test_an_overload_is_a_problem_only_while_it_lasts(system: Watched) -> None:
+    redis = system.store.redis
+    gateway = system.store.keys.joined("gateway")
+    presence = Presence(redis, system.store.keys)
+    presence.overloaded()
+    assert system.problems() == []
+    redis.hincrby(gateway, "overloadedSince", -60_000)
+    presence.overloaded()
+    assert system.problems() == ["overloaded"]
+    redis.hincrby(gateway, "overloaded", -30_000)
+    assert system.problems() == []
+    presence.overloaded()
+    assert system.problems() == [], "a new overload begins"
