@@ -13,7 +13,7 @@ from common.store.scripts import ScriptCall, Scripts
 
 T = TypeVar("T")
 Pipelined = Generator[ScriptCall, Any, T]
-"""An operation that yields the scripts to call. It gets their answers, or their errors are raised in it."""
+"""An operation that yields the scripts to call. It gets their answers, and ends at the first error."""
 
 
 def run_together(operations: Sequence[Pipelined[T]]) -> list[T | Exception]:
@@ -26,9 +26,11 @@ def run_together(operations: Sequence[Pipelined[T]]) -> list[T | Exception]:
     while answers:
         calls: defaultdict[Scripts, dict[int, ScriptCall]] = defaultdict(dict)
         for number, answer in answers.items():
-            operation = operations[number]
+            if isinstance(answer, Exception):
+                results[number] = answer
+                continue
             try:
-                call = operation.throw(answer) if isinstance(answer, Exception) else operation.send(answer)
+                call = operations[number].send(answer)
             except StopIteration as end:
                 results[number] = end.value
             except Unanswered:
@@ -45,7 +47,10 @@ def run_together(operations: Sequence[Pipelined[T]]) -> list[T | Exception]:
 
 def run_alone(operation: Pipelined[T]) -> T:
     """Return the result of one operation, or raise its error."""
-    (result,) = run_together([operation])
-    if isinstance(result, Exception):
-        raise result
-    return result
+    try:
+        call = next(operation)
+        while True:
+            call = operation.send(call.scripts.call(call.name, call.by, call.keys, call.args))
+    except StopIteration as end:
+        result: T = end.value
+        return result
