@@ -24,24 +24,20 @@ def run_together(operations: Sequence[Pipelined[T]]) -> list[T | Exception]:
     results: dict[int, T | Exception] = {}
     answers: dict[int, Any] = dict.fromkeys(range(len(operations)))
     while answers:
-        calls: defaultdict[Scripts, dict[int, ScriptCall]] = defaultdict(dict)
+        calls: dict[int, ScriptCall] = {}
         for number, answer in answers.items():
             if isinstance(answer, Exception):
                 results[number] = answer
                 continue
             try:
-                call = operations[number].send(answer)
+                calls[number] = operations[number].send(answer)
             except StopIteration as end:
                 results[number] = end.value
             except Unanswered:
                 raise
             except Exception as error:  # noqa: BLE001  # the caller gets it
                 results[number] = error
-            else:
-                calls[call.scripts][number] = call
-        answers = {}
-        for scripts, batch in calls.items():
-            answers.update(zip(batch, scripts.call_all(list(batch.values())), strict=True))
+        answers = _call_all(calls)
     return [results[number] for number in range(len(operations))]
 
 
@@ -54,3 +50,13 @@ def run_alone(operation: Pipelined[T]) -> T:
     except StopIteration as end:
         result: T = end.value
         return result
+
+
+def _call_all(calls: dict[int, ScriptCall]) -> dict[int, Any]:
+    by_folder: defaultdict[Scripts, dict[int, ScriptCall]] = defaultdict(dict)
+    for number, call in calls.items():
+        by_folder[call.scripts][number] = call
+    answers: dict[int, Any] = {}
+    for scripts, batch in by_folder.items():
+        answers.update(zip(batch, scripts.call_all(list(batch.values())), strict=True))
+    return answers

@@ -16,7 +16,6 @@ from common.process.logs import secret_masker
 from common.process.service import Service
 from common.startup.resources import Resources
 from common.text.decoding import UNSAFE
-from stage5_ops.base.agent_api.errors import Overloaded
 
 GROUP = "failing-services"
 FAILS_FOR, HANGS_FOR = 10.0, 90.0
@@ -38,15 +37,14 @@ class FailingService(BaseModel):
     """True for an error that dts does not raise on purpose. An outage does not explain such an error."""
 
 
-def failing_services(resources: Resources) -> list[FailingService]:
-    """Return the services of this boot that keep failing. Thread-safe; does not block."""
+def failing_services(resources: Resources, ignored: tuple[type[Exception], ...] = ()) -> list[FailingService]:
+    """Return the services of this boot that keep failing, unless with `ignored` errors. Thread-safe; does not block."""
     now, settings, found = resources.clock.monotonic(), resources.settings, []
     for health in list(resources.health):
         error, began = health.error, health.step_began
         if began is not None and now - began >= HANGS_FOR:
             found.append(FailingService(name=health.name))
-        elif isinstance(error, Overloaded):
-            # The server reports this once, and not for each of its agents.
+        elif isinstance(error, ignored):
             continue
         elif error and health.last_failure - health.first_failure >= min(FAILS_FOR, settings.problem_after):
             text = secret_masker(settings.secrets())(describe(error))

@@ -39,6 +39,7 @@ from stage5_ops.agents.unreachable.agent.wiring import support_wait
 from stage5_ops.agents.users.task_users import task_users
 from stage5_ops.agents.values.report import ValuesReport
 from stage5_ops.agents.values.wiring import support_values
+from stage5_ops.base.agent_api.errors import Overloaded
 from stage5_ops.base.agent_api.protocol import STOPPING
 from stage5_ops.base.failing_services import failing_services
 
@@ -84,7 +85,8 @@ def compose(
     orders.hang_up, process.readiness.return_waiting = poller.hang_up, orders.return_waiting
     leases.heartbeat = partial(_heartbeat, process, assigned, orders, LoadMeter(fence_link.pid, process.workplace.path))
     leases.on_servers = on_servers
-    leases.failing = partial(failing_services, resources)
+    # The server reports its overload once, and not for each agent.
+    leases.failing = partial(failing_services, resources, ignored=(Overloaded,))
     # Once the new lease proves that earlier boots have ended, their tasks run again, unless their results are stored.
     leases.before_take = partial(process.spool.replay, report)
     orders.on_stop = partial(leases.set_unready, agent, boot, STOPPING)
