@@ -10,7 +10,7 @@ from common.domain.errors import DtsError, Unavailable
 from common.domain.tracing import Caller, called_by
 from stage5_ops.agents.gateway.api.batcher import Batcher, Pace, Queued
 from stage5_ops.agents.gateway.api.limits import MOST_AGENTS
-from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.errors import Overloaded, Refused
 
 LOOK_UP_EVERY = 0.05
 """The fewest seconds between two calls to a task-manager for unknown credentials."""
@@ -50,7 +50,7 @@ class KnownCredentials:
         if agent := self._known.get(credential_hash):
             answer(agent)
         elif len(self._questions) >= MOST_QUEUED:
-            answer(Unavailable(TOO_MANY))
+            answer(Overloaded(TOO_MANY))
         else:
             self._questions.add(_Question(credential_hash, answer))
 
@@ -59,7 +59,7 @@ class KnownCredentials:
         if agent := self._known.get(credential_hash):
             return agent
         if not self._threads.acquire(blocking=False):
-            return Unavailable(TOO_MANY)
+            return Overloaded(TOO_MANY)
         try:
             answers: SimpleQueue[Owner] = SimpleQueue()
             self.look_up(credential_hash, answers.put)

@@ -10,10 +10,9 @@ from typing import Any
 from weakref import WeakSet
 
 from common.clock import Clock
-from common.domain.errors import Unavailable
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.artifact_protocol import ARTIFACT_CALLS, LIMITS
-from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.errors import Overloaded, Refused
 from stage5_ops.base.agent_api.protocol import Call
 
 MOST_AGENTS = 2000
@@ -94,7 +93,7 @@ class AgentLimits:
             if self._open[own] >= lane.at_once:
                 raise Refused("RATE_LIMITED", f"{lane.name}: an agent may send {lane.at_once} requests at once")
             if in_thread and self._open[every] >= lane.threads:
-                raise Unavailable(f"{lane.name}: this task-api serves too many requests of agents")
+                raise Overloaded(f"{lane.name}: this task-api serves too many requests of agents")
             self._spend(lane, own, 1 + size / lane.unit)
             self._open[own] += 1
             self._open[every] += int(in_thread)

@@ -28,7 +28,7 @@ from stage5_ops.agents.gateway.api.request_queue import AgentRequest, RequestQue
 from stage5_ops.agents.gateway.api.worker import SEND_LATER
 from stage5_ops.agents.gateway.endpoints import Outcome, unknown_path
 from stage5_ops.base.agent_api.calls import CALLS
-from stage5_ops.base.agent_api.errors import ERRORS, Refused
+from stage5_ops.base.agent_api.errors import ERRORS, OVERLOADED, Overloaded, Refused
 from stage5_ops.base.agent_api.parsing import too_large
 from stage5_ops.base.agent_api.protocol import JOIN, POLL, START, Call, credential_hash
 
@@ -174,6 +174,8 @@ class _Exchange:
         status, body = self._encode(outcome)
         content = [("Content-Type", "application/json" if status == 200 else CONTENT_TYPE)]
         headers = [*content, ("Content-Length", str(len(body))), *HEADERS, *MORE_HEADERS.get(status, ())]
+        if isinstance(outcome, Overloaded):
+            headers.append((OVERLOADED, "1"))
         self._start_response(f"{status} {HTTPStatus(status).phrase}", headers)
         self._parts.measured(route, status, None if route == POLL.path else time.perf_counter() - self._begun)
         self._send(body)

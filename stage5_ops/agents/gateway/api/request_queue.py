@@ -15,7 +15,7 @@ from stage5_ops.agents.gateway.api.limits import MOST_AGENTS
 from stage5_ops.agents.gateway.api.load import LATE, Load, Priority
 from stage5_ops.agents.gateway.endpoints import Endpoints, Outcome
 from stage5_ops.base.agent_api import protocol
-from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.errors import Overloaded, Refused
 from stage5_ops.base.agent_api.protocol import Call
 
 log = logging.getLogger("dts.gateway")
@@ -84,7 +84,7 @@ class RequestQueue:
         """Never blocks. The request is refused at once if it can't be served in time."""
         batcher = self._batcher_for(request)
         if len(batcher) >= MOST_QUEUED or batcher.longest_wait() > 0.8 * TURN_WITHIN:
-            request.answer(Unavailable(TOO_SLOW))
+            request.answer(Overloaded(TOO_SLOW))
         else:
             batcher.add(request, len(request.body))
 
@@ -118,7 +118,7 @@ class RequestQueue:
             waited = now - queued.since
             abandoned = waited > LATE and queued.item.client_has_left()
             if abandoned or waited > TURN_WITHIN:
-                queued.item.answer(Unavailable(TOO_SLOW))
+                queued.item.answer(Overloaded(TOO_SLOW))
             else:
                 requests.append(queued.item)
         if requests:

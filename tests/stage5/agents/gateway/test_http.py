@@ -325,6 +325,7 @@ def test_a_refusal_under_load_names_a_time_and_keeps_the_connection(
     monkeypatch.setattr("stage5_ops.agents.gateway.api.request_queue.MOST_QUEUED", 0)
     with http.send(rig.agent("db1"), "output", chunks=[]).getresponse() as response:
         assert (response.status, response.headers["Retry-After"], response.will_close) == (503, "1", False)
+        assert "Dts-Overloaded" in response.headers
         assert "overloaded" in json.load(response)["detail"]
 
 
