@@ -160,7 +160,8 @@ def _offer(fleet: Fleet, rate: float, seconds: float) -> list[float]:
             marks.append((time.monotonic(), fleet.ledger.all_finished()))
         return submitted == total and not unfinished
 
-    took = fleet.wait(step, 30 + OFFERED * seconds / LEAST_SHARE, "the backlog has ended")
+    least_rate = LEAST_SHARE * rate / OFFERED
+    took = fleet.wait(step, 30 + (fleet.unfinished() + total) / least_rate, "the backlog has ended")
     show("the backlog had ended after", f"{took:.0f} s")
     return [(after - before) / (end - start) for (start, before), (end, after) in pairwise(marks)]
 

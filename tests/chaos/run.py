@@ -35,6 +35,7 @@ from tests.chaos.joined import JOINED, JoinedFaults, Setting
 from tests.chaos.leaks import Contents, archive_contents, file_contents, find_leaks, store_contents, topic_contents
 from tests.chaos.load import WAITING, Load, task_client
 from tests.chaos.messages.on_call import OnCall, receiver_settings, save_messages
+from tests.chaos.overload import OVERLOAD, OverloadFaults
 from tests.chaos.proxy import ReverseProxy
 from tests.chaos.teams.loads import SETTINGS as TEAM_SETTINGS
 from tests.chaos.teams.loads import TeamLoad
@@ -50,6 +51,7 @@ from tests.support.queue_client import QueueClient
 MAX_LOST, GRACE = 1000, 0.3
 AGENT_SETTINGS = {"DTS_SLOTS": "16", "DTS_GRACE": str(GRACE)}
 UNGATED = "3"
+OF_STAGE_5 = (*CRASHES, FAILING_SERVICE, OVERLOAD)
 JOINED_LEASES = 2
 """The lease of joined agents, as a multiple of T."""
 
@@ -103,14 +105,12 @@ class Run:
             )
             joined = JoinedFaults(setting, faults, load, self._seed, cleanup)
             joined.join(plan.joined)
-            wake_ups = WakeUpFaults(setting.store, load, journal, joined)
-            of_stage_5 = [*CRASHES, FAILING_SERVICE] if admin else []
-            wanted = _selected_kinds([*kinds(cluster), *joined.kinds(), LOST_WAKE_UP, *of_stage_5], plan.only)
-            storm, over = (
-                FaultLoop(
-                    Crashes(cluster, folder, faults, ServiceFaults(setting.store, on_call, wake_ups)), rng, plan.every
-                ),
-                time.monotonic() + plan.seconds,
+            wanted = _selected_kinds(
+                [*kinds(cluster), *joined.kinds(), LOST_WAKE_UP, *(OF_STAGE_5 if admin else ())], plan.only
+            )
+            others = OverloadFaults(setting, load, WakeUpFaults(setting.store, load, journal, joined))
+            storm = FaultLoop(
+                Crashes(cluster, folder, faults, ServiceFaults(setting.store, on_call, others)), rng, plan.every
             )
             jobs = JobLoad(admin, queue_client.store, journal, folder / "code" if records else None) if admin else None
             files = _archive_load(setting, load, cleanup) if records else None
@@ -118,7 +118,7 @@ class Run:
             for one in filter(None, (jobs, load, files, team)):
                 one.start()
             try:
-                wrong = _inject(storm, wanted, plan, over)
+                wrong = _inject(storm, wanted, plan)
             finally:
                 _noted(storm, folder / "faults.jsonl")
                 faults.heal_all()
@@ -179,8 +179,9 @@ class Run:
         return cleanup.enter_context(archive_records(queue_client.redis, queue_client.keys, settings))
 
 
-def _inject(storm: FaultLoop, wanted: list[FaultKind], plan: Plan, over: float) -> list[str]:
-    """Inject faults until the monotonic time `over`. Returns what went wrong with that."""
+def _inject(storm: FaultLoop, wanted: list[FaultKind], plan: Plan) -> list[str]:
+    """Inject faults for as long as the plan says. Returns what went wrong with that."""
+    over = time.monotonic() + plan.seconds
     if not plan.most:
         threading.Event().wait(plan.seconds)
     try:
