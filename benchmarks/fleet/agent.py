@@ -2,8 +2,10 @@
 
 import asyncio
 import math
+import random
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass
 from typing import Any
 
@@ -17,7 +19,7 @@ from common.process.release import release
 from common.process.service import PAUSE_AFTER_ERROR
 from stage1_mvp.agent.batching import LIVE_EVERY
 from stage5_ops.agents.joined.orders import BACKLOG_REST, BUSY_REST, FEW, LATE, REST, SHORTEST_WAIT
-from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.errors import NotServed, Overloaded, Refused
 from stage5_ops.base.agent_api.protocol import LONGEST_WAIT, credential_hash
 
 SLOTS = 4
@@ -48,16 +50,16 @@ class Run:
 
 
 class SimulatedAgent:
-    """With `released`, it behaves like the agent of version 0.16, which ignores `outputEvery`."""
+    """Its tasks are timers. Nobody follows their output, so it ignores `watched`."""
 
-    def __init__(self, name: str, access: Access, ledger: Ledger, *, released: bool) -> None:
+    def __init__(self, name: str, access: Access, ledger: Ledger) -> None:
         self._name = name
         self._access = access
         self._ledger = ledger
-        self._released = released
         self._clients = [Client(access, ledger) for _ in range(4)]
         self._renewing, self._polling, self._asking, self._reporting = self._clients
-        self._lease = Lease(self._renewing, ledger)
+        self._printing = self._reporting if access.released else self._reporting.with_own_backoff()
+        self._lease = Lease(self._renewing, ledger, released=access.released)
         self._info = {"slots": SLOTS, "types": ["SHELL"], "fields": FIELDS, "host": name, "version": release()}
         self._waiting: list[Attempt] = []
         self._asked: list[Attempt] = []
@@ -70,7 +72,8 @@ class SimulatedAgent:
         self._turn = asyncio.Lock()
         """Results go either with a start or in a report."""
         self._output_timer: asyncio.TimerHandle | None = None
-        self._output_due = False
+        self._output_due = asyncio.Event()
+        self._output_jitter = random.uniform(0.8, 1.2)
 
     async def join(self, token: str) -> None:
         """Join, and take the lease. Raises Refused."""
@@ -87,7 +90,8 @@ class SimulatedAgent:
         """Work until it is cancelled. After a lost lease it drops its running tasks, and begins a new boot."""
         while True:
             async with asyncio.TaskGroup() as group:
-                services = [group.create_task(service()) for service in (self._poll, self._start, self._report)]
+                loops = (self._poll(), self._start(), self._report_results(), self._report_output())
+                services = list(map(group.create_task, loops))
                 await self._lease.keep(self._heartbeat)
                 for service in services:
                     service.cancel()
@@ -132,10 +136,13 @@ class SimulatedAgent:
             request = {"boot": self._lease.boot, "version": version, "wait": wait}
             try:
                 state = await self._polling.call("poll", request, wait + LATE)
-            except (Refused, Unavailable):
+            except Overloaded:
+                await asyncio.sleep(self._polling.backoff.left)
+                continue
+            except (Refused, Unavailable) as error:
                 version = ""
                 waited = min(time.monotonic() - began, wait)
-                if waited >= SHORTEST_WAIT:
+                if waited >= SHORTEST_WAIT and not isinstance(error, NotServed):
                     longest = max(SHORTEST_WAIT, waited * 2 / 3)
                 await _pause_after_error(self._polling)
                 continue
@@ -218,39 +225,40 @@ class SimulatedAgent:
 
     def _plan_output(self) -> None:
         if self._output_timer is None:
-            every = None if self._released else self._lease.terms.get("outputEvery")
-            self._output_timer = asyncio.get_running_loop().call_later(every or LIVE_EVERY, self._release_output)
+            every = 0 if self._access.released else self._lease.terms.get("outputEvery", 0)
+            delay = max(LIVE_EVERY, every * self._output_jitter)
+            self._output_timer = asyncio.get_running_loop().call_later(delay, self._output_due.set)
 
-    def _release_output(self) -> None:
-        self._output_timer = None
-        self._output_due = True
-        self._may_report.set()
+    async def _report_output(self) -> None:
+        # In a released agent, results wait while output is being sent, and during the pause after its refusal.
+        turn = self._turn if self._access.released else nullcontext()
+        while True:
+            await self._output_due.wait()
+            async with turn:
+                await _repeat(self._send_output, self._printing)
+            self._output_due.clear()
+            self._output_timer = None
+            if any(run.unsent for run in self._running()):
+                self._plan_output()
 
-    async def _report(self) -> None:
+    async def _report_results(self) -> None:
         while True:
             await self._may_report.wait()
             self._may_report.clear()
-            try:
-                async with self._turn:
-                    await self._send_output()
-                    await self._send_results()
-            except Unavailable:
-                await _pause_after_error(self._reporting)
-                self._may_report.set()
+            async with self._turn:
+                await _repeat(self._send_results, self._reporting)
 
     async def _send_output(self) -> None:
         runs = [run for run in self._running() if run.unsent]
-        if self._output_due and runs:
-            chunks = [run.chunk() for run in runs]
-            answer = await self._reporting.call("output", {"chunks": chunks})
-            for run, chunk, stored in zip(runs, chunks, answer["chunks"], strict=True):
-                run.offset += len(chunk["log"])
-                run.unsent = run.unsent.removeprefix(chunk["log"])
-                if stored["answer"] == "GAP":
-                    self._ledger.gaps += 1
-                if run.unsent:
-                    self._plan_output()
-        self._output_due = False
+        if not runs:
+            return
+        chunks = [run.chunk() for run in runs]
+        answer = await self._printing.call("output", {"chunks": chunks})
+        for run, chunk, stored in zip(runs, chunks, answer["chunks"], strict=True):
+            run.offset += len(chunk["log"])
+            run.unsent = run.unsent.removeprefix(chunk["log"])
+            if stored["answer"] == "GAP":
+                self._ledger.gaps += 1
 
     async def _send_results(self) -> None:
         if ended := self._ended():
@@ -262,6 +270,14 @@ class SimulatedAgent:
             del self._held[run.attempt]
         self._ledger.finished += sum(answer in DONE for answer in answers)
         self._may_start.set()
+
+
+async def _repeat(send: Callable[[], Awaitable[None]], client: Client) -> None:
+    while True:
+        try:
+            return await send()
+        except Unavailable:
+            await _pause_after_error(client)
 
 
 async def _pause_after_error(client: Client) -> None:

@@ -17,11 +17,12 @@ from common.clock import SystemClock
 from common.domain.errors import Unavailable
 from stage5_ops.agents.joined.client import ANSWER_WITHIN, Backoff
 from stage5_ops.agents.joined.http import CONNECT_WITHIN, IDLE, SERVED, STALE_WITHIN
-from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.agent_api.errors import OVERLOADED, NotServed, Overloaded, Refused
 from stage5_ops.base.agent_api.protocol import PREFIX
 
 HOST = "127.0.0.1"
 FINAL = (403, 409, 413, 422)
+_RETRY_AFTER = re.compile(rb"retry-after: *(\d+)")
 _LENGTH = re.compile(rb"content-length: *(\d+)")
 
 
@@ -32,6 +33,8 @@ class Access:
     ports: deque[int]
     tls: ssl.SSLContext | None
     credential: str
+    released: bool
+    """Whether the agent behaves like that of version 0.16, which ignores `outputEvery` and Retry-After."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +50,9 @@ class Connection(asyncio.Protocol):
 
     transport: asyncio.Transport
 
-    def __init__(self) -> None:
+    def __init__(self, port: int) -> None:
+        self.port = port
+        self.used_at = 0.0
         self._received = b""
         self._response: asyncio.Future[Response] | None = None
 
@@ -81,33 +86,37 @@ class Client:
     def __init__(self, access: Access, ledger: Ledger) -> None:
         self._access = access
         self._ledger = ledger
-        self._connection: Connection | None = None
-        self._port = 0
-        self._used_at = 0.0
+        self._idle: list[Connection] = []
         self.backoff = Backoff(SystemClock())
+
+    def with_own_backoff(self) -> "Client":
+        """Return a client that shares the connections of this one."""
+        other = Client(self._access, self._ledger)
+        other._idle = self._idle
+        return other
 
     async def call(self, name: str, body: dict[str, Any], within: float = ANSWER_WITHIN) -> Any:
         """Return the answer. Raises Refused and Unavailable."""
+        port = self._access.ports[0]
         try:
             async with asyncio.timeout(within):
-                response = await self._send(self._encode(name, body))
+                response = await self._send(port, self._encode(name, body))
         except OSError as error:
             traffic = self._ledger.traffic
             failures = traffic.timeouts if isinstance(error, TimeoutError) else traffic.cut
             failures[name] += 1
-            self.close()
-            self._leave_server()
+            self._leave_server(port)
             self.backoff.failed()
             raise Unavailable(f"{name}: {error!r}") from error
-        self._used_at = time.monotonic()
-        if b"connection: close" in response.head:
-            self.close()
-        return self._read(name, response)
+        if response.status != 200:
+            raise self._refusal(name, port, response)
+        self._ledger.traffic.answered[name] += 1
+        self.backoff.succeeded()
+        return json.loads(response.body)
 
     def close(self) -> None:
-        if self._connection:
-            self._connection.transport.abort()
-        self._connection = None
+        while self._idle:
+            self._idle.pop().transport.abort()
 
     def _encode(self, name: str, body: dict[str, Any]) -> bytes:
         text = json.dumps(body)
@@ -117,38 +126,55 @@ class Client:
             f"Authorization: Bearer {self._access.credential}\r\nContent-Length: {len(text)}\r\n\r\n{text}"
         ).encode()
 
-    async def _send(self, request: bytes) -> Response:
+    async def _send(self, port: int, request: bytes) -> Response:
         began = time.monotonic()
-        reusable = self._port == self._access.ports[0] and began < self._used_at + IDLE
-        if reusable and self._connection and not self._connection.transport.is_closing():
+        if self._idle:
+            connection = self._idle.pop()
+            if connection.port != port or began > connection.used_at + IDLE:
+                connection.transport.abort()
             try:
-                return await self._connection.send(request)
+                return await self._exchange(connection, request)
             except OSError:
                 if time.monotonic() > began + STALE_WITHIN:
                     raise
-        self.close()
-        self._port = self._access.ports[0]
         async with asyncio.timeout(CONNECT_WITHIN):
             loop = asyncio.get_running_loop()
-            _, self._connection = await loop.create_connection(Connection, HOST, self._port, ssl=self._access.tls)
+            _, connection = await loop.create_connection(lambda: Connection(port), HOST, port, ssl=self._access.tls)
         self._ledger.traffic.connections += 1
-        if self._connection.transport.is_closing():
+        return await self._exchange(connection, request)
+
+    async def _exchange(self, connection: Connection, request: bytes) -> Response:
+        if connection.transport.is_closing():
             raise ConnectionResetError
-        return await self._connection.send(request)
+        try:
+            response = await connection.send(request)
+        except BaseException:
+            connection.transport.abort()
+            raise
+        connection.used_at = time.monotonic()
+        if b"connection: close" in response.head:
+            connection.transport.abort()
+        else:
+            self._idle.append(connection)
+        return response
 
-    def _read(self, name: str, response: Response) -> Any:
-        if response.status == 200:
-            self._ledger.traffic.answered[name] += 1
-            self.backoff.succeeded()
-            return json.loads(response.body)
+    def _refusal(self, name: str, port: int, response: Response) -> Exception:
+        """Begin the pause after an answer with an error, and return that error."""
+        text = f"{name}: {response.body.decode()}"
         if response.status in FINAL:
-            raise Refused(json.loads(response.body)["code"], f"{name}: {response.body.decode()}")
+            return Refused(json.loads(response.body)["code"], text)
         self._ledger.traffic.refusals[name] += 1
-        if response.status not in SERVED:
-            self._leave_server()
-        self.backoff.failed()
-        raise Unavailable(f"{name}: {response.body.decode()}")
+        urgent = name in ("lease", "renew")
+        overloaded = not self._access.released and OVERLOADED.lower().encode() in response.head
+        if response.status not in SERVED and (urgent or not overloaded):
+            self._leave_server(port)
+        if self._access.released or (urgent and not overloaded):
+            self.backoff.failed()
+            return Unavailable(text)
+        retry_after = _RETRY_AFTER.search(response.head)
+        self.backoff.failed(retry_after=int(retry_after[1]) if retry_after else 0)
+        return Overloaded(text) if overloaded else NotServed(text)
 
-    def _leave_server(self) -> None:
-        if self._access.ports[0] == self._port:
+    def _leave_server(self, port: int) -> None:
+        if self._access.ports[0] == port:
             self._access.ports.rotate(-1)

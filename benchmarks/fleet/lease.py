@@ -12,12 +12,14 @@ from benchmarks.fleet.client import Client
 from benchmarks.fleet.ledger import Ledger
 from common.domain.errors import Unavailable
 from stage1_mvp.agent.safety.lease import LeaseTiming
+from stage5_ops.agents.joined.client import FIRST_PAUSE
 from stage5_ops.agents.joined.lease import NEXT_SERVER_AFTER, SLOW_ANSWER, USUAL_LEASE
 from stage5_ops.base.agent_api.errors import Refused
 
 
 class Lease:
-    def __init__(self, client: Client, ledger: Ledger) -> None:
+    def __init__(self, client: Client, ledger: Ledger, *, released: bool) -> None:
+        self._released = released
         self._client = client
         self._ledger = ledger
         self._renewed_at = 0.0
@@ -80,6 +82,8 @@ class Lease:
 
     def _pause(self) -> float:
         longest = NEXT_SERVER_AFTER if self._several_servers() else self.terms["renewEvery"] / 2
+        if not self._released:
+            longest = min(longest, max(FIRST_PAUSE, self._left() / 3))
         return min(self._client.backoff.left, longest)
 
     def _note_gap(self) -> None:

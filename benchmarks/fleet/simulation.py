@@ -55,8 +55,8 @@ class Simulation:
     async def _run(self, number: int, token: str, joining: asyncio.Semaphore) -> None:
         ports = deque(self._ports)
         ports.rotate(number)
-        access = Access(ports, self._tls, secrets.token_hex(32))
-        with closing(SimulatedAgent(f"simulated-{number}", access, self._ledger, released=self._released)) as agent:
+        access = Access(ports, self._tls, secrets.token_hex(32), self._released)
+        with closing(SimulatedAgent(f"simulated-{number}", access, self._ledger)) as agent:
             async with joining:
                 await agent.join(token)
             await agent.run()
