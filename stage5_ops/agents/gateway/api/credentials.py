@@ -9,7 +9,7 @@ from common.clock import Clock
 from common.domain.errors import DtsError, Unavailable
 from common.domain.tracing import Caller, called_by
 from stage5_ops.agents.gateway.api.batcher import Batcher, Pace, Queued
-from stage5_ops.agents.gateway.api.limits import MOST_AGENTS
+from stage5_ops.base.agent_api.capacity import MOST_AGENTS
 from stage5_ops.base.agent_api.errors import Overloaded, Refused
 
 LOOK_UP_EVERY = 0.05

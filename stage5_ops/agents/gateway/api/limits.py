@@ -12,11 +12,10 @@ from weakref import WeakSet
 from common.clock import Clock
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.artifact_protocol import ARTIFACT_CALLS, LIMITS
+from stage5_ops.base.agent_api.capacity import MOST_AGENTS
 from stage5_ops.base.agent_api.errors import Overloaded, Refused
 from stage5_ops.base.agent_api.protocol import Call
 
-MOST_AGENTS = 2000
-"""How many agents one task-api serves, if it may open enough files."""
 FILES_FOR_AGENT = 4
 """How many connections an agent usually keeps open."""
 FILES = 32_768

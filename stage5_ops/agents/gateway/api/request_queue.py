@@ -11,10 +11,10 @@ from common.clock import Clock
 from common.domain.errors import Unavailable
 from common.domain.tracing import Caller, called_by
 from stage5_ops.agents.gateway.api.batcher import Batcher, Pace, Queued
-from stage5_ops.agents.gateway.api.limits import MOST_AGENTS
 from stage5_ops.agents.gateway.api.load import LATE, Load, Priority
 from stage5_ops.agents.gateway.endpoints import Endpoints, Outcome
 from stage5_ops.base.agent_api import protocol
+from stage5_ops.base.agent_api.capacity import MOST_AGENTS
 from stage5_ops.base.agent_api.errors import Overloaded, Refused
 from stage5_ops.base.agent_api.protocol import Call
 
