@@ -10,6 +10,7 @@ from stage5_ops.base.failing_services import GROUP, FailingService
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.finding.fleet import Fleet
+from stage5_ops.system.problems.finding.store import SurveyStore
 from stage5_ops.system.problems.finding.survey import Survey, listed, sentences
 
 OUTAGES = (Kind.ON_HOLD, Kind.ARCHIVE_FAILING)
@@ -21,6 +22,8 @@ EFFECTS = {
     "archiver": Kind.ARCHIVE_BEHIND,
 }
 """The problem that follows from a service's failure, and needs no message of its own then."""
+ECHO = 30.0
+"""For so many seconds after an outage of the server, the last renewal of an agent may still report that outage."""
 
 
 def failing(survey: Survey, fleet: Fleet, registry: Registry | None) -> Iterator[Problem]:
@@ -30,12 +33,15 @@ def failing(survey: Survey, fleet: Fleet, registry: Registry | None) -> Iterator
         for name, agent in fleet.agents.items()
         if agent.failing and survey.machine(name).owner == survey.project
     }
+    echoing = set(reports) if reports and _follows_outage(survey) else set()
     try:
         reports |= _registered(survey, registry)
     except Unavailable:
         yield from (problem for problem in survey.known.values() if problem.kind is Kind.SERVICE_FAILING)
     for process, report in reports.items():
-        services = map(FailingService.model_validate, report.get("services", ()))
+        services = list(map(FailingService.model_validate, report.get("services", ())))
+        if process in echoing:
+            services = [service for service in services if service.unexpected]
         if unexplained := [service for service in services if not _is_explained(survey, process, service)]:
             for service in unexplained:
                 if (effect := EFFECTS.get(service.name)) and not survey.reported(effect):
@@ -43,6 +49,10 @@ def failing(survey: Survey, fleet: Fleet, registry: Registry | None) -> Iterator
             yield _problem(process, report["host"], unexplained)
         else:
             yield from survey.reported(Kind.SERVICE_FAILING, process)
+
+
+def _follows_outage(survey: Survey) -> bool:
+    return abs(survey.now - SurveyStore(survey.store).outage_ended_at()) < ECHO
 
 
 def _registered(survey: Survey, registry: Registry | None) -> Mapping[str, Info]:

@@ -145,6 +145,12 @@ class SurveyStore:
         with redis_errors():
             return float(self._redis.hget(GatewayKeys(self._keys).gateway, "until") or 0) / 1000
 
+    def outage_ended_at(self) -> float:
+        """Return when joined agents could last reach the server again, in seconds since 1970; 0 without an outage."""
+        with redis_errors():
+            began, ended = self._redis.hmget(GatewayKeys(self._keys).gateway, ["before", "since"])
+        return float(ended) / 1000 if began and ended else 0.0
+
     def in_one_run(self, task_ids: Sequence[str]) -> bool:
         """Return whether one workflow, with its child runs, has all these tasks."""
         return bool(self._scripts.call("one_run", "", [], task_ids))

@@ -186,3 +186,12 @@ def test_a_check_that_fails_keeps_its_problems_and_hides_no_others(system: Watch
     TokenStore(system.store).create("ci", Role.OPERATOR, "b" * 64, 90, "test")
     system.ahead = 80 * DAY
     assert sorted(system.problems()) == ["agent-lost:db1", "check-failing:agents", "token-expires:ci"]
+
+
+def test_an_agent_that_could_not_reach_a_restarting_server_is_no_problem(system: Watched) -> None:
+    now = round(1000 * system.store.now())
+    system.redis.hset("joined:gateway", mapping={"before": now - 20_000, "since": now})
+    system.redis.hset("agent:db1", "failing", '{"services": [{"name": "server", "error": "connection refused"}]}')
+    assert system.problems() == []
+    system.ahead = 31
+    assert system.problems() == ["service-failing:agent:db1"]
