@@ -79,6 +79,8 @@ _FOR_SERVERS = {to_camel(name): name for name, since in LATER_FIELDS.items() if 
 
 NOTIFY_0_3, NOTIFY_0_5, NOTIFY_0_6 = "notify-0.3", "notify-0.5", "notify-0.6"
 AGENT_LABELS = "agent-labels"
+LONG_LEASES = "long-leases"
+"""It is only checked, and never marked as used."""
 FEATURES = {
     NOTIFY_0_3: "notify: several receivers, headers, the event `succeeded` and the chats of version 0.3.0",
     NOTIFY_0_5: "notify: the events `late` and `approval`",
@@ -86,6 +88,7 @@ FEATURES = {
     **{name: f"the field `{name}`" for name in _FOR_SERVERS},
     ENCODED: "arguments that are not plain JSON (the field `encoded`)",
     AGENT_LABELS: "new labels for a running agent",
+    LONG_LEASES: "a longer lease for a restart",
 }
 """The features that an older scheduler or task-manager would break, and how to name them to users."""
 _OF_ANY_PART = {**SERVER_FIELDS, FILES: "files"}

@@ -9,7 +9,10 @@ KEYS = {
     "joined:heartbeats": ("hash", "joined agent -> its newest heartbeat as JSON"),
     "joined:gateway": (
         "hash",
-        "the last outage (before, since), time without one (until), and overload (overloadedSince, overloaded)",
+        (
+            "the last outage (before, since), time without one (until), overload (overloadedSince, overloaded), "
+            "and planned stop (stopping, stoppingLeaseMs)"
+        ),
     ),
     "joined:wakeups": ("stream", "ids of joined agents whose long polls should look again; only a hint"),
 }

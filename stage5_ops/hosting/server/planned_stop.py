@@ -7,9 +7,13 @@ goes on until each agent with tasks has renewed once more.
 import logging
 import time
 
-from common.domain.errors import DtsError
+from common.domain.errors import DtsError, Rejected
+from common.domain.status import Status
+from common.features.upgrades.store import only_checking
+from common.features.upgrades.versions import LONG_LEASES
 from common.process.settings import Settings
 from common.store.keys import Keys
+from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from stage5_ops.agents.presence.store import Presence, renew_every
 from stage5_ops.hosting.server.supervisor import Supervisor
@@ -30,9 +34,15 @@ def lengthen_leases(settings: Settings, supervisor: Supervisor) -> None:
     within = renew_every(min(settings.joined_lease, RESTART_LEASE)) + LATE
     try:
         with connect(settings.redis_url, repeats=0) as redis:
-            _await_renewals(Presence(redis, Keys(settings.namespace)), supervisor, within)
+            store = TaskStore(redis, Keys(settings.namespace))
+            if not store.any_in([Status.SCHEDULED, Status.DISPATCHED, Status.RUNNING]):
+                return
+            # An older task-manager reads the length before it renews, so a slow renewal could shorten a long lease.
+            with only_checking():
+                store.require([LONG_LEASES], Rejected)
+            _await_renewals(Presence(redis, store.keys), supervisor, within)
     except DtsError as error:
-        log.warning("agents get no longer leases for a restart: %s", error)
+        log.warning("agents keep their usual leases: %s", error)
 
 
 def _await_renewals(presence: Presence, supervisor: Supervisor, within: float) -> None:

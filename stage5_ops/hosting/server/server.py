@@ -339,8 +339,8 @@ class Server:
         log.info("stopping%s", waits)
         # The agent needs the others to report its last tasks, and the API needs the task-manager.
         supervisor.stop("agent")
-        others_take_over = supervisor.member and supervisor.member.can_fail_over()
-        if self._served and not others_take_over:
+        has_store = not supervisor.member or supervisor.member.finds_primary()
+        if self._served and has_store:
             lengthen_leases(self._settings, supervisor)
         supervisor.stop("api")
         supervisor.stop("manager")

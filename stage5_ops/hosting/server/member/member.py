@@ -101,10 +101,6 @@ class Member:
             self._warn(f"this server can't take part in its cluster: {error}")
         self.due = time.monotonic() + INTERVAL
 
-    def can_fail_over(self) -> bool:
-        """Return whether the cluster has enough members to go on without this one."""
-        return len(self._peers) >= decisions.REPLICAS_FOR_FAILOVER
-
     def finds_primary(self) -> bool:
         """Return whether its own Valkey runs, and the primary answers."""
         if not (self._valkey.process and (view := self._nodes.view(self._address))):
