@@ -82,7 +82,7 @@ class Fleet:
             cleanup.enter_context(agent).join(self._url(0), tokens.pop())
         self._simulation = Simulation(self._ports, tokens, self.ledger, ca=ca, released=plan.released)
         cleanup.enter_context(closing(self._simulation))
-        self.wait(lambda: self._leases() == plan.agents, 60 + plan.agents / 10, "all agents have joined")
+        self.wait(lambda: self._leases() == plan.agents, 120 + plan.agents / 5, "all agents have joined")
 
     def request(self, method: str, path: str, body: Any = None) -> Any:
         """Ask the API once, as an admin. Raises Unavailable."""

@@ -13,7 +13,7 @@ from benchmarks.fleet.agent import SimulatedAgent
 from benchmarks.fleet.client import Access
 from benchmarks.fleet.ledger import Ledger
 
-JOINING_AT_ONCE = 16
+JOINING_AT_ONCE = 64
 TICK = 0.1
 
 
