@@ -11,7 +11,8 @@ from common.domain.status import Status
 from common.messaging.redis.list import RedisDispatches
 from common.store.assign import Assignment
 from common.strategies.built_in import LeastLoad
-from stage2_zk.scheduler.batching import FEW, MARK_WITHIN
+from stage2_zk.scheduler.batching import FEW, LOOK_FOR, MARK_WITHIN
+from stage2_zk.scheduler.slot_watch import SlotWatch
 from tests.stage2.conftest import EPOCH, LeaderHarness
 
 
@@ -42,6 +43,21 @@ def test_the_leader_waits_for_the_bell_only_if_it_has_assigned_all_ready_tasks(
     assigner.step()
     assigner.step()
     assert bool(waits) == listens
+
+
+def test_behind_a_long_task_the_leader_waits_for_a_free_slot(
+    harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    harness.agent("agent-1", slots=1)
+    harness.look()
+    first, second = harness.submit(2)
+    monkeypatch.setattr(SlotWatch, "wait", lambda *_: harness.store.cancel([first], "tester"))
+    for _ in range(3):
+        harness.assigner.step()
+    assert harness.task(second).status is Status.PENDING, "at first it polls, because the task may be short"
+    harness.clock.ahead += LOOK_FOR
+    harness.assigner.step()
+    assert harness.task(second).status is Status.DISPATCHED
 
 
 def test_without_an_agent_tasks_wait_in_order(harness: LeaderHarness) -> None:

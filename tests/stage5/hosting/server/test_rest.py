@@ -11,10 +11,13 @@ from typing import Any
 
 import pytest
 
+from common.domain.attempt import Attempt
 from common.process.settings import Settings
+from common.store.leases import Leases
 from common.transports.redis.client import connect
 from dts_client import submittable
 from dts_tools.lab.until import until
+from stage5_ops.agents.presence.store import Presence
 from stage5_ops.hosting.server.rest import Rest, RestWatch
 from stage5_ops.hosting.server.rest_store import RESTING_HZ, USUAL_HZ
 from tests.stage5.hosting.server.running import ServerProcess
@@ -97,6 +100,26 @@ def test_a_server_rests_while_tasks_run_and_wakes_for_their_end_or_cancel(server
         wait_for_rest(server)
         client.cancel(endless)
         assert client.wait(endless, 15).status == "CANCELLED"
+
+
+@pytest.mark.long
+def test_a_resting_server_takes_back_the_task_of_an_agent_whose_lease_ends(server: ServerProcess) -> None:
+    with server.client() as client, server.store() as store:
+        Leases(store.redis, store.keys).take("db1", "b", 600, {"joined": 1, "info": '{"slots": 1}'})
+        Presence(store.redis, store.keys).renew("db1", "b", 600)
+        task = client.submit("true", labels={"dts.agent": "db1"})
+        until(lambda: store.start([Attempt(task.task_id, 1)], "db1", "b")[0][0].done, within=60)
+        wait_for_rest(server)
+        store.redis.delete("agent:db1")
+        store.redis.zincrby("joined:leases", -700_000, "db1")
+
+        def is_taken_back() -> bool:
+            # Again and again, because a stall of this machine counts as an outage.
+            store.redis.hset("joined:gateway", "since", 1)
+            return store.held(["db1"]) == [0]
+
+        until(is_taken_back, within=20)
+        assert client.get(task).status == "PENDING"
 
 
 @pytest.mark.long
