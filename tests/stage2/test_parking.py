@@ -170,3 +170,15 @@ def test_all_tasks_that_are_parked_for_a_lost_agent_fail(harness: LeaderHarness,
     scan.step()
     assert {harness.task(task_id).status for task_id in pinned} == {"FAILED"}
     assert harness.store.unplaceable_waits()[0] == len(backlog)
+
+
+def test_a_backlog_for_a_limit_soon_leaves_the_queue_to_other_tasks(harness: LeaderHarness) -> None:
+    harness.agent("plain", slots=8)
+    harness.redis.hset(harness.keys.agent("plain"), "fields", "limits")
+    limited = harness.submit(100, limits={"db": 1})
+    other = harness.submit()
+    harness.look()
+    for _ in range(4):
+        harness.assigner.step()
+    assert given_to(harness, "plain") == limited[:1] + other
+    assert_consistent(harness.redis, harness.keys)

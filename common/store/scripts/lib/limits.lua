@@ -20,6 +20,27 @@ local function wait_for_place(task, id, key, most, its_turn)
   Parking.park(task, id, 'limits:' .. most .. ':' .. key, its_turn, next_tick())
 end
 
+-- Parks the next ready tasks with the limit that has just refused another task. The leader offers only as many
+-- tasks as there are free slots, so a backlog would hold up the queue for long. A script does this once.
+local BACKLOG, FOLLOWERS, has_parked_followers = 20, 500, false
+local function park_followers(key, most, from_turn)
+  if has_parked_followers or redis.call('ZCARD', space .. 'limit:' .. key .. ':waiting') < BACKLOG then
+    return
+  end
+  has_parked_followers = true
+  local pending = space .. 'queue:pending'
+  local found = redis.call('ZRANGEBYSCORE', pending, from_turn, '+inf', 'WITHSCORES', 'LIMIT', 0, FOLLOWERS)
+  for at = 1, #found, 2 do
+    local id = found[at]
+    local task = space .. 'task:' .. id
+    local status, limits = hmget(task, 'status', 'limits')
+    if status == 'PENDING' and limits and decoded(limits)[key] == most then
+      redis.call('ZREM', pending, id)
+      wait_for_place(task, id, key, most, found[at + 1])
+    end
+  end
+end
+
 -- Takes a place under each limit of a task that is about to be given to an agent. If a limit has no free place, the
 -- task takes no place and waits in that limit's queue, with its turn. Returns whether the task may be given out.
 local function take_places(task, id, limits, its_turn)
@@ -28,6 +49,7 @@ local function take_places(task, id, limits, its_turn)
     local limit = space .. 'limit:' .. key
     if redis.call('SCARD', limit) >= (tonumber(most) or 1) and redis.call('SISMEMBER', limit, id) == 0 then
       wait_for_place(task, id, key, tonumber(most) or 1, its_turn)
+      park_followers(key, tonumber(most) or 1, its_turn)
       return false
     end
   end
