@@ -72,7 +72,7 @@ def _with_new_server(env: Mapping[str, str], backlog: list[Submission], seconds:
 @click.command(help=__doc__)
 @click.option("--tasks", type=click.IntRange(1), default=100_000, show_default=True)
 @click.option("--only", type=click.Choice(list(WAITS)), multiple=True, help="What they wait for. Can be repeated.")
-@click.option("--seconds", type=click.FloatRange(1), default=45.0, help="For how long to settle, and then to measure.")
+@click.option("--seconds", type=click.FloatRange(1), default=120.0, help="For how long to settle, and then to measure.")
 @click.option("--against", metavar="RELEASE", help="A release or a commit to measure in turns with this folder.")
 def main(tasks: int, only: tuple[str, ...], seconds: float, against: str | None) -> None:
     with tempfile.TemporaryDirectory() as folder:

@@ -3,7 +3,6 @@ local Deadlines = require 'lib.deadlines'
 local Hooks = require 'hooks'
 local Queue = require 'lib.queue'
 local Status = require 'lib.status'
-local Time = require 'lib.time'
 
 -- Adds a task to those that are judged when `need` has ended. Returns the status of `need`, if it exists.
 local function join(id, need)
@@ -32,7 +31,7 @@ local function wait_for_needs(task, id, needs, workflow)
   end
   redis.call('HSET', task, 'waitsFor', needs[#needs] or '')
   if status and not Status.final[status] then
-    Queue.check_later(id, Queue.LOOK_AGAIN)
+    Queue.check_rarely(id, Queue.LOOK_AGAIN)
   else
     -- The needed task has ended or is gone, so no hint may come any more. Check this task at once.
     Queue.check_now(id)

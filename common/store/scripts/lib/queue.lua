@@ -63,14 +63,14 @@ local function check_later(id, ms)
   redis.call('ZADD', space .. 'queue:delayed', string.format('%d', Time.now + after - earlier), id)
 end
 
--- Like `check_later`, for a wait whose end surely leaves a hint. Among thousands of delayed tasks, one that has waited
--- long is checked ever more rarely, down to 50 checks a second for them all.
+-- Like `check_later`, for a wait whose end surely leaves a hint. Thousands of such tasks share 1,000 checks a second
+-- at first, and ever fewer as they wait longer, down to 50.
 local MANY, LONG_WAIT = 3000, 30000
 local function check_rarely(id, ms)
   local count = ms >= LOOK_AGAIN and redis.call('ZCARD', space .. 'queue:delayed') or 0
   local since = count > MANY and Time.instant(hmget(space .. 'task:' .. id, 'updatedAt') or '')
   if not since or Time.now - since < LONG_WAIT then
-    return check_later(id, ms)
+    return check_later(id, math.max(ms, count))
   end
   local at = Time.now + math.min(20 * count, 20 * (Time.now - since))
   redis.call('ZADD', space .. 'queue:delayed', string.format('%d', at - at % LOOK_AGAIN), id)
