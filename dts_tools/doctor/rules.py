@@ -31,7 +31,7 @@ INDEXES = Rule(
 )
 QUEUES = Rule(
     "queues",
-    "each PENDING task is in exactly one queue, and other tasks are in none",
+    "each PENDING task is parked or in exactly one queue, and other tasks are in none",
     "agents and schedulers put missing PENDING tasks back and skip the others",
     repair="corrects them to match the task's hash",
 )

@@ -12,7 +12,6 @@ from common.features.stage5.trust import SHARED, WITHHELD
 from common.features.task_hooks import STAGE_5_FIELDS
 from common.features.upgrades.agents import STORED_BY_AGENT, fields_lacking, fields_used
 from common.features.upgrades.versions import FIELDS
-from dts_tools.lab.until import until
 from stage1_mvp.agent.readiness import Readiness
 from stage2_zk.agent.registration import REGISTER_WITHIN, AgentRegistration
 from stage2_zk.scheduler.live_agents import LiveAgents
@@ -70,7 +69,7 @@ def test_a_task_waits_for_an_agent_that_understands_it_and_holds_up_no_other(
     }
 
     arrive(harness, "0.2.0")
-    until(lambda: harness.store.promote("leader"))
+    harness.parked.step()
     harness.assigner.step()
     assert harness.told.of("0.2.0") == [(new, 1)]
 
@@ -97,7 +96,7 @@ def test_an_unready_agent_gets_no_task_until_it_is_ready(harness: LeaderHarness)
 
     harness.leases.set_unready("0.3.0", "b", "")
     harness.look()
-    until(lambda: harness.store.promote("leader"))
+    harness.parked.step()
     harness.assigner.step()
     assert harness.told.of("0.3.0") == [(task_id, 1)]
 
