@@ -14,7 +14,6 @@ from tests.support.throttle import throttled
 OVERLOAD = FaultKind("manager", "overloaded")
 BURST = 300
 SECONDS = 20.0
-"""Long enough for a message about the overload."""
 
 
 class OverloadFaults:
