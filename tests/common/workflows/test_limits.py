@@ -82,6 +82,18 @@ def test_waiting_tasks_have_no_timers_and_an_end_wakes_one(flow: WorkflowHarness
     assert [task.task_id for task in flow.store.ready()] == ["b"]
 
 
+def test_a_check_wakes_a_task_for_a_free_place_and_more_only_if_that_stays_free(flow: WorkflowHarness) -> None:
+    for name in "abcd":
+        flow.life.submit(name, limits={"key": 1})
+    flow.takes()
+    flow.redis.delete("limit:key")
+    at_a_tick, a_second_later = 5000, 6000
+    for due, woken in ((at_a_tick, ["b"]), (a_second_later, ["b", "c", "d"])):
+        flow.redis.zadd("parking:limits", {"limits:1:key": due}, xx=True)
+        flow.store.promote("leader")
+        assert [task.task_id for task in flow.store.ready()] == woken
+
+
 def test_a_task_that_allows_more_places_passes_those_that_allow_fewer(flow: WorkflowHarness) -> None:
     for name, places in {"a": 2, "b": 2, "c": 1, "d": 2}.items():
         flow.life.submit(name, limits={"key": places})

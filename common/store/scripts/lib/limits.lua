@@ -5,7 +5,7 @@ local Queue = require 'lib.queue'
 local Time = require 'lib.time'
 
 local checks = space .. 'parking:limits'
-local WOKEN_BY_CHECK, CHECK_SOON = 100, 200
+local WOKEN_BY_CHECK, CHECK_SOON = 500, 1000
 
 -- All lines are checked at a common tick, so that they wake a resting leader together.
 local function next_tick()
@@ -82,16 +82,19 @@ local function next_in_limit(limit)
 end
 
 -- Checks up to `count` lines that are due. Normally a task that frees a place wakes the next one. But that one may be
--- cancelled or find no agent, like many behind it. So while a place stays free, one batch after another becomes ready.
+-- cancelled or find no agent, like many behind it. So the check at a tick wakes a task for each free place. If none of
+-- them is parked again and a place stays free, the next checks come soon, and wake whole batches.
 -- Returns whether more lines may be due.
 local function check_lines(count)
   local work = 0
   for _, line in ipairs(redis.call('ZRANGEBYSCORE', checks, '-inf', Time.now_text, 'LIMIT', 0, count)) do
     local most, key = string.match(line, '^limits:([^:]*):(.*)')
     local limit = space .. 'limit:' .. (key or '')
-    local is_full = redis.call('SCARD', limit) >= (tonumber(most) or 1)
-    redis.call('ZADD', checks, is_full and next_tick() or Time.now + CHECK_SOON, line)
-    for _, task in ipairs(is_full and {} or Parking.front(line, WOKEN_BY_CHECK)) do
+    local free = (tonumber(most) or 1) - redis.call('SCARD', limit)
+    local is_at_tick = redis.call('ZSCORE', checks, line) % Queue.LOOK_AGAIN == 0
+    local wanted = is_at_tick and math.min(free, WOKEN_BY_CHECK) or WOKEN_BY_CHECK
+    redis.call('ZADD', checks, free > 0 and Time.now + CHECK_SOON or next_tick(), line)
+    for _, task in ipairs(free > 0 and Parking.front(line, wanted) or {}) do
       redis.call('ZREM', limit .. ':waiting', task.id)
       stop_waiting(task.key, task.id, task.turn)
       work = work + 1
