@@ -104,7 +104,7 @@ class Placement:
         self._full_reasons: dict[Requirements, str] = {}
         self._live: Sequence[Candidate] = ()
         self._unready: Mapping[str, str] = {}
-        self._cached_for = (self._pool.version, self._unready)
+        self._cached_for: tuple[int, Mapping[str, str]] = (0, {})
         self.mixed = False
         """Whether some agents don't understand all fields of tasks. If so, `choose` needs tasks with those fields."""
         self.slots = SlotWatch(store.keys, clock)

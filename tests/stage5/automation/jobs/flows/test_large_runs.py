@@ -32,6 +32,12 @@ def items(count: int, **fields: Any) -> dict[str, Any]:
     return {"forEach": [str(number) for number in range(count)], **passed, **fields}
 
 
+def test_items_are_ready_in_the_order_of_their_numbers(flows: Flows) -> None:
+    flows.submit({"a": items(250)})
+    flows.settle()
+    assert [task.task_id for task in flows.store.ready(250)] == [f"w.a.{number}" for number in range(250)]
+
+
 def test_a_due_step_waits_for_one_turn_of_a_run_with_many(flows: Flows) -> None:
     flows.put_flow("inner", {f"s{number}": items(1) for number in range(30)})
     flows.submit({name: {"job": "inner"} for name in "abcd"})

@@ -54,6 +54,9 @@ def test_a_machine_that_holds_up_thirty_schedules_is_one_problem(system: Watched
     mark_late(system, problem.runs[1].id)
     system.restart()
     assert system.finder.find() == [problem]
+    system.store.park([task.task_id for task in system.store.ready()], "tape", "{}", "leader", 1)
+    assert system.store.ready() == []
+    assert system.finder.find() == [problem], "also while their tasks are parked"
 
 
 @pytest.mark.parametrize("how", ["stopped", "stopping", "drained"])
