@@ -14,6 +14,7 @@ from common.process.service import Service, ServiceHealth, ServiceHost
 from common.process.settings import Settings
 from common.startup.resources import Resources
 from dts_tools.lab.until import until
+from stage5_ops.base.agent_api.errors import Overloaded
 from stage5_ops.base.failing_services import FailingService, FailureReporter, failing_services
 from stage5_ops.system.problems.store import ProblemStore
 from tests.stage2.conftest import StoppedClock
@@ -48,6 +49,12 @@ def test_only_lasting_failures_are_reported_and_without_secrets(
     for second in range(60):
         health.step_ended(outcome(second), second)
     assert "".join(service.error for service in failing_services(resources)) == reported
+
+
+def test_an_agent_leaves_it_to_the_server_to_report_an_overload(resources: Resources) -> None:
+    resources.health.append(ServiceHealth("reporter", error=Overloaded("busy"), last_failure=60))
+    assert failing_services(resources)
+    assert not failing_services(resources, ignored=(Overloaded,))
 
 
 def test_a_step_that_does_not_return_is_reported(resources: Resources) -> None:
