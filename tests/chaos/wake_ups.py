@@ -67,6 +67,6 @@ class WakeUpFaults:
     def _command(self, *words: str) -> object:
         def send() -> object:
             with redis_errors():
-                return self._store.redis.execute_command(*words)  # type: ignore[no-untyped-call]
+                return self._store.redis.execute_command(*words)
 
         return answered(send)
