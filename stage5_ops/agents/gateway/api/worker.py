@@ -18,7 +18,8 @@ from gunicorn.http import RequestParser, wsgi
 from gunicorn.http.errors import ParseException
 
 from stage4_api.api.https import TlsConnection
-from stage4_api.api.server import Worker, prepare_environ, send_whole
+from stage4_api.api.server import BACKLOG, Worker, prepare_environ, send_whole
+from stage5_ops.agents.gateway.api.accept_queue import is_overdue
 from stage5_ops.base.agent_api.calls import CALLS
 
 SEND_LATER = "dts.send_later"
@@ -60,7 +61,11 @@ class AgentWorker(Worker):
         self._arrivals = 0
 
     def accept(self, listener: Any) -> None:
-        for _ in range(min(ACCEPTS, self.worker_connections - self.nr_conns)):
+        most = min(self.nr_conns + ACCEPTS, self.worker_connections)
+        # Connections that are closed at once don't count, so that the queue gets shorter.
+        for _ in range(BACKLOG):
+            if self.nr_conns >= most:
+                return
             before = self._arrivals
             super().accept(listener)
             if self._arrivals == before:
@@ -90,6 +95,8 @@ class AgentWorker(Worker):
     def _receive(self, conn: Any) -> bytes:
         """Return the bytes that have arrived, without waiting. Raises EOFError if the client left without a request."""
         if not conn.initialized:
+            if self._certificate and is_overdue(conn.sock, self.sockets[0]):
+                raise TimeoutError("the client has waited too long for its handshake")
             self.add_tls(conn)
             conn.init()
         conn.sock.setblocking(False)
