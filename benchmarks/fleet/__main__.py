@@ -14,6 +14,9 @@ restart   stops and starts the server under the load of `chatty`
 
 The scenarios run in the given order on one fleet. The exit code is 1 if a promise was broken: a lease was lost, a task
 was lost or repeated, output is missing, or the server did not cope with the overload. Run it as root to see the memory.
+
+Run nothing beside it. If its own lag reaches seconds, the simulated agents miss their time limits by themselves. With
+--https that happens sooner, because one thread makes the handshakes of all agents.
 """
 
 import asyncio.sslproto

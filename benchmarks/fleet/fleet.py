@@ -199,7 +199,8 @@ class Fleet:
         return (
             f"{self._leases()} agents; tasks: {self.unfinished()} unfinished, {self.running()} running, "
             f"{self.ledger.all_finished()} finished; {traffic.timeouts.total()} timeouts, "
-            f"{traffic.refusals.total()} refusals, {self.lost_leases()} lost leases"
+            f"{traffic.refusals.total()} refusals, {self.lost_leases()} lost leases; "
+            f"own lag {traffic.longest_lag:.1f} s"
         )
 
     def _leases(self) -> int:
