@@ -58,7 +58,7 @@ class Renewal(NamedTuple):
     servers: list[str]
     """Their URLs, sorted."""
     usual_seconds: float
-    """Less than `seconds` around a restart of the server."""
+    """Less than `seconds` around a restart or an overload of the server."""
 
 
 class Presence:

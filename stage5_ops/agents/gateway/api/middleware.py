@@ -25,7 +25,7 @@ from stage5_ops.agents.gateway.api.limits import AgentLimits
 from stage5_ops.agents.gateway.api.load import Load, Priority
 from stage5_ops.agents.gateway.api.polls import LongPolls
 from stage5_ops.agents.gateway.api.request_queue import AgentRequest, RequestQueue
-from stage5_ops.agents.gateway.api.worker import SEND_LATER
+from stage5_ops.agents.gateway.api.worker import SEND_LATER, UNREAD_FOR
 from stage5_ops.agents.gateway.endpoints import Outcome, unknown_path
 from stage5_ops.base.agent_api.calls import CALLS
 from stage5_ops.base.agent_api.errors import ERRORS, OVERLOADED, Overloaded, Refused
@@ -71,6 +71,8 @@ class AgentApi:
             self._parts.load.give_way(Priority.PEOPLE)
             return self._others(environ, start_response)
         if send := environ.get(SEND_LATER):
+            # A busy loop delays every request, and so the most urgent ones, too.
+            self._parts.load.record(Priority.RESULTS, environ[UNREAD_FOR])
             self._begin(environ, start_response, send)
             return []
         bodies: SimpleQueue[bytes] = SimpleQueue()

@@ -20,8 +20,8 @@ from stage5_ops.base.agent_api.protocol import Call
 
 log = logging.getLogger("dts.gateway")
 
-TURN_WITHIN = 5.0
-"""How many seconds a request waits for its call to a task-manager. Its agent waits longer for the answer."""
+TURN_WITHIN = 3.0
+"""How many seconds a request waits for its call to a task-manager. A renewal must be answered within six."""
 MOST_QUEUED = 2 * MOST_AGENTS
 """How many requests of one kind may wait."""
 SPACING_FOR_AGENT = 0.00005
@@ -41,13 +41,13 @@ class Handling:
 
 
 HANDLING: dict[Call[Any, Any], Handling] = {
-    protocol.LEASE: Handling(Priority.RESULTS, 3, 25),
-    protocol.RENEW: Handling(Priority.RESULTS, 4, 100),
-    protocol.RELEASE: Handling(Priority.RESULTS, 2, 25),
-    protocol.REPORT: Handling(Priority.RESULTS, 3, 50),
-    protocol.POLL: Handling(Priority.STARTS, 2, 100),
-    protocol.START: Handling(Priority.STARTS, 3, 25),
-    protocol.OUTPUT: Handling(Priority.OUTPUT, 2, 100),
+    protocol.LEASE: Handling(Priority.RESULTS, 2, 100),
+    protocol.RENEW: Handling(Priority.RESULTS, 3, 500),
+    protocol.RELEASE: Handling(Priority.RESULTS, 2, 100),
+    protocol.REPORT: Handling(Priority.RESULTS, 2, 200),
+    protocol.POLL: Handling(Priority.STARTS, 2, 200),
+    protocol.START: Handling(Priority.STARTS, 2, 100),
+    protocol.OUTPUT: Handling(Priority.OUTPUT, 2, 200),
 }
 TRANSFERS = Handling(Priority.STARTS, 8, 1)
 """All other requests. They can be large and wait for the archive, so their times say nothing about the load."""

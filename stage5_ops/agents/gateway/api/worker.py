@@ -27,12 +27,14 @@ SEND_LATER = "dts.send_later"
 
 It calls `start_response` and then this function with the body, at any time and in any thread.
 """
+UNREAD_FOR = "dts.unread_for"
+"""The key for the seconds that a request has waited for the loop, at least."""
 LARGEST_REQUEST = 32_768
 LARGEST_ANSWER = 8192
 """In bytes. Larger requests and answers get a thread, because they may have to wait for the network."""
 BODY_WITHIN = 0.5
 """After so many seconds, an incomplete request gets a thread, which has the time limits for slow clients."""
-ACCEPTS = 32
+ACCEPTS = 128
 """The most new connections in one round of the loop. gunicorn accepts one, however long a round takes."""
 
 _REQUEST_LINES = tuple(f"POST {path} HTTP/1.".encode() for path in CALLS)
@@ -59,6 +61,7 @@ class AgentWorker(Worker):
         self._answers: list[_Answer] = []
         self._answers_lock = threading.Lock()
         self._arrivals = 0
+        self._round_began = 0.0
 
     def accept(self, listener: Any) -> None:
         most = min(self.nr_conns + ACCEPTS, self.worker_connections)
@@ -74,6 +77,7 @@ class AgentWorker(Worker):
     def enqueue_req(self, conn: Any) -> None:
         """Gunicorn calls this in its loop, for each connection that is new or has data."""
         self._arrivals += 1
+        self._round_began = self._round_began or time.monotonic()
         try:
             data = self._receive(conn)
         except ParseException as error:
@@ -86,6 +90,7 @@ class AgentWorker(Worker):
 
     def wait_for_and_dispatch_events(self, timeout: float) -> None:
         began = time.monotonic()
+        self._round_began = 0.0
         super().wait_for_and_dispatch_events(min(timeout, BODY_WITHIN / 2) if self._incomplete else timeout)
         for conn in [conn for conn, deadline in self._incomplete.items() if deadline < began]:
             del self._incomplete[conn]
@@ -93,7 +98,7 @@ class AgentWorker(Worker):
             super().enqueue_req(conn)
 
     def _receive(self, conn: Any) -> bytes:
-        """Return the bytes that have arrived, without waiting. Raises EOFError if the client left without a request."""
+        """Return the bytes that have arrived, without waiting. Raises EOFError if the client has left."""
         if not conn.initialized:
             if self._certificate and is_overdue(conn.sock, self.sockets[0]):
                 raise TimeoutError("the client has waited too long for its handshake")
@@ -106,12 +111,8 @@ class AgentWorker(Worker):
         with suppress(BlockingIOError):
             while not data or _may_be_served(data):
                 part = conn.sock.recv(LARGEST_REQUEST)
-                if not part and not data:
-                    raise EOFError
                 if not part:
-                    # Nothing more will come, so the request must not wait for it.
-                    self._incomplete[conn] = 0.0
-                    break
+                    raise EOFError
                 data += part
         return data
 
@@ -146,6 +147,7 @@ class AgentWorker(Worker):
         if environ["PATH_INFO"] not in CALLS:
             return False
         prepare_environ(environ)
+        environ[UNREAD_FOR] = time.monotonic() - self._round_began
         environ[SEND_LATER] = partial(self._send_later, conn, response)
         self._application(environ, response.start_response)
         return True

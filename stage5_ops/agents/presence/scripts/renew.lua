@@ -12,25 +12,33 @@ local boot, new_ttl, reports_readiness = ARGV[3], tonumber(ARGV[4]), ARGV[5] == 
 local unready, heartbeat, boot_score = unpack(ARGV, 6, 8)
 -- For so many ms after a call of stopping.lua, renewals grant long leases.
 local STOPPING_FOR = 10000
+-- For so many ms after a sign of overload, leases are STRETCH times as long. Renewals go first, but a large fleet has so
+-- many that they can still be late.
+local OVERLOADED_FOR = 10000
+local STRETCH = 3
+local LARGE_FLEET = 100
 
-local holder, silent, was_unready, stalled_until, granted_ttl, failing, ttl_before_stop =
+local holder, silent, was_unready, stalled_until, granted_ttl, failing, ttl_before =
   unpack(redis.call('HMGET', lease, 'boot', 'silent', 'unready', 'stalledUntil', 'leaseMs', 'failing', 'usualMs'))
-local ttl = new_ttl or tonumber(ttl_before_stop or granted_ttl)
+local ttl = new_ttl or tonumber(ttl_before or granted_ttl)
 if holder ~= boot or not ttl or redis.call('ZSCORE', evicted, boot) then
   return { 'FENCED' }
 end
-local usual_ttl = tonumber(ttl_before_stop) or ttl
-local stopping, long_ttl = unpack(redis.call('HMGET', gateway, 'stopping', 'stoppingLeaseMs'))
+local usual_ttl = tonumber(ttl_before) or ttl
+local stopping, long_ttl, overloaded = unpack(redis.call('HMGET', gateway, 'stopping', 'stoppingLeaseMs', 'overloaded'))
+if overloaded and math.abs(Time.now - overloaded) < OVERLOADED_FOR and redis.call('ZCARD', expiries) > LARGE_FLEET then
+  ttl = math.max(ttl, STRETCH * usual_ttl)
+end
 if stopping and math.abs(Time.now - stopping) < STOPPING_FOR then
   ttl = math.max(ttl, tonumber(long_ttl))
 end
-if ttl_before_stop then
+if ttl_before then
   -- A lease must never end earlier than the agent was told, because this answer may get lost. So a long one runs down.
   ttl = math.max(ttl, math.min(redis.call('PTTL', lease), tonumber(granted_ttl)))
 end
 -- First, because renewing must work while Redis is full, and it refuses nothing after a script's first write.
 redis.call('PEXPIRE', lease, ttl)
-if ttl_before_stop or ttl > usual_ttl then
+if ttl_before or ttl > usual_ttl then
   redis.call('HSET', lease, 'leaseMs', ttl, 'usualMs', usual_ttl)
   if ttl == usual_ttl then
     redis.call('HDEL', lease, 'usualMs')

@@ -204,3 +204,16 @@ def test_an_evicted_boot_cannot_renew_a_lease_that_still_exists(rig: Rig) -> Non
     # `evict` would also delete the lease, which alone refuses the renewal.
     rig.redis.zadd(rig.store.keys.evicted, {agent.boot: 2**50})
     assert agent.refused("renew").startswith("LEASE_LOST")
+
+
+def test_an_overloaded_server_gives_a_large_fleet_longer_leases(rig: Rig) -> None:
+    agent = rig.agent("db1")
+    rig.service.report_overload()
+    assert agent.ask("renew")["seconds"] == 30
+    rig.redis.zadd(rig.store.keys.joined("leases"), {f"other-{number}": 1 for number in range(100)})
+    rig.service.report_overload()
+    assert [agent.ask("renew")["seconds"] for _ in range(2)] == [90, 90]
+    rig.redis.hdel(rig.store.keys.joined("gateway"), "overloaded")
+    assert agent.ask("renew")["seconds"] > 60, "a lease never ends earlier than the agent was told"
+    rig.redis.pexpire(rig.store.keys.agent("db1"), 20_000)
+    assert agent.ask("renew")["seconds"] == 30
