@@ -24,8 +24,8 @@ RESTART_LEASE = 120.0
 """The seconds of a lease that is renewed while the server stops."""
 ENOUGH = 70.0
 """The server does not wait for an agent that has so many seconds of its lease left."""
-LATE = 6.0
-"""By how many seconds a renewal may be late, before the server stops without it."""
+LATE = 12.0
+"""By how many seconds a renewal may be late, before the server stops without it. That allows for one timeout."""
 CHECK_EVERY = 0.25
 
 
