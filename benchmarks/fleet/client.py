@@ -22,6 +22,7 @@ from stage5_ops.base.agent_api.protocol import PREFIX
 
 HOST = "127.0.0.1"
 FINAL = (403, 409, 413, 422)
+URGENT = ("lease", "renew")
 _RETRY_AFTER = re.compile(rb"retry-after: *(\d+)")
 _LENGTH = re.compile(rb"content-length: *(\d+)")
 
@@ -35,6 +36,8 @@ class Access:
     credential: str
     released: bool
     """Whether the agent behaves like that of version 0.16, which ignores `outputEvery` and Retry-After."""
+    handshakes: asyncio.Semaphore
+    """Shared by all agents. It limits the handshakes that begin in one round of the loop, so that rounds stay short."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +103,7 @@ class Client:
         port = self._access.ports[0]
         try:
             async with asyncio.timeout(within):
-                response = await self._send(port, self._encode(name, body))
+                response = await self._send(port, self._encode(name, body), urgent=name in URGENT)
         except OSError as error:
             traffic = self._ledger.traffic
             failures = traffic.timeouts if isinstance(error, TimeoutError) else traffic.cut
@@ -126,7 +129,7 @@ class Client:
             f"Authorization: Bearer {self._access.credential}\r\nContent-Length: {len(text)}\r\n\r\n{text}"
         ).encode()
 
-    async def _send(self, port: int, request: bytes) -> Response:
+    async def _send(self, port: int, request: bytes, *, urgent: bool) -> Response:
         began = time.monotonic()
         if self._idle:
             connection = self._idle.pop()
@@ -137,6 +140,9 @@ class Client:
             except OSError:
                 if time.monotonic() > began + STALE_WITHIN:
                     raise
+        if self._access.tls and not urgent:
+            async with self._access.handshakes:
+                await asyncio.sleep(0)
         async with asyncio.timeout(CONNECT_WITHIN):
             loop = asyncio.get_running_loop()
             _, connection = await loop.create_connection(lambda: Connection(port), HOST, port, ssl=self._access.tls)
@@ -164,7 +170,7 @@ class Client:
         if response.status in FINAL:
             return Refused(json.loads(response.body)["code"], text)
         self._ledger.traffic.refusals[name] += 1
-        urgent = name in ("lease", "renew")
+        urgent = name in URGENT
         overloaded = not self._access.released and OVERLOADED.lower().encode() in response.head
         if response.status not in SERVED and (urgent or not overloaded):
             self._leave_server(port)

@@ -14,6 +14,7 @@ from benchmarks.fleet.client import Access
 from benchmarks.fleet.ledger import Ledger
 
 JOINING_AT_ONCE = 64
+HANDSHAKES_IN_A_ROUND = 12
 TICK = 0.1
 
 
@@ -27,6 +28,7 @@ class Simulation:
         self._ledger = ledger
         self._tls = ssl.create_default_context(cafile=ca) if ca else None
         self._released = released
+        self._handshakes = asyncio.Semaphore(HANDSHAKES_IN_A_ROUND)
         self._closed = False
         self._thread = ThreadPoolExecutor(1)
         self._outcome = self._thread.submit(asyncio.run, self._run_all(tokens))
@@ -55,7 +57,7 @@ class Simulation:
     async def _run(self, number: int, token: str, joining: asyncio.Semaphore) -> None:
         ports = deque(self._ports)
         ports.rotate(number)
-        access = Access(ports, self._tls, secrets.token_hex(32), self._released)
+        access = Access(ports, self._tls, secrets.token_hex(32), self._released, self._handshakes)
         with closing(SimulatedAgent(f"simulated-{number}", access, self._ledger)) as agent:
             async with joining:
                 await agent.join(token)
