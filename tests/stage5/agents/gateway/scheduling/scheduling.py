@@ -32,7 +32,7 @@ from stage5_ops.agents.gateway.scheduling.inventory import InventoryScan
 from stage5_ops.agents.gateway.scheduling.orders import OrdersWithJoined
 from stage5_ops.agents.gateway.scheduling.registry import RegistryWithJoined
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
-from stage5_ops.agents.gateway.scheduling.start_limit import StartLimit
+from stage5_ops.agents.gateway.scheduling.start_limit_store import StartLimit
 from stage5_ops.agents.gateway.scheduling.unstarted import UnstartedScan
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.presence.keys import GatewayKeys

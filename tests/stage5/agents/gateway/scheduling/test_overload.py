@@ -6,7 +6,7 @@ from redis import Redis
 from common.domain.attempt import Attempt
 from common.domain.status import Status
 from common.store.assign import Assignment
-from stage5_ops.agents.gateway.scheduling import inventory, start_limit
+from stage5_ops.agents.gateway.scheduling import inventory, start_limit_store
 from stage5_ops.agents.gateway.scheduling.roster_store import OVERLOAD_DELAY, RECOVERY
 from stage5_ops.agents.presence.store import SILENT, STALLED
 from tests.stage5.agents.gateway.scheduling.scheduling import LEASE, JoinedLeader
@@ -19,7 +19,7 @@ MOST = 20
 @pytest.fixture
 def leader(redis: Redis, monkeypatch: pytest.MonkeyPatch) -> JoinedLeader:
     for name, value in {"MOST": MOST, "COUNTS_FOR": 6, "TAKE_BACK": 60, "OVERLOAD_LASTS": 10}.items():
-        monkeypatch.setattr(start_limit, name, value)
+        monkeypatch.setattr(start_limit_store, name, value)
     leader = JoinedLeader(redis)
     leader.join("db1", slots=100)
     return leader
@@ -74,7 +74,7 @@ def test_tasks_that_do_not_wait_for_the_server_leave_room_for_others(leader: Joi
         leader.presence.renew("other", "b", LEASE, "its disk is full")
     if kind == "gone":
         leader.leave("other")
-    assert start_limit.StartLimit(leader.store, leader.roster).room() == MOST
+    assert start_limit_store.StartLimit(leader.store, leader.roster).room() == MOST
 
 
 def renew_for(leader: JoinedLeader, seconds: float) -> None:
