@@ -14,6 +14,7 @@ LIMITS = (
     "dts_tools.cli.commands.grep.SECONDS",
     "stage5_ops.agents.gateway.api.request_queue.TURN_WITHIN",
     "stage4_api.api.routes.WORKER_WITHIN",
+    "stage4_api.api.routes.SHORT_WAIT",
     "stage5_ops.automation.notifications.notifier.CLOSES_WITHIN",
     "stage5_ops.automation.webhooks.routes.WAIT_FOR_TURN",
     "stage5_ops.system.pages.tasks.WORKS_FOR",
