@@ -141,6 +141,8 @@ class _Exchange:
             self.answer(owner)
             return
         self._agent = owner
+        # After a restart, renewals wait for the check of their credentials, too.
+        self._parts.load.record(Priority.RESULTS, time.perf_counter() - self._begun)
         try:
             self._enqueue(call)
         except (Refused, Unavailable) as error:
