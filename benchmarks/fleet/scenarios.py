@@ -52,7 +52,7 @@ def restart(fleet: Fleet, seconds: float = 30) -> Iterator[str]:
             fleet.start_again()
             show("the stop took", f"{stopped - began:.1f} s")
             show("the start took", f"{time.monotonic() - stopped:.1f} s")
-            # Only after a whole lease has each agent either renewed or given up.
+            # An agent with the usual lease has either renewed or given up by then.
             fleet.pause(max(seconds, 30))
         _time_starts(fleet, 3)
     if code:
