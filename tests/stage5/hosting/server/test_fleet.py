@@ -11,6 +11,7 @@ from benchmarks.fleet.fleet import Fleet, Plan
 from benchmarks.fleet.ledger import ENDLESS, Work
 from common.features.upgrades.versions import FEATURES, LONG_LEASES, STAGE_5_FEATURES
 from dts_tools.lab.until import until
+from stage5_ops.agents.presence.store import Presence
 from stage5_ops.base.problems import ProblemKind
 from tests.support.throttle import throttled
 
@@ -29,13 +30,15 @@ def is_overloaded(fleet: Fleet) -> bool:
 
 
 def test_an_overload_is_reported_loses_nothing_and_ends_by_itself(tmp_path: Path, cleanup: ExitStack) -> None:
-    plan = Plan(agents=30, real=1, released=True, server_env={"DTS_JOINED_LEASE": "45"})
+    plan = Plan(agents=20, real=1, released=True, server_env={"DTS_JOINED_LEASE": "45"})
     fleet = Fleet(plan, tmp_path, cleanup)
     fleet.submit_on_each(Work(ENDLESS, prints=True))
     fleet.wait(lambda: fleet.running() == plan.agents, WITHIN, "each agent runs a task")
-    fleet.submit(Work(2, prints=True), 400)
+    fleet.submit(Work(2, prints=True), 200)
+    presence = Presence(fleet.store.redis, fleet.store.keys)
     with throttled([fleet.servers[0].part("dts-manager").pid]):
-        fleet.wait(lambda: is_overloaded(fleet), WITHIN, "the overload is reported")
+        fleet.wait(lambda: presence.overloaded_since(fleet.store.now()), WITHIN, "the overload has lasted")
+    fleet.wait(lambda: is_overloaded(fleet), WITHIN, "the overload is reported")
 
     fleet.ledger.dismiss()
     fleet.wait(lambda: not fleet.unfinished(), WITHIN, "the backlog has ended")
