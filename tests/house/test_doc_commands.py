@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from dts_tools.lab.cluster.cluster import Cluster
+from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.until import until
 from tests.support.doc_pages import ROOT
 from tests.support.doc_shell import DocumentedCommand, Shell, commands_on
@@ -54,8 +55,10 @@ def test_the_readme_runs_a_task_on_real_servers(tmp_path: Path) -> None:
     block = (ROOT / "README.md").read_text().split("```\nmake up\n")[1].split("```")[0]
     script = f"""trap '.venv/bin/dts down' EXIT; make --old-file=.venv/.ready-to-run up
         {block.rstrip()} | tee "$DTS_HOME/answer"
+        curl --silent --fail --output /dev/null "$DTS_API_URL/healthz"
         dts logs -f "$(sed -E 's/.*"taskId": ?"([^"]+)".*/\\1/' "$DTS_HOME/answer")" """
     env = _environment(tmp_path) | SETTINGS | {"DTS_HOME": str(tmp_path), "MAKEFLAGS": "", "ARGS": "--agents 1"}
+    env |= {"http_proxy": f"http://{LOOPBACK}:{next(free_ports())}", "no_proxy": "", "NO_PROXY": ""}
 
     ran = subprocess.run(["bash", "-ec", script], cwd=ROOT, env=env, capture_output=True, text=True, check=False)
 

@@ -1,9 +1,13 @@
-"""`.ci/setup` reports missing requirements."""
+"""`.ci/setup` reports missing requirements, and works behind a mirror and in a clone for Windows."""
 
+import shutil
 import subprocess
+import sys
+import zipfile
 from pathlib import Path
 
 import pytest
+from uv import find_uv_bin
 
 from tests.support.doc_pages import ROOT
 
@@ -44,12 +48,62 @@ def test_a_newer_python_with_another_name_is_found(tmp_path: Path) -> None:
     assert "python3.13 (3.13.0) has neither pip" in _set_up(tmp_path).stderr
 
 
-@pytest.mark.parametrize("want", ["replay", "dev", "docs"])
-def test_adding_tools_with_uv_leaves_the_installed_dts_alone(want: str, tmp_path: Path) -> None:
-    _program(tmp_path / "uv", 'echo "$@" >>calls')
-    assert _set_up(tmp_path, want, UV="uv").returncode == 0
-    _, sync = (tmp_path / "calls").read_text().splitlines()
-    assert {"sync", "--inexact", "--no-install-project", want} <= set(sync.split())
+def test_uv_adds_the_locked_version_from_a_mirror_and_leaves_dts_alone(tmp_path: Path) -> None:
+    # Installing the project itself would fail, because no index has its build system.
+    (tmp_path / "pyproject.toml").write_text(
+        'project = {name = "dts", version = "1", requires-python = ">=3.11"}\n'
+        'build-system = {requires = ["missing"]}\n'
+        'dependency-groups = {dev = ["tool"]}\n'
+    )
+    uv = {"UV": find_uv_bin(), "UV_CACHE_DIR": str(tmp_path / "cache"), "UV_OFFLINE": "1", "UV_NO_CONFIG": "1"}
+    index = _index(tmp_path / "index", "1")
+    lock = [uv["UV"], "lock", "--python", sys.executable, "--default-index", index]
+    subprocess.run(lock, cwd=tmp_path, env=uv, check=True)
+    locked = (tmp_path / "uv.lock").read_text()
+    shutil.rmtree(tmp_path / "index")
+
+    mirror = _index(tmp_path / "mirror", "1", "2")
+    ended = _set_up(tmp_path, "dev", PYTHON=sys.executable, UV_DEFAULT_INDEX=mirror, **uv)
+
+    assert ended.returncode == 0, ended.stderr
+    assert [path.name for path in tmp_path.glob(".venv/lib/*/site-packages/*.dist-info")] == ["tool-1.dist-info"]
+    assert (tmp_path / "uv.lock").read_text() == locked
+
+
+def test_the_progress_of_pip_is_shown(tmp_path: Path) -> None:
+    (tmp_path / ".venv/bin").mkdir(parents=True)
+    _program(tmp_path / ".venv/bin/python", 'case "$*" in *--quiet*) ;; *--editable*) echo Collecting redis ;; esac')
+    assert "Collecting redis" in _set_up(tmp_path).stderr
+
+
+@pytest.mark.needs("git")
+def test_a_checkout_with_autocrlf_changes_no_file(tmp_path: Path) -> None:
+    files = {"setup": b"set -eu\n", "windows.txt": b"a\r\nb\r\n", "picture.webp": b"\0\n\r\n"}
+    for name, content in files.items():
+        (tmp_path / name).write_bytes(content)
+    script = """git init --quiet; git -c core.autocrlf=false add .; cp "$0" .
+        git config core.autocrlf true; touch *; git add .; git checkout-index --all --prefix=clone/"""
+    subprocess.run(["sh", "-ec", script, ROOT / ".gitattributes"], cwd=tmp_path, check=True)
+    assert {name: (tmp_path / "clone" / name).read_bytes() for name in files} == files
+
+
+def _index(folder: Path, *versions: str) -> str:
+    """Write a package index with these versions of `tool`, and return its URL."""
+    (folder / "tool").mkdir(parents=True)
+    links = []
+    for version in versions:
+        name = f"tool-{version}-py3-none-any.whl"
+        files = {
+            "METADATA": f"Metadata-Version: 2.1\nName: tool\nVersion: {version}\n",
+            "WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
+            "RECORD": "",
+        }
+        with zipfile.ZipFile(folder / "tool" / name, "w") as wheel:
+            for file, text in files.items():
+                wheel.writestr(zipfile.ZipInfo(f"tool-{version}.dist-info/{file}"), text)
+        links.append(f'<a href="{name}">{name}</a>')
+    (folder / "tool/index.html").write_text("\n".join(links))
+    return folder.as_uri()
 
 
 def _program(path: Path, body: str) -> None:

@@ -172,7 +172,8 @@ def env(as_json: bool) -> None:
     """Print the addresses and secrets of the cluster in $DTS_HOME (.dts) as lines for a shell to evaluate.
 
     The password of Redis is in DTS_REDIS_URL, and in REDISCLI_AUTH, where redis-cli finds it. Don't put the URL on a
-    command line: all users of this machine can read those.
+    command line: all users of this machine can read those. If you have an HTTP proxy, 127.0.0.1 is added to no_proxy,
+    so that curl doesn't send the token there.
 
     \b
       eval "$(dts env)"
@@ -182,6 +183,7 @@ def env(as_json: bool) -> None:
     """
     from dts_tools.cli.connection import local_cluster_env
     from dts_tools.lab.home import Home, export
+    from dts_tools.lab.http import proxy_exception
 
     home = Home(_home())
     with translating_errors():
@@ -190,7 +192,7 @@ def env(as_json: bool) -> None:
     if as_json:
         print_json(addresses)
     else:
-        click.echo(export(addresses), nl=False)
+        click.echo(export(addresses | proxy_exception(os.environ)), nl=False)
 
 
 @click.command(short_help="Stop what `dts up` started, and delete its data.")

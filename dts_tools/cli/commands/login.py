@@ -70,7 +70,7 @@ def login(
 
     \b
     Examples:
-      dts login http://127.0.0.1:8080 --token-file ~/.local/state/dts-server/admin-token
+      dts server admin-token | dts login http://127.0.0.1:8080
       dts login https://dts.example:8443
       dts login https://dts.example:8443 --sso
       dts login https://dts.example:8443 --ca ca.pem < token
@@ -284,7 +284,7 @@ def _check_token(login: "Login") -> None:
         _get(login, "/api/v1/tasks?limit=1")
     except NotAllowed as error:
         why = f"refuses the token: {error}" if login.token else "needs a token, but none was given"
-        advice = "The first server has one in the file admin-token in its data directory; `dts token add` creates more"
+        advice = "On the first server, `dts server admin-token` prints one; `dts token add` creates more"
         if offers_sso(login):
             advice = f"To log in with a browser, run `dts login --sso {login.url}`. An admin can also create a token"
         raise Refused(f"{login.url} {why}. {advice}. Nothing was saved") from error

@@ -1,6 +1,7 @@
 """`dts server`, and the commands for its keys and its store's file."""
 
 import os
+import shlex
 import sys
 from contextlib import nullcontext
 from pathlib import Path
@@ -202,6 +203,36 @@ def forget(name: str, data: Path | None, as_json: bool) -> None:
         if sum(bool(member.private_address) for member in servers.all()) == 2:
             print_note(f"Two servers have no failover. To add a third one, run: dts server token{directory.option}")
     _report(f"the server {name} is no longer expected", {"forgotten": name}, as_json)
+
+
+@server.command("admin-token", short_help="Print the first admin token.")
+@json_option
+@data_option
+def admin_token(data: Path | None, as_json: bool) -> None:
+    """Print the token that the first start of `dts server` wrote into the data directory.
+
+    \b
+    Examples:
+      dts server admin-token | dts login http://127.0.0.1:8080
+
+    \b
+    Exit codes: 0 printed · 2 the directory has no admin token
+    """
+    from stage5_ops.base.data_directory import DataDirectory
+
+    directory = DataDirectory(data)
+    if not directory.exists():
+        raise BadSetting(
+            f"no server has run on {directory.path}. Start `dts server`, or name its directory with --data"
+        )
+    try:
+        secret = directory.admin_token.read_text(errors="replace").strip()
+    except OSError as error:
+        raise BadSetting(
+            f"can't read {directory.admin_token}: {error.strerror}. "
+            f"Create another token: dts token add NAME --role admin --data {shlex.quote(str(directory.path))}"
+        ) from error
+    _report(secret, {"token": secret}, as_json)
 
 
 @server.group(short_help="Give further servers the keys of a store.")

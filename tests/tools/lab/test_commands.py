@@ -18,6 +18,7 @@ from dts_tools.cli.commands.cluster import FAULTS as OFFERED
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.faults import FAULTS
 from dts_tools.lab.home import MARK
+from dts_tools.lab.http import proxy_exception
 from dts_tools.lab.processes import fenced_child, find, marked
 from dts_tools.lab.until import until
 from dts_tools.output.exit_codes import ExitCode
@@ -105,6 +106,20 @@ def test_a_shell_can_evaluate_the_addresses(running: Dts) -> None:
     assert json.loads(running("env", "--json").stdout) == values
     with connect(url) as redis:
         assert redis.hget("agent:agent-1", "pid") == str(shown(running)["agent-1"]["pid"])
+
+
+@pytest.mark.parametrize(
+    ("environ", "no_proxy"),
+    [
+        ({}, None),
+        ({"http_proxy": "proxy"}, "127.0.0.1"),
+        ({"ALL_PROXY": "proxy", "NO_PROXY": "localhost, .example"}, "localhost,.example,127.0.0.1"),
+        ({"http_proxy": "proxy", "no_proxy": "localhost,127.0.0.1"}, None),
+        ({"http_proxy": "proxy", "no_proxy": "*"}, None),
+    ],
+)
+def test_a_shell_with_a_proxy_reaches_the_cluster_directly(environ: dict[str, str], no_proxy: str | None) -> None:
+    assert proxy_exception(environ).get("no_proxy") == no_proxy
 
 
 @pytest.mark.long

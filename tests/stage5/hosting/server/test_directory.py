@@ -38,6 +38,16 @@ def stored_keys(directory: DataDirectory) -> int:
         return redis.dbsize()
 
 
+def test_the_admin_token_is_printed_or_the_way_to_get_one(directory: DataDirectory) -> None:
+    command = ["admin-token", "--data", str(directory.path)]
+    assert "Start `dts server`" in str(CliRunner().invoke(server, command).exception)
+    directory.create()
+    assert f"--role admin --data {directory.path}" in str(CliRunner().invoke(server, command).exception)
+    directory.admin_token.write_text("secret\n")
+    assert CliRunner().invoke(server, command).stdout == "secret\n"
+    assert json.loads(CliRunner().invoke(server, [*command, "--json"]).stdout) == {"token": "secret"}
+
+
 def test_the_default_directory_depends_on_the_user(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     assert default_path() == Path("/var/lib/dts-server")
