@@ -15,6 +15,7 @@ from urllib.parse import unquote, urlsplit, urlunsplit
 from xml.etree import ElementTree as ET
 
 from common.domain.errors import BadSetting
+from common.text.decoding import detect_encoding
 
 CENTRAL = "https://repo1.maven.org/maven2"
 CENTRAL_ID = "central"
@@ -55,7 +56,17 @@ class Maven:
     @classmethod
     def load(cls, url: str = "", files: Iterable[Path] | None = None) -> "Maven":
         """Read the settings. `url` takes precedence. Raises BadSetting if a file or address is invalid."""
-        found = [_read(file) for file in (settings_files() if files is None else files) if file.is_file()]
+        found = []
+        for file in settings_files() if files is None else files:
+            try:
+                if file.is_file():
+                    found.append(_read(file))
+            except (OSError, LookupError, ValueError, ET.ParseError) as error:
+                # With `url`, the file could only name a local repository, which is optional.
+                if not url:
+                    raise BadSetting(
+                        f"Maven's settings in {file} can't be read: {error}. Correct the file, or set DTS_MAVEN_URL"
+                    ) from error
         local = next((text for one in found if (text := _text(one, "localRepository"))), "")
         remote = Repository.at(_checked(url, "DTS_MAVEN_URL")) if url else _mirror_of_central(found)
         return cls(remote, Path(local) if local else Path.home() / ".m2" / "repository")
@@ -124,10 +135,12 @@ def _matches(pattern: str, host: str) -> bool:
 
 
 def _read(file: Path) -> ET.Element:
-    try:
-        root = ET.fromstring(file.read_text())  # noqa: S314  written by the user or who set up the machine
-    except (OSError, UnicodeError, ET.ParseError) as error:
-        raise BadSetting(f"Maven's settings in {file} can't be read: {error}") from error
+    data = file.read_bytes()
+    declared = re.match(rb"""<\?xml[^>]*\sencoding\s*=\s*["']([\w.-]+)""", data)
+    encoding = declared[1].decode() if declared else detect_encoding(data)
+    # Editors save comments in the system's encoding, like GBK, whatever the file declares.
+    text = data.decode(encoding, errors="replace")
+    root = ET.fromstring(text)  # noqa: S314  written by the user or who set up the machine
     for element in root.iter():
         element.tag = element.tag.rpartition("}")[2]
     return root

@@ -39,7 +39,10 @@ def find_java() -> Java:
             return java
         found.append(f"{binary} is {version}" if version else f"{binary} does not run")
     # Without a Java, macOS still has /usr/bin/java, which only prints where to get one.
-    install = "Debian 12, Ubuntu 22.04 or newer: apt-get install default-jre-headless"
+    install = (
+        "Debian 12, Ubuntu 24.04 or newer: apt-get install default-jre-headless; "
+        "Ubuntu 22.04: apt-get install openjdk-17-jre-headless"
+    )
     raise MissingServer(
         f"ZooKeeper, Kafka and Keycloak need Java {OLDEST} or newer; found: {', '.join(found) or 'no java on PATH'}. "
         f"Install one ({install if is_linux() else 'brew install --cask temurin'}), "

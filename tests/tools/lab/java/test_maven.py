@@ -125,3 +125,23 @@ def test_invalid_settings_files_are_named(file: Path) -> None:
     file.write_text("<settings><mirrors></settings>")
     with pytest.raises(BadSetting, match=rf"Maven's settings in {file} can't be read: mismatched tag"):
         Maven.load(files=[file])
+    assert Maven.load("https://mine.example", [file]).remote.url == "https://mine.example"
+
+
+@pytest.mark.parametrize(
+    ("declared", "saved", "local"),
+    [
+        ("GBK", "gbk", "/仓库"),
+        ("UTF-8", "gbk", "/jars"),
+        ("UTF-8", "utf-8-sig", "/仓库"),
+        ("UTF-16", "utf-16", "/仓库"),
+        ("Shift_JIS", "shift_jis", "/倉庫"),
+    ],
+)
+def test_settings_are_read_in_any_encoding(declared: str, saved: str, local: str, file: Path) -> None:
+    file.write_text(
+        f'<?xml version="1.0" encoding="{declared}"?><settings><!--阿里云--><localRepository>{local}</localRepository>'
+        f"<mirrors>{mirror('m', '*', 'https://mirror.example', '<name>阿里云</name>')}</mirrors></settings>",
+        encoding=saved,
+    )
+    assert Maven.load(files=[file]) == Maven(Repository("https://mirror.example"), Path(local))

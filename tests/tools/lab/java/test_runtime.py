@@ -52,6 +52,7 @@ def test_if_none_is_new_enough_all_are_listed_with_what_to_install(on_path: Path
         find_java()
     assert f"need Java 17 or newer; found: {on_path}/java is 1.8.0_392. Install one (Debian" in str(missing.value)
     assert "apt-get install default-jre-headless" in str(missing.value)
+    assert "Ubuntu 22.04: apt-get install openjdk-17-jre-headless" in str(missing.value)
     assert "pip install 'dts-scheduler[real]'" in str(missing.value)
 
 
