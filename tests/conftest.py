@@ -200,9 +200,9 @@ def own_redis(request: pytest.FixtureRequest, binary_of: BinaryOf, tmp_path: Pat
     profile = getattr(request, "param", USUAL)
     with ExitStack() as cleanup:
 
-        def serve(*options: str) -> RedisProcess:
+        def serve(*options: str, loaded: bool = True) -> RedisProcess:
             server = RedisProcess(profile, binary_of(profile), tmp_path, *options)
-            server.start()
+            server.start(loaded=loaded)
             cleanup.callback(server.kill)
             return server
 

@@ -37,11 +37,13 @@ def server_checks(redis: Redis, settings: Settings, clock: Clock) -> Iterator[Ch
     except (Unavailable, ResponseError) as error:
         yield from (unknown(name, str(error)) for name in NAMES[:-2])
     else:
-        yield _version(info)
+        copies = getattr(redis, "copies", 0)
+        scripts = _risk("scripts", found)
+        yield bad("redis", scripts.seen, scripts.advice) if scripts else _version(info)
         yield _risk("eviction", found) or ok("eviction", "noeviction")
-        yield _persistence(info, fsync, _risk("persistence", found))
+        yield _persistence(info, fsync, copies, _risk("persistence", found))
         yield _risk("default user", found) or ok("default user", "its permissions lose nothing at a restart")
-        yield _risk("replicas", found) or _replicas(info, getattr(redis, "copies", 0))
+        yield _risk("replicas", found) or _replicas(info, copies)
         yield _memory(info)
     yield _contents(redis, Keys(settings.namespace))
     yield _clock(redis, clock)
@@ -70,12 +72,15 @@ def _version(info: Info) -> CheckResult:
     return ok("redis", seen)
 
 
-def _persistence(info: Info, fsync: str | None, risk: CheckResult | None) -> CheckResult:
+def _persistence(info: Info, fsync: str | None, copies: int, risk: CheckResult | None) -> CheckResult:
     """Check what would be lost in a restart or a power cut."""
     if failed := [name for name in _STATUSES if info.get(name, "ok") != "ok"]:
         return bad("persistence", f"{', '.join(failed)}: failed", "check the server's log and its free disk space")
     if risk:
         return risk
+    if not info.get("aof_enabled") and copies and fsync is None:
+        seen = "no append-only file: changes are lost if the primary and its replicas stop together"
+        return warn("persistence", seen, "turn that file on if the service has one; otherwise make frequent backups")
     if not info.get("aof_enabled"):
         seen = f"no append-only file: a restart can lose {info.get('rdb_changes_since_last_save', 'the last')} changes"
         return warn("persistence", seen, TURN_ON_AOF)

@@ -4,7 +4,7 @@ from contextlib import suppress
 from typing import Any, cast
 from urllib.parse import urlsplit
 
-from redis import DriverInfo, RedisError, __version__
+from redis import ConnectionPool, DriverInfo, RedisError, __version__
 from redis.backoff import ExponentialBackoff
 
 from common.domain.errors import BadSetting
@@ -54,6 +54,8 @@ def connect(
     try:
         plain, copies = split_replicas_option(url)
         client = _client(plain, options)
+        if urlsplit(plain).query:
+            _check_options(client.connection_pool)
     except ValueError as error:
         # The URL is not shown: it may have a password, which could even be taken for the port.
         why = PORT_WRONG if str(error).startswith("Port ") else error
@@ -67,6 +69,17 @@ def has_master(url: str) -> bool:
     with suppress(RedisError), connect(url, repeats=0) as client:
         return bool(client.ping())
     return False
+
+
+def _check_options(pool: ConnectionPool) -> None:
+    """Raise ValueError if dts can't work with the options of the pool's URL."""
+    for name in ("protocol", "legacy_responses"):
+        if pool.connection_kwargs[name] != CLIENT_OPTIONS[name]:
+            raise ValueError(f"dts needs answers in the protocol RESP3; remove the option {name}")
+    try:
+        pool.connection_class(**pool.connection_kwargs)
+    except (TypeError, RedisError):
+        raise ValueError("an option after its ? is unknown or invalid. Those for TLS need rediss://") from None
 
 
 def _client(url: str, options: dict[str, Any]) -> ReplicatedClient:

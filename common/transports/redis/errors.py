@@ -52,7 +52,9 @@ ERROR_TABLE: Mapping[str, ErrorRule] = {
     "NODATABASE": ErrorRule("it has no such database; correct the number in DTS_REDIS_URL. A Redis Cluster has only 0"),
     "NOAUTH": ErrorRule(_LOGIN),
     "NOPERM": ErrorRule("the user lacks a permission; `dts docs security` lists those that dts needs"),
-    "NOPROTO": ErrorRule("it is too old; dts needs Redis 7 or newer"),
+    "NOPROTO": ErrorRule(
+        "dts needs the protocol RESP3; use Redis 7 or newer. Behind a proxy, set DTS_REDIS_URL to the primary itself"
+    ),
     "NOREPLICAS": ErrorRule(
         "too few replicas are connected for its min-replicas-to-write; start them. "
         "Without a replica, a failover would lose what it accepts"
@@ -86,6 +88,12 @@ _TLS: Mapping[str, str] = {
 """The causes of failed TLS connections, by words of their errors; the first match counts."""
 
 STORE_ERROR = "store-error"
+NEEDS_SCRIPTS = (
+    "dts needs Lua scripts that may compute the names of their keys; "
+    "allow them in the settings of the server or its proxy, or set DTS_REDIS_URL to a primary without a proxy"
+)
+_UNDECLARED_KEYS = re.compile("bad lua script for redis cluster|KEYS array|undeclared key")
+"""How proxies and Dragonfly refuse such scripts. They have no error code for it."""
 
 _CODE = re.compile(rf"(?:^(?:ERR )?|: -)({'|'.join(ERROR_TABLE)})\b")
 """At the start of an error, or where older servers quote it in that of a script."""
@@ -184,6 +192,9 @@ def _translated(error: Exception) -> Exception:
         return Unanswered(store_error(away + (f" If this happens each time, {cause}" if cause else "")))
     if "WRONGTYPE" in str(error):
         return CorruptTask(f"another program changed the type of a key: {error}")
+    if _UNDECLARED_KEYS.search(words := _AROUND.sub("", str(error))):
+        # The script may have written other keys before.
+        return Unanswered(store_error(f"Redis refuses it: {NEEDS_SCRIPTS}: {words}"))
     return error
 
 

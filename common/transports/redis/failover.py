@@ -21,6 +21,18 @@ class ReconnectOnFailover(AbstractConnection):
 
     _stale = False
 
+    def on_connect_check_health(self, check_health: bool = True) -> None:
+        """Shake hands with the server. Proxies refuse that in their own words, which get an error code here."""
+        try:
+            super().on_connect_check_health(check_health)
+        except exceptions.ResponseError as error:
+            if find_error_rule(error):
+                raise
+            # The text is dropped, because it may repeat the arguments of HELLO, with the password.
+            if "SELECT" in str(error).upper():
+                raise exceptions.ResponseError("NODATABASE it refuses the command SELECT") from None
+            raise exceptions.ResponseError("NOPROTO it refuses the command HELLO") from None
+
     def read_response(self, *args: Any, **options: Any) -> Any:
         try:
             return super().read_response(*args, **options)

@@ -7,7 +7,7 @@ from typing import Any
 from redis import Redis, exceptions
 
 from common.domain.errors import UnsafeServer
-from common.transports.redis.errors import ERROR_TABLE, find_error_rule, redis_errors
+from common.transports.redis.errors import ERROR_TABLE, NEEDS_SCRIPTS, find_error_rule, redis_errors
 from common.transports.redis.failover import SentinelPool
 from common.transports.redis.replication import AS_PRIMARY_SAYS
 
@@ -17,8 +17,14 @@ DURABLE = {"appendfsync": "always", "no-appendfsync-on-rewrite": "no"}
 """The settings with which Redis writes each change to disk before it answers."""
 TURN_ON_AOF = (
     "set appendonly yes on the running server, with CONFIG SET as in `dts docs deployment`. "
-    "If you set it in redis.conf and restart, Redis starts empty"
+    "If you set it in redis.conf and restart, Redis starts empty. "
+    "If a managed service has no such file, like ElastiCache, give it a replica, "
+    "and set DTS_REDIS_REPLICAS=1 and DTS_DURABILITY=fast"
 )
+
+_ALWAYS_NEEDED = ("scripts", "eviction")
+"""The risks that count with any durability."""
+_READ_COMPUTED_KEY = "return redis.call('EXISTS', KEYS[1] .. ':computed')"
 
 _REPLAYED = (
     *("SET k v", "APPEND k v", "DEL k", "UNLINK k", "PEXPIREAT k 1", "HSET k f v", "HDEL k f", "HINCRBY k f 1"),
@@ -34,7 +40,7 @@ class Risk:
     """A setting that can lose tasks."""
 
     setting: str
-    """What it is about: eviction, persistence, default user or replicas."""
+    """What it is about: scripts, eviction, persistence, default user or replicas."""
     problem: str
     advice: str
     certain: bool = True
@@ -45,26 +51,23 @@ class Risk:
 
 
 def check_server_safety(client: Redis, durability: str, namespace: str = "") -> list[Risk]:
-    """Raise UnsafeServer if the server could lose tasks that `durability` promises to keep.
+    """Raise UnsafeServer if dts can't work with the server, or could lose tasks that `durability` promises to keep.
 
     Returns the other risks, for warnings. Raises Unavailable.
     """
     with redis_errors():
-        found = list(risks(client, client.info(), durability, namespace))
-    refused = [risk for risk in found if risk.certain and (durability == "durable" or risk.setting == "eviction")]
+        found = list(risks(client, _info(client), durability, namespace))
+    relevant = [risk for risk in found if durability == "durable" or risk.setting in _ALWAYS_NEEDED]
+    refused = [risk for risk in relevant if risk.certain]
     if refused:
         raise UnsafeServer(". ".join(map(str, refused)))
-    return [risk for risk in found if risk.certain or durability == "durable"]
+    return [risk for risk in found if risk.certain or risk in relevant]
 
 
 def risks(client: Redis, info: Info, durability: str, namespace: str = "") -> Iterator[Risk]:
     """Yield the risks of a server whose answer to INFO is `info`. Raises what redis-py raises."""
-    if (policy := info.get("maxmemory_policy", "unknown")) != "noeviction":
-        yield Risk(
-            "eviction",
-            f"this Redis would evict keys when its memory is full (maxmemory-policy is {policy}), and tasks with them",
-            "run redis-cli CONFIG SET maxmemory-policy noeviction, then CONFIG REWRITE",
-        )
+    yield from _scripts(client, namespace)
+    yield from _eviction(client, info)
     if info.get("aof_enabled") and not _replays_without_user(info):
         yield from _default_user(client, namespace)
     if durability == "durable":
@@ -82,6 +85,52 @@ def config_of(client: Redis, name: str) -> str | None:
     return None if value is None else str(value)
 
 
+def _info(client: Redis) -> Info:
+    try:
+        return client.info()
+    except exceptions.ResponseError as error:
+        if find_error_rule(error):
+            raise
+        raise UnsafeServer(
+            "this Redis refuses the command INFO, which dts needs; "
+            "allow it, or set DTS_REDIS_URL to a primary without a proxy"
+        ) from error
+
+
+def _scripts(client: Redis, namespace: str) -> Iterator[Risk]:
+    try:
+        # The braces keep both keys in one slot of a Redis Cluster.
+        client.execute_command("EVAL", _READ_COMPUTED_KEY, 1, f"{namespace}task:{{any}}")  # type: ignore[no-untyped-call]
+    except exceptions.ResponseError as error:
+        # Known refusals have their own advice, at the first real command.
+        if find_error_rule(error) is None:
+            yield Risk("scripts", f"this Redis refuses a script ({error})", NEEDS_SCRIPTS)
+
+
+def _eviction(client: Redis, info: Info) -> Iterator[Risk]:
+    policy = info.get("maxmemory_policy") or config_of(client, "maxmemory-policy")
+    if not policy:
+        yield Risk(
+            "eviction",
+            "this Redis hides its maxmemory-policy, so it may evict tasks when its memory is full",
+            "check in the settings of the server or service that the policy is noeviction",
+            certain=False,
+        )
+    elif policy != "noeviction":
+        yield Risk(
+            "eviction",
+            f"this Redis would evict keys when its memory is full (maxmemory-policy is {policy}), and tasks with them",
+            _how_to_set("maxmemory-policy", "noeviction"),
+        )
+
+
+def _how_to_set(name: str, value: str) -> str:
+    return (
+        f"run redis-cli CONFIG SET {name} {value}, then CONFIG REWRITE. "
+        "On a managed service, like ElastiCache, set it in the parameter group instead"
+    )
+
+
 def _persistence(client: Redis, info: Info) -> Iterator[Risk]:
     if not info.get("aof_enabled"):
         yield Risk("persistence", "durability is 'durable', but this Redis keeps no append-only file", TURN_ON_AOF)
@@ -92,7 +141,7 @@ def _persistence(client: Redis, info: Info) -> Iterator[Risk]:
             yield Risk(
                 "persistence",
                 f"durability is 'durable', but with {name} {value} a power cut loses confirmed tasks",
-                f"run redis-cli CONFIG SET {name} {DURABLE[name]}, then CONFIG REWRITE",
+                _how_to_set(name, DURABLE[name]),
             )
     if unknown := [name for name, value in found.items() if value is None]:
         yield Risk(

@@ -1,15 +1,16 @@
 """Settings of a server that can lose tasks: processes refuse them, and `dts doctor` names them."""
 
 import logging
+import traceback
 
 import pytest
-from redis import Redis
+from redis import Redis, ResponseError
 
 from common.clock import SystemClock
-from common.domain.errors import UnsafeServer
+from common.domain.errors import BadSetting, Unavailable, Unready, UnsafeServer
 from common.process.running import Signals, wait_for_redis
 from common.process.settings import Settings
-from common.transports.redis.client import check_server_safety, connect
+from common.transports.redis.client import check_server_safety, connect, redis_errors
 from dts_tools.doctor.server import server_checks
 from dts_tools.doctor.verdicts import CheckResult, Verdict
 from dts_tools.lab.ports import LOOPBACK
@@ -100,3 +101,77 @@ def test_replicas_that_are_missing_or_not_waited_for_are_reported(own_redis: Own
         assert checked(at_the_replica, "replicas").verdict is Verdict.OK
     found = checked(master.client(), "replicas")
     assert (found.verdict, found.advice) == (Verdict.WARN, "set DTS_REDIS_REPLICAS=1")
+
+
+def without(command: str) -> tuple[str, ...]:
+    return ("--rename-command", command, "")
+
+
+def hiding_its_policy(client: Redis) -> Redis:
+    """No setting of a real server removes a field from INFO."""
+    info = client.info()
+    del info["maxmemory_policy"]
+    client.set_response_callback("INFO", lambda *_, **__: info)
+    return client
+
+
+def test_a_hidden_eviction_policy_is_a_warning(own_redis: OwnRedis) -> None:
+    client = hiding_its_policy(own_redis(*DURABLE, *without("CONFIG")).client())
+    for durability in ("fast", "durable"):
+        assert "hides its maxmemory-policy" in check_server_safety(client, durability)[0].problem
+        assert checked(client, "eviction", durability).verdict is Verdict.WARN
+
+
+def test_an_eviction_policy_that_only_config_shows_is_refused(own_redis: OwnRedis) -> None:
+    client = hiding_its_policy(own_redis("--maxmemory-policy", "volatile-lru").client())
+    with pytest.raises(UnsafeServer, match=r"volatile-lru.*parameter group"):
+        check_server_safety(client, "fast")
+
+
+def test_the_advice_can_be_followed_without_config_and_append_only_file(own_redis: OwnRedis) -> None:
+    server = own_redis("--appendonly", "no", *without("CONFIG"))
+    with pytest.raises(UnsafeServer, match="DTS_REDIS_REPLICAS=1 and DTS_DURABILITY=fast"):
+        check_server_safety(server.client(), "durable")
+    with connect(f"{server.url}?replicas=1") as client:
+        assert check_server_safety(client, "fast") == []
+        assert "frequent backups" in checked(client, "persistence", "fast").advice
+
+
+def test_a_server_without_scripts_is_refused_with_the_need(own_redis: OwnRedis) -> None:
+    client = own_redis(*without("EVAL")).client()
+    with pytest.raises(UnsafeServer, match="needs Lua scripts that may compute"):
+        check_server_safety(client, "fast")
+    assert checked(client, "redis").verdict is Verdict.BAD
+
+
+@pytest.mark.parametrize(
+    "refusal",
+    [
+        "bad lua script for redis cluster, all the keys that the script uses should be passed using the KEYS array",
+        "Error running script: @user_script:2: script tried accessing undeclared key, key: k",
+    ],
+)
+def test_a_refusal_of_computed_keys_names_the_need(refusal: str) -> None:
+    with pytest.raises(Unavailable, match="compute the names of their keys"), redis_errors():
+        raise ResponseError(refusal)
+
+
+@pytest.mark.parametrize(("command", "need"), [("HELLO", "RESP3"), ("SELECT", "database"), ("INFO", "dts needs")])
+def test_a_missing_command_is_named_without_the_password(command: str, need: str, own_redis: OwnRedis) -> None:
+    server = own_redis(*without(command), loaded=False)
+    url = f"redis://default:hunter2@{LOOPBACK}:{server.port}/1"
+    with connect(url) as client, pytest.raises((Unready, UnsafeServer), match=need) as raised:
+        check_server_safety(client, "fast")
+    assert command in str(raised.value)
+    assert "hunter2" not in "".join(traceback.format_exception(raised.value))
+
+
+@pytest.mark.parametrize("url", ["redis://127.0.0.1/0", "unix:///redis.sock", "redis+sentinel://127.0.0.1/main"])
+@pytest.mark.parametrize(
+    ("option", "advice"),
+    [("protocol=2", "RESP3; remove the option protocol"), ("legacy_responses=1", "RESP3"), ("ssl=true", "rediss://")],
+)
+def test_an_unusable_option_is_refused_before_connecting(url: str, option: str, advice: str) -> None:
+    with pytest.raises(BadSetting, match=advice):
+        connect(f"{url}?{option}")
+    connect(f"{url}?protocol=3&socket_timeout=9").close()
