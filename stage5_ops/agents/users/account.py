@@ -85,7 +85,20 @@ class Account:
         folders, files = [folder, *(module.parent for module in modules)], [*folder.glob("*.py"), *modules]
         if all(map(self.modes_allow, folders)) and all(file.stat().st_mode & stat.S_IROTH for file in files):
             return folder
-        copy = self._work_dir / f"{folder.name}.{self.uid}"
+        return self._copy(folder, self._work_dir / f"{folder.name}.{self.uid}", modules)
+
+    @property
+    def packages(self) -> Path:
+        """The directory for PYTHONPATH that `add_package` fills."""
+        return self._work_dir / f"packages.{self.uid}"
+
+    def add_package(self, package: Path) -> None:
+        """Copy a package into `packages`, unless it is there. Raises OSError."""
+        self.packages.mkdir(0o755, exist_ok=True)
+        self.packages.chmod(0o755)
+        self._copy(package, self.packages / package.name)
+
+    def _copy(self, folder: Path, copy: Path, modules: Sequence[Path] = ()) -> Path:
         with self._copying:
             # With the compiled files and their times, because the user can't write new ones.
             if not copy.exists():

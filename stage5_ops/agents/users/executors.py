@@ -7,12 +7,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
+import dts_client
 from common.contracts import Cancellation, Executor, Output
 from common.domain.result import CHARGED, Reason, Result, failure
 from common.domain.task import Task
 from common.executors.call import CallExecutor
 from common.executors.commands import DEFAULT_PATH
 from common.executors.context import ExecutorContext
+from common.executors.failures import machine_failure
 from common.executors.python_script import PythonScriptExecutor
 from common.executors.shell import ShellExecutor
 from common.text.decoding import interpreter_of, normalize_script
@@ -24,6 +26,8 @@ log = logging.getLogger("dts.users")
 
 _PYTHON_TYPES = (PythonScriptExecutor, CallExecutor)
 _OF_THE_AGENT = ("HOME", "PATH")
+_CLIENT = Path(dts_client.__file__).parent
+_CAN_RUN_CLIENT = "import sys; sys.exit(sys.version_info < (3, 11))"
 
 
 def switches_user(executor: Executor) -> bool:
@@ -69,7 +73,7 @@ class UserExecutors:
         """End the warm interpreters."""
         with self._lock:
             for executor in self._made.values():
-                if isinstance(executor, (*_PYTHON_TYPES, _NoPython)):
+                if isinstance(executor, (*_PYTHON_TYPES, _NoPython, _SystemCalls)):
                     executor.close()
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
@@ -109,14 +113,17 @@ class UserExecutors:
         """Return the executor for a user who can't start the agent's Python, which is often below /root."""
         account = self._account
         problem = f"the user {account.name} can't start {self._python}"
-        refusal = _Refusal(f"{problem}. Set DTS_PYTHON on the agent to a Python that this user can read and run")
-        if kind is CallExecutor:
-            # Another Python would not have the packages of the function.
-            return _NoPython(CallExecutor(replace(self.context, python=self._python)), refusal)
+        error = f"{problem}. Set DTS_PYTHON on the agent to a Python that this user can read and run"
         system = shutil.which("python3", path=DEFAULT_PATH)
+        if kind is CallExecutor:
+            error += ", and that has dts_client and the function's packages"
+            if self._python_is_set or not (system and account.can_run(system, "-c", _CAN_RUN_CLIENT)):
+                return _NoPython(CallExecutor(replace(self.context, python=self._python)), _Refusal(error))
+            log.warning("%s, so its functions with `files` run with %s", problem, system)
+            return _SystemCalls(account, replace(self.context, python=system), error)
         if self._python_is_set or not (system and account.can_run(system, "-c", "")):
             scripts = PythonScriptExecutor(replace(self.context, python=self._python, warm_scripts=False))
-            return _NoPython(scripts, refusal)
+            return _NoPython(scripts, _Refusal(error))
         log.warning("%s, so its PYTHON scripts run with %s. Set DTS_PYTHON to choose another one", problem, system)
         return PythonScriptExecutor(replace(self.context, python=system))
 
@@ -149,6 +156,35 @@ class _NoPython:
         line = interpreter_of(normalize_script(str(task.spec.content)))
         names_one = line and not line[0].endswith("/env") and line[0].startswith("/")
         return (self._executor if names_one or task.spec.dependencies else self._refusal).run(task, cancelled, output)
+
+
+class _SystemCalls:
+    """Runs functions that bring their `files` with the system's Python and a copy of dts_client.
+
+    A function without files or dependencies fails with `error`, because it may be installed in the agent's Python.
+    """
+
+    def __init__(self, account: Account, context: ExecutorContext, error: str) -> None:
+        path = ":".join(filter(None, [context.environ.get("PYTHONPATH"), str(account.packages)]))
+        self._executor = CallExecutor(replace(context, environ={**context.environ, "PYTHONPATH": path}))
+        self._account = account
+        self._python = context.python
+        self._error = error
+        self.close = self._executor.close
+
+    def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
+        if task.spec.dependencies:
+            return self._executor.run(task, cancelled, output)
+        if not task.paths.files:
+            return failure(Reason.SPAWN_ERROR, self._error)
+        try:
+            self._account.add_package(_CLIENT)
+        except OSError as error:
+            return machine_failure(error)
+        result = self._executor.run(task, cancelled, output)
+        if result.reason is Reason.SPAWN_ERROR:
+            return with_note(result, f"it ran with {self._python}, because {self._error}")
+        return result
 
 
 def with_note(result: Result, note: str) -> Result:

@@ -4,13 +4,15 @@ import json
 import logging
 import pwd
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from common.domain.result import Reason
+from common.domain.result import Reason, Result
 from common.executors.warm import interpreter
 from dts_tools.lab.until import until
+from tests.common.executors.conftest import Attempt, task_of
 from tests.stage5.agents.users.agents import SYSTEM_PYTHON, Agent
 
 pytestmark = pytest.mark.needs("root")
@@ -99,6 +101,23 @@ def test_scripts_use_the_systems_python_if_the_agents_is_private(
     assert caplog.text.count("its PYTHON scripts run with") == 1
     assert result.reason is Reason.SPAWN_ERROR
     assert f"nobody can't start {hidden_python}. Set DTS_PYTHON" in result.error
+
+
+def test_functions_with_files_use_the_systems_python_if_the_agents_is_private(
+    tmp_path: Path, public: Path, hidden_python: str
+) -> None:
+    (public / "tasks.py").write_text("import os, dts_client\n@dts_client.submittable()\ndef who(): return os.getuid()")
+    (public / "needy.py").write_text("import only_in_the_agents_python")
+    with Agent(tmp_path, own_python=hidden_python) as agent:
+
+        def call(function: str, reuse: bool = False) -> Result:
+            task = task_of(function, type="CALL", reuse=reuse)
+            task = replace(task, paths=replace(task.paths, files=str(public)))
+            return Attempt(agent.executors["CALL"], task).result()
+
+        assert call("tasks:who").returned == uid("nobody")
+        assert call("tasks:who", reuse=True).returned == uid("nobody")
+        assert f"because the user nobody can't start {hidden_python}. Set DTS_PYTHON" in call("needy:run").error
 
 
 def test_a_python_that_the_operator_chose_is_not_replaced(tmp_path: Path, hidden_python: str) -> None:
