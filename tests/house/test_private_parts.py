@@ -24,7 +24,7 @@ USED = {
         "kafka.producer.sender:Sender": "_client",
     },
     "common/registries/zookeeper/client.py": {
-        "kazoo.client:KazooClient": "_conn_retry _connection _stopped",
+        "kazoo.client:KazooClient": "_call _conn_retry _connection _stopped",
         "kazoo.protocol.connection:ConnectionHandler": "_connect _connection_routine _invoke _read_socket _socket",
     },
     "common/transports/redis/internals.py": {

@@ -3,6 +3,7 @@
 import logging
 import threading
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
@@ -10,6 +11,7 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import (
     ConnectionDropped,
     KazooException,
+    NodeExistsError,
     NoNodeError,
     NotEmptyError,
     RolledBackError,
@@ -18,8 +20,9 @@ from kazoo.exceptions import (
 from kazoo.handlers.threading import KazooTimeoutError, SequentialThreadingHandler
 from kazoo.hosts import collect_hosts
 from kazoo.protocol.connection import CLOSE_RESPONSE, ConnectionHandler
-from kazoo.protocol.serialization import Connect
+from kazoo.protocol.serialization import Connect, Create
 from kazoo.protocol.states import KazooState
+from kazoo.security import OPEN_ACL_UNSAFE
 
 from common.domain.errors import BadSetting, Unavailable
 from common.registries.zookeeper.errors import zookeeper_errors
@@ -121,11 +124,35 @@ class ZooKeeperClient:
             try:
                 return list(self._answer(got))
             except NoNodeError:
-                self._answer(self.zk.ensure_path_async(path))
+                self._ensure(path)
 
     def create(self, path: str, text: bytes, *, sequence: bool = False) -> None:
         """Create an ephemeral node and its missing parents. Raises NodeExistsError."""
-        self._answer(self.zk.create_async(path, text, ephemeral=True, makepath=True, sequence=sequence))
+        while True:
+            try:
+                self._answer(self.zk.create_async(path, text, ephemeral=True, sequence=sequence))
+                return
+            except NoNodeError:
+                self._ensure(path.rpartition("/")[0] or "/")
+
+    def _ensure(self, path: str) -> None:
+        """Create a persistent node and its missing parents. kazoo creates none above the chroot."""
+        try:
+            self._answer(self.zk.ensure_path_async(path))
+        except NoNodeError:
+            self._ensure_outside(self.zk.chroot.rpartition("/")[0])
+            self._answer(self.zk.ensure_path_async(path))
+
+    def _ensure_outside(self, path: str) -> None:
+        """Begins with the deepest node, because our user may have no permission near the root."""
+        if not path:
+            return
+        with suppress(NodeExistsError):
+            try:
+                self._answer(self.zk.create_outside(path))
+            except NoNodeError:
+                self._ensure_outside(path.rpartition("/")[0])
+                self._answer(self.zk.create_outside(path))
 
     def replace(self, path: str, text: bytes) -> None:
         """Replace a node by an ephemeral one, in one transaction. Raises NoNodeError if it does not exist."""
@@ -273,6 +300,12 @@ class _Client(KazooClient):  # type: ignore[misc]
             **access,
         )
         self._connection = _Connection(self, self._conn_retry.copy(), logger=_quiet)
+
+    def create_outside(self, path: str) -> Any:
+        """Begin to create a node above the chroot. It is open to all users, so that others can have paths below it."""
+        pending = self.handler.async_result()
+        self._call(Create(path, b"", OPEN_ACL_UNSAFE, 0), pending)
+        return pending
 
     @property
     def gave_up(self) -> bool:

@@ -34,12 +34,19 @@ ERROR_TABLE: Sequence[tuple[tuple[type[Exception], ...], type[Unavailable], str]
     (
         (exceptions.NoAuthError, exceptions.AuthFailedError, exceptions.InvalidACLError),
         Unready,
-        "ZooKeeper refuses it: this node belongs to another user; give all processes the same DTS_ZOOKEEPER_AUTH",
+        (
+            "ZooKeeper refuses it: this node belongs to another user; give all processes the same DTS_ZOOKEEPER_AUTH. "
+            "That user needs all permissions on the path in DTS_ZOOKEEPER, or the permission to create it"
+        ),
     ),
     (
         (exceptions.SessionClosedRequireSaslError, exceptions.SASLException),
         Unready,
-        "ZooKeeper refuses it: it demands a login by SASL, which dts does not support; allow digest logins there",
+        # Despite its name, the first error is the answer to any missing login.
+        (
+            "ZooKeeper refuses it: it demands a login; set DTS_ZOOKEEPER_AUTH=user:password. If that is set, allow digest "
+            "logins there (enforce.auth.schemes), because dts does not support SASL"
+        ),
     ),
     (
         (exceptions.QuotaExceededError,),
@@ -68,6 +75,8 @@ ERROR_TABLE: Sequence[tuple[tuple[type[Exception], ...], type[Unavailable], str]
     ),
 )
 """Error classes, the error of dts, and a message with the cause and what to do. The first match counts."""
+_EXPLAINED = (exceptions.NoAuthError, exceptions.SessionClosedRequireSaslError)
+"""Errors whose names would mislead."""
 
 
 @contextmanager
@@ -89,5 +98,5 @@ def translate_error(error: Exception) -> Unavailable:
     words = str(error) or type(error).__name__
     for kinds, kind, text in ERROR_TABLE:
         if isinstance(error, kinds):
-            return kind(text if isinstance(error, exceptions.NoAuthError) else f"{text}: {words}")
+            return kind(text if isinstance(error, _EXPLAINED) else f"{text}: {words}")
     return Unready(f"ZooKeeper refuses it now: {type(error).__name__} {error}".rstrip())
