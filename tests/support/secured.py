@@ -124,7 +124,10 @@ def _kafka_settings(directory: Path, ours: CertificateFiles, port: int, controll
         "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-512",
         "sasl.mechanism.inter.broker.protocol": "PLAIN",
         "listener.name.sasl_ssl.plain.sasl.jaas.config": f'{plain} username="broker" password="{PASSWORD}" '
-        f'user_broker="{PASSWORD}" user_dts="{PASSWORD}";',
+        f'user_broker="{PASSWORD}" user_dts="{PASSWORD}" user_guest="{PASSWORD}";',
+        # The user guest has only the permissions that a test grants.
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users": "User:broker;User:dts;User:ANONYMOUS",
         "listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config": f"{scram};",
         "ssl.keystore.type": "PKCS12",
         "ssl.keystore.location": keystore(ours, directory / "keystore.p12", "keystore"),

@@ -49,6 +49,7 @@ class KafkaBus:
         self._status = status_topic(namespace)
         self._logs = Topic(f"{self._prefix}{LOGS}", PARTITIONS, DAY)
         self._beats = Topic(f"{self._prefix}{HEARTBEATS}", 1, HOUR)
+        self.logs_group = f"{self._prefix}{MANAGERS}-logs"
         self._letters, self._looking = DeadLetterReader(link, bodies=False), threading.Lock()
 
     def orders(self) -> Orders:
@@ -84,10 +85,11 @@ class KafkaBus:
         return KafkaHeartbeats(self._kept(KafkaQueue(self._link, self._beats, "", Codec(_beat, _beat_or_none))))
 
     def destinations(self) -> Sequence[str]:
+        """Leaves out the topics that Kafka's operator manages, so that the leader does not delete them."""
         prefix = f"{self._prefix}{DISPATCH}."
         return [
             agent_of(name.removeprefix(prefix))
-            for name in self._link.topics()
+            for name in self._link.replaceable_topics()
             if name.startswith(prefix) and not name.endswith(DEAD)
         ]
 
@@ -99,10 +101,26 @@ class KafkaBus:
     def traffic(self) -> Sequence[Traffic]:
         topics = [f"{self._prefix}{name}" for name in (DISPATCH, STATUS, LOGS, HEARTBEATS)]
         group = f"{self._prefix}{MANAGERS}"
-        seen = traffic(self._link, topics, {self._status.name: group, self._logs.name: f"{group}-logs"})
+        seen = traffic(self._link, topics, {self._status.name: group, self._logs.name: self.logs_group})
         with self._looking:
             left = self._letters.unsettled([one.name for one in seen if one.name.endswith(DEAD) and one.waiting])
         return [replace(one, waiting=left.get(one.name, one.waiting)) for one in seen]
+
+    def managers(self) -> list[str]:
+        """Return the ids of the task-managers that read these topics. Raises Unavailable. Internal."""
+        # The other group may also have the programs of learners.
+        with self._link.admin() as admin:
+            group = admin.describe_groups([self.logs_group])[self.logs_group]
+        return [member["client_id"] for member in group["members"]]
+
+    def unreplicated(self) -> list[str]:
+        """Return the topics of this bus that have a partition with only one copy. Raises Unavailable. Internal."""
+        ours = tuple(f"{self._prefix}{name}" for name in (DISPATCH, STATUS, LOGS, HEARTBEATS))
+        with self._link.admin() as admin:
+            topics = [topic for topic in admin.describe_topics() if topic["name"].startswith(ours)]
+        return sorted(
+            {topic["name"] for topic in topics for part in topic["partitions"] if len(part["replica_nodes"]) == 1}
+        )
 
     def close(self) -> None:
         with self._looking:

@@ -15,7 +15,8 @@ from kafka import KafkaAdminClient, TopicPartition
 from kafka import errors as kafka_error
 from kafka.errors import KafkaError
 
-from common.domain.errors import BadMessage, BadSetting, Unanswered, Unavailable
+from common.domain.errors import BadMessage, BadSetting, Unanswered, Unavailable, Unready
+from common.transports.kafka.bootstrap import bootstrap
 from common.transports.kafka.errors import kafka_errors, translate_error
 from common.transports.kafka.internals import Consumer, Producer
 from common.transports.kafka.topic_settings import NEEDED, correct_settings
@@ -145,8 +146,9 @@ class KafkaConnections:
         seconds loses its partitions to the others, and so does one that is stuck (see STUCK_AFTER).
         """
         with kafka_errors():
-            return Consumer(
-                bootstrap_servers=self._servers,
+            return bootstrap(
+                Consumer,
+                self._servers,
                 client_id=self._name,
                 group_id=group,
                 enable_auto_commit=False,
@@ -172,15 +174,13 @@ class KafkaConnections:
             if any(topic.otherwise for topic in missing):
                 self._called |= _renamed(missing, admin.list_topics())
             names = [self.called(topic) for topic in missing]
-            wanted = {name: topic.settings for name, topic in zip(names, missing, strict=True)}
-            answer = admin.create_topics(wanted, raise_errors=False)
-            for one in answer["topics"]:
-                error = kafka_error.for_code(one["error_code"])
-                if error not in (kafka_error.NoError, kafka_error.TopicAlreadyExistsError):
-                    raise error(one.get("error_message") or one["name"])
+            # Kafka checks the permission to create a topic before it checks whether the topic exists.
+            existing = [found["name"] for found in admin.describe_topics(names) if found["partitions"]]
+            if new := {name: topic for name, topic in zip(names, missing, strict=True) if name not in existing}:
+                _create(admin, new)
             # A client that asks for the topic before all brokers know it would cache the answer that it does not exist.
             admin.wait_for_topics(names, timeout_ms=int(ANSWER_WITHIN * 1000))
-            if existing := [one["name"] for one in answer["topics"] if one["error_code"]]:
+            if existing:
                 correct_settings(admin, existing, LARGEST)
         self._made.update(topic.name for topic in missing)
 
@@ -214,12 +214,24 @@ class KafkaConnections:
         with self.admin() as admin:
             return sorted(admin.list_topics())
 
+    def replaceable_topics(self) -> list[str]:
+        """Return the names of the topics that our user may delete and create again. Raises Unavailable. Internal."""
+        with self.admin() as admin:
+            permissions = {found["name"]: found.get("authorized_operations") for found in admin.describe_topics()}
+        # Not every server reports permissions.
+        return sorted(name for name, has in permissions.items() if not has or {"CREATE", "DELETE"} <= set(has))
+
+    def brokers(self) -> int:
+        """Return the number of live brokers. Raises Unavailable. Internal."""
+        with self.admin() as admin:
+            return len(admin.describe_cluster()["brokers"])
+
     @contextmanager
     def admin(self) -> Iterator[KafkaAdminClient]:
         """Yield the admin client, to one caller at a time. Raises Unavailable."""
         with self._lock, kafka_errors():
             if self._admin is None:
-                self._admin = KafkaAdminClient(bootstrap_servers=self._servers, client_id=self._name, **self._options)
+                self._admin = bootstrap(KafkaAdminClient, self._servers, client_id=self._name, **self._options)
             try:
                 yield self._admin
             except Exception:
@@ -253,8 +265,9 @@ class KafkaConnections:
     def _sending(self) -> Producer:
         with self._lock:
             if self._producer is None:
-                self._producer = Producer(
-                    bootstrap_servers=self._servers,
+                self._producer = bootstrap(
+                    Producer,
+                    self._servers,
                     client_id=self._name,
                     acks="all",
                     # If the producer repeats a message, it is stored once, and in order.
@@ -269,6 +282,27 @@ class KafkaConnections:
                     **_QUIET,
                 )
             return self._producer
+
+
+def _create(admin: KafkaAdminClient, topics: Mapping[str, Topic]) -> None:
+    """Create topics under these names. Raises Unready without the permission, otherwise KafkaError."""
+    answers = admin.create_topics({name: topic.settings for name, topic in topics.items()}, raise_errors=False)
+    for answer in answers["topics"]:
+        name = answer["name"]
+        error = kafka_error.for_code(answer["error_code"])
+        if issubclass(error, kafka_error.AuthorizationError):
+            raise Unready(
+                f"Kafka refuses to create the topic {name}: the user lacks the permission Create. Grant it, or run: "
+                f"{_create_command(name, topics[name])}. If the topic exists, grant Read and Write on it"
+            )
+        if error not in (kafka_error.NoError, kafka_error.TopicAlreadyExistsError):
+            raise error(f"{name}: {answer.get('error_message') or 'not created'}")
+
+
+def _create_command(name: str, topic: Topic) -> str:
+    configs = " ".join(f"--config {key}={value}" for key, value in topic.settings["configs"].items())
+    create = f"--create --topic {name} --partitions {topic.partitions}"
+    return f"`kafka-topics.sh --bootstrap-server BROKER {create} {configs}`"
 
 
 def _renamed(topics: Sequence[Topic], there: Collection[str]) -> dict[str, str]:

@@ -5,6 +5,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
+from kafka.admin import ACL, ACLOperation, ACLPermissionType, ACLResourcePatternType, ResourcePattern, ResourceType
 from kazoo.client import KazooClient
 from kazoo.exceptions import NoAuthError
 from kazoo.security import OPEN_ACL_UNSAFE
@@ -17,15 +18,17 @@ from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.term import Term
 from common.messaging.kafka.access import kafka_access
+from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS, KafkaBus
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
 from common.transports.kafka.client import KafkaConnections, Topic, end_offsets
 from common.transports.redis.client import check_server_safety, connect, redis_errors
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import MissingServer
+from dts_tools.lab.servers.zookeeper import SETTINGS
 from dts_tools.lab.until import until
 from tests.common.registries.registry_server import raw_client, registry_by
-from tests.conftest import BinaryOf
+from tests.conftest import BinaryOf, OwnServers
 from tests.stage5.roles import WITHIN, roles
 from tests.support.certificates import CertificateFiles, create_certificate
 from tests.support.needs import skip_or_fail
@@ -107,6 +110,36 @@ def test_only_dts_can_change_its_nodes_in_zookeeper(zookeeper: Cluster) -> None:
     ours.delete("/digest", recursive=True)
     ours.stop()
     ours.close()
+
+
+def test_two_users_create_their_paths_below_the_same_missing_parents(zookeeper: Cluster) -> None:
+    hosts = zookeeper.environment["DTS_ZOOKEEPER"]
+    for user in ("blue", "green"):
+        where = {"DTS_ZOOKEEPER": f"{hosts}/company/apps/{user}", "DTS_ZOOKEEPER_AUTH": f"{user}:secret"}
+        with closing(registry_by(where)) as registry:
+            registration = registry.register("live-agents", user, {})
+            until(lambda: registration.proved_until)  # noqa: B023
+    with closing(registry_by({"DTS_ZOOKEEPER": f"{hosts}/company/apps/blue/apps/dts"})) as without:
+        until(lambda: "or the permission to create it" in _error_of(without))
+
+
+def test_a_zookeeper_that_demands_a_login_works_with_the_setting_that_the_error_names(
+    own_servers: OwnServers, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    demanding = {**SETTINGS, "enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"}
+    monkeypatch.setattr("dts_tools.lab.servers.zookeeper.SETTINGS", demanding)
+    where = {"DTS_ZOOKEEPER": own_servers("zookeeper").environment["DTS_ZOOKEEPER"] + "/apps/dts"}
+    with closing(registry_by(where)) as without:
+        until(lambda: "demands a login; set DTS_ZOOKEEPER_AUTH=user:password" in _error_of(without))
+    with closing(registry_by({**where, "DTS_ZOOKEEPER_AUTH": "user:password"})) as registry:
+        registration = registry.register("live-agents", "agent-1", {})
+        until(lambda: registration.proved_until)
+
+
+def _error_of(registry: Registry) -> str:
+    with pytest.raises(Unavailable) as raised:
+        registry.members("live-agents")
+    return str(raised.value)
 
 
 @pytest.fixture
@@ -222,15 +255,46 @@ def test_kafka_refuses_a_wrong_password(kafka_by_tls: SecuredKafka, mechanism: s
         link.topics()
 
 
-def test_a_whole_stage_5_works_with_all_connections_secured(
+def _prepare_for_guest(kafka: SecuredKafka, prefix: str, *operations: ACLOperation) -> None:
+    """Create the topics for agent-1, and let the user guest read, write and do these operations."""
+    topics = ResourcePattern(ResourceType.TOPIC, prefix, ACLResourcePatternType.PREFIXED)
+    groups = ResourcePattern(ResourceType.GROUP, prefix, ACLResourcePatternType.PREFIXED)
+    grants = [(operation, topics) for operation in (ACLOperation.READ, ACLOperation.WRITE, *operations)]
+    grants.append((ACLOperation.READ, groups))
+    with closing(link_by(kafka, "PLAIN")) as link:
+        until(lambda: _made(link, Topic("ready", 1, 3600)), within=60, what="Kafka to serve")
+        with link.admin() as admin:
+            admin.create_acls([ACL("User:guest", "*", what, ACLPermissionType.ALLOW, where) for what, where in grants])
+        wanted = [Topic(prefix + name, 1, 3600) for name in (f"{DISPATCH}.agent-1", STATUS, LOGS, HEARTBEATS)]
+        until(lambda: all(_made(link, topic) for topic in wanted), within=60)
+
+
+@pytest.mark.usefixtures("kafka")
+def test_without_the_permission_create_a_missing_topic_is_named_and_none_is_deleted(kafka_by_tls: SecuredKafka) -> None:
+    _prepare_for_guest(kafka_by_tls, "managed-", ACLOperation.DELETE)
+    with closing(KafkaBus(link_by(kafka_by_tls, "PLAIN", DTS_KAFKA_USER="guest"), "managed-", 60)) as bus:
+
+        def refusal() -> str:
+            with pytest.raises(Unavailable) as raised:
+                bus.orders().warm(["agent-1", "agent-2"])
+            return str(raised.value)
+
+        until(lambda: f"managed-{DISPATCH}.agent-2: the user lacks the permission Create" in refusal())
+        assert bus.destinations() == []
+
+
+def test_stage_5_works_with_all_connections_secured_and_a_kafka_user_who_may_create_nothing(
     redis_port: int, zookeeper: Cluster, kafka_by_tls: SecuredKafka, ours: CertificateFiles, tmp_path: Path
 ) -> None:
     directory, members = tmp_path / "roles", ("manager-1", "scheduler-1", "api-1", "agent-1")
     directory.mkdir()
+    _prepare_for_guest(kafka_by_tls, "guest-")
     environ = {
         **redis_environment(ours, redis_port),
         **kafka_by_tls.environment("PLAIN"),
         **files("RPC", ours),
+        "DTS_KAFKA_USER": "guest",
+        "DTS_NAMESPACE": "guest-",
         "DTS_RPC_SECRET": "known to these processes alone",
         "DTS_ZOOKEEPER": f"{zookeeper.environment['DTS_ZOOKEEPER']}/secured",
         "DTS_ZOOKEEPER_AUTH": "dts:only ours",
@@ -244,3 +308,4 @@ def test_a_whole_stage_5_works_with_all_connections_secured(
         assert running.ask("GET", f"/tasks/{raised['taskId']}")[1]["result"] == "hello\n"
         for name in members:
             assert "only ours" not in running.log(name)
+            assert "lacks" not in running.log(name)
