@@ -33,11 +33,19 @@ class FeatureAnnouncer(Service):
     name = "announcer"
 
     def __init__(
-        self, store: TaskStore, registry: Registry, process: str, lost: threading.Event, clock: Clock | None = None
+        self,
+        store: TaskStore,
+        registry: Registry,
+        process: str,
+        lost: threading.Event,
+        clock: Clock | None = None,
+        *,
+        boot: str = "",
     ) -> None:
         """`lost` is set if a feature comes into use that this process lacks."""
         self._store, self._registry, self._process, self._lost = store, registry, process, lost
         self._clock, self._watch = clock or SystemClock(), ClockWatch(store)
+        self._boot = boot
         self._logged: list[str] = []
         self.features = set(FEATURES)
         """The features of this process. Add to them before `admit`."""
@@ -54,7 +62,8 @@ class FeatureAnnouncer(Service):
                 if not hold.complete:
                     raise BadSetting(f"data is missing in Redis: {hold.reason}")
                 log.warning("%s", hold.reason)
-            if missing := self._store.announce(self._process, self.features, None, VALID_FOR) - self.features:
+            used = self._store.announce(self._process, self.features, None, VALID_FOR, boot=self._boot)
+            if missing := used - self.features:
                 self.close()
                 if missing <= STAGE_5_FEATURES:
                     raise Outdated(
@@ -72,7 +81,9 @@ class FeatureAnnouncer(Service):
         except Unavailable:
             silent = None
         asked = self._clock.monotonic()
-        used, reading = self._store.announce_and_watch_clock(self._process, self.features, silent, VALID_FOR)
+        used, reading = self._store.announce_and_watch_clock(
+            self._process, self.features, silent, VALID_FOR, boot=self._boot
+        )
         self.used.update(used)
         if used - self.features:
             self._lost.set()

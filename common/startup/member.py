@@ -28,7 +28,12 @@ class RegisteredProcess:
         self._announcer: FeatureAnnouncer | None = None
         if role in ROLES:
             self._announcer = FeatureAnnouncer(
-                resources.store(), resources.registry, f"{role} {resources.member}", self.lost, resources.clock
+                resources.store(),
+                resources.registry,
+                f"{role} {resources.member}",
+                self.lost,
+                resources.clock,
+                boot=resources.boot,
             )
             self._announcer.used = resources.used_features
             services = [resources.waker.tasks.wakes(self._announcer, 0, alone=8), resources.waker, *services]
@@ -42,10 +47,15 @@ class RegisteredProcess:
 
     def begin(self, pause: Callable[[float], bool]) -> bool:
         resources = self.resources
+        registry = resources.registry
+        if not resources.check_neighbours(pause):
+            return False
         if self._announcer:
             self._announcer.admit()
         info = {"boot": resources.boot, "host": socket.gethostname(), "pid": os.getpid(), **self._info}
-        resources.registry.register(f"live-{self._role}s", resources.member, info)
+        if resources.settings.zookeeper:
+            info["session"] = resources.settings.session
+        registry.register(f"live-{self._role}s", resources.member, info)
         self.host.start()
         logging.getLogger(f"dts.{self._role}").info("ready: %s", self._ready)
         return True

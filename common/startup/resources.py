@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from contextlib import ExitStack, closing
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 
 from common.clock import SystemClock
 from common.contracts import Bus, Queue, Registry
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from redis import Redis
 
     from common.domain.messages import StatusUpdate
+    from common.messaging.kafka.bus import KafkaBus
     from common.startup.waker import Waker
     from common.store.base import ScriptObserver
     from common.store.tasks import TaskStore
@@ -87,6 +88,22 @@ class Resources:
     def status_updates(self) -> "Queue[StatusUpdate]":
         """The bus's queue of status updates, only for sending."""
         return self.bus.status()
+
+    def check_neighbours(self, pause: Callable[[float], bool]) -> bool:
+        """Raise BadSetting if another installation uses our ZooKeeper path or Kafka topics. Internal.
+
+        Only the servers that this process uses are checked. It may wait, and returns False if `pause` ended that.
+        """
+        settings = self.settings
+        uses_zookeeper = "registry" in vars(self) and settings.zookeeper
+        uses_kafka = "bus" in vars(self) and settings.kafka and not settings.bus
+        if not (uses_zookeeper or uses_kafka):
+            return True
+        from common.startup.neighbours import NeighbourCheck
+
+        bus = cast("KafkaBus", self.bus) if uses_kafka else None
+        with closing(self._client()) as redis:
+            return NeighbourCheck(settings, self.store(redis), self.registry, bus).admit(pause, self.clock)
 
     def opened(self, resource: C) -> C:
         """Let `close` also close this, and return it."""

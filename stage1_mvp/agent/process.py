@@ -189,7 +189,7 @@ class AgentProcess:
             self.before_retry()
             return stopped
 
-        if not self._lease.acquire(wait):
+        if not (self.resources.check_neighbours(pause) and self._lease.acquire(wait)):
             return False
         self.enclosures.open()
         self.workplace.open(self.enclosures.bases)

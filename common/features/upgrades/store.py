@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 
 from common.domain.errors import Rejected
@@ -52,20 +52,22 @@ class Features(ClockOperations):
     Once a feature has been used, processes that lack it are kept out.
     """
 
-    def announce(self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float) -> set[str]:
+    def announce(
+        self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float, *, boot: str = ""
+    ) -> set[str]:
         """Store the features of a process for the next `seconds`. Returns the features that are in use.
 
         `silent` names the running processes that announce nothing, like those of 0.2.0. It is None if the caller does
         not know them.
         """
-        args = _announcement(features, silent, seconds)
+        args = _announcement(features, silent, seconds, boot)
         return set(self._scripts.call("announce", process, self._feature_keys(), args))
 
     def announce_and_watch_clock(
-        self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float
+        self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float, *, boot: str = ""
     ) -> tuple[set[str], ClockReading]:
         """Like `announce`, but also check the store's clock for jumps, so that an idle system needs no extra call."""
-        args = [*_announcement(features, silent, seconds), "1"]
+        args = [*_announcement(features, silent, seconds, boot), "1"]
         now, chores, *used = self._scripts.call("announce", process, self._feature_keys(), args)
         return set(used), ClockReading(int(now) / 1000, bool(chores))
 
@@ -92,13 +94,26 @@ class Features(ClockOperations):
         with redis_errors():
             return set(map(str, self._redis.smembers(self.keys.used_features)))
 
+    def announced_boots(self) -> dict[str, str]:
+        """Return the boot of each announced process, or "" if it is unknown. Expired announcements are included."""
+        with redis_errors():
+            announced = self._redis.hgetall(self.keys.announced_features)
+        return {str(process): _boot_of(text) for process, text in announced.items()}
+
     def _feature_keys(self) -> list[str]:
         return [self.keys.announced_features, self.keys.used_features, self.keys.epoch]
 
 
-def _announcement(features: Iterable[str], silent: Sequence[str] | None, seconds: float) -> list[str]:
-    announced = {"features": ",".join(features), **({} if silent is None else {"silent": silent})}
+def _announcement(features: Iterable[str], silent: Sequence[str] | None, seconds: float, boot: str) -> list[str]:
+    announced = {"features": ",".join(features), "boot": boot, **({} if silent is None else {"silent": silent})}
     return [str(milliseconds(seconds)), json.dumps(announced)]
+
+
+def _boot_of(announcement: str | bytes) -> str:
+    # It may have been changed by hand.
+    with suppress(ValueError, TypeError, KeyError):
+        return str(json.loads(announcement)["boot"])
+    return ""
 
 
 def _needs_stage_5(feature: str, lacking: Sequence[str]) -> str:

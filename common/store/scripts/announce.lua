@@ -10,10 +10,13 @@ local Tools = require 'lib.tools'
 local processes, used_features, newest_epoch = KEYS[8], KEYS[9], KEYS[10]
 local ttl_ms, announcement, watches_clock = ARGV[3], ARGV[4], ARGV[5]
 
+-- An expired announcement still shows that a process which can't reach Redis is ours (common/startup/neighbours.py).
+local KEPT_MS = 24 * 3600 * 1000
+
 Tools.allow_when_full()
 local announced = redis.call('HGETALL', processes)
 for i = 1, #announced, 2 do
-  if (tonumber(decoded(announced[i + 1]).expires) or 0) <= Time.now then
+  if (tonumber(decoded(announced[i + 1]).expires) or 0) <= Time.now - KEPT_MS then
     redis.call('HDEL', processes, announced[i])
   end
 end

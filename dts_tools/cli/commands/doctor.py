@@ -195,6 +195,7 @@ def _check_store(
     from redis.exceptions import ResponseError
 
     from dts_tools.cli.connection import record_audit
+    from dts_tools.doctor.brokers import broker_checks
     from dts_tools.doctor.own_parts import transport_checks
     from dts_tools.doctor.roles import role_checks
     from dts_tools.doctor.server import server_checks
@@ -207,6 +208,7 @@ def _check_store(
     if not any(check.name == "registry" and check.advice for check in report.roles):
         with _registry(place, settings) as registry:
             report.roles += role_checks(place.store, registry, settings.api_url)
+            report.roles += broker_checks(settings, place.store, registry)
     report.examination = StoreCheck(place.store, place.redis, place.clock, options, progress)
     try:
         report.examination.run()

@@ -1,0 +1,137 @@
+"""Keeps a process off a ZooKeeper path, and off Kafka topics, that another installation uses. Internal.
+
+Schedulers and task-managers announce themselves in their own Redis (announcer.py). So those that ZooKeeper or Kafka
+lists, but our Redis does not, use another store. No owner is stored, so a restore or an emptied Redis needs no reset.
+"""
+
+import logging
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from common.contracts import Registry
+from common.domain.errors import BadSetting, Unavailable
+from common.process.settings import Settings
+from common.startup.announcer import ROLES, VALID_FOR, unannounced_processes
+from common.store.tasks import TaskStore
+
+if TYPE_CHECKING:
+    from common.clock import Clock
+    from common.messaging.kafka.bus import KafkaBus
+
+log = logging.getLogger("dts.process")
+
+CHECK_EVERY = 0.5
+"""Seconds."""
+_IF_OURS = "If they belong to this installation, give all processes the same DTS_REDIS_URL and DTS_NAMESPACE"
+_OWN_PATH = "Give this installation its own path, like DTS_ZOOKEEPER={hosts}/{path}-2"
+_OWN_TOPICS = (
+    "Give this installation its own topics, like DTS_NAMESPACE={namespace}second: (`dts server` then needs a new "
+    "--data directory). That namespace is empty; to keep your data, see "
+    "`dts docs deployment#a-shared-zookeeper-or-kafka`"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Neighbours:
+    """Processes in ZooKeeper or Kafka that our store does not list."""
+
+    place: str
+    names: list[str]
+    cure: str
+    session: float
+    """For how many seconds they stay listed after they were killed."""
+    beside_ours: bool
+    """Whether processes of our store are there too."""
+
+    @property
+    def finding(self) -> str:
+        return f"{self.place} has processes of another Redis or namespace: {', '.join(self.names)}"
+
+    @property
+    def advice(self) -> str:
+        return f"{self.cure}. {_IF_OURS}"
+
+
+class NeighbourCheck:
+    """Compares the processes in ZooKeeper and Kafka with those of the store. `bus` is None without Kafka."""
+
+    def __init__(self, settings: Settings, store: TaskStore, registry: Registry, bus: "KafkaBus | None") -> None:
+        self._settings = settings
+        self._store = store
+        self._registry = registry
+        self._bus = bus
+
+    def admit(self, pause: Callable[[float], bool], clock: "Clock") -> bool:
+        """Wait while only neighbours use the path or the topics. Returns False if `pause` ended the wait.
+
+        After Redis was emptied, our own processes look like neighbours, until they announce themselves again or their
+        sessions expire. Raises BadSetting if neither happens. A server that is away at first does not delay the start.
+        """
+        seen: Neighbours | None = None
+        since = clock.monotonic()
+        while True:
+            asked = clock.monotonic()
+            try:
+                found = next((others for others in self.find() if not others.beside_ours), None)
+            except Unavailable:
+                if seen is None:
+                    return True
+                # A server that restarts begins all sessions again.
+                found = seen
+                since = clock.monotonic()
+            if found is None:
+                return True
+            patience = found.session + VALID_FOR
+            if found != seen:
+                log.warning("%s. Waiting up to %g s, in case this Redis is new or was emptied", found.finding, patience)
+                seen = found
+                since = clock.monotonic()
+            if asked - since > patience:
+                raise BadSetting(f"{found.finding}. {found.advice}")
+            if pause(CHECK_EVERY):
+                return False
+
+    def find(self) -> Iterator[Neighbours]:
+        """Yield the neighbours in ZooKeeper, then those in Kafka. Raises Unavailable."""
+        if self._settings.zookeeper and not self._settings.registry:
+            yield from self._in_zookeeper()
+        if self._bus:
+            yield from self._in_kafka(self._bus)
+
+    def _in_zookeeper(self) -> Iterator[Neighbours]:
+        # Members without a version announce nothing: those of 0.2.0, and the programs of learners.
+        members = {
+            f"{role} {name}": info
+            for role in ROLES
+            for name, info in self._registry.members(f"live-{role}s").items()
+            if "version" in info
+        }
+        boots = self._store.announced_boots()
+        others = {name: info for name, info in members.items() if not _is_announced(name, info.get("boot"), boots)}
+        if others:
+            hosts, _, path = self._settings.zookeeper.rstrip("/").partition("/")
+            yield Neighbours(
+                place=f"ZooKeeper's path /{path}",
+                names=sorted(f"{name} on {info.get('host')}" for name, info in others.items()),
+                cure=_OWN_PATH.format(hosts=hosts, path=path or "dts"),
+                session=max(float(info.get("session", self._settings.session)) for info in others.values()),
+                beside_ours=len(others) < len(members),
+            )
+
+    def _in_kafka(self, bus: "KafkaBus") -> Iterator[Neighbours]:
+        members = {f"manager {name}" for name in bus.managers()}
+        others = members.difference(self._store.announced_boots(), unannounced_processes(self._registry))
+        if others:
+            yield Neighbours(
+                place=f"Kafka's consumer group {bus.logs_group}",
+                names=sorted(others),
+                cure=_OWN_TOPICS.format(namespace=self._settings.namespace),
+                session=self._settings.session,
+                beside_ours=others != members,
+            )
+
+
+def _is_announced(name: str, boot: object, boots: Mapping[str, str]) -> bool:
+    """Two installations may use the same names, so the boots are compared too. Older releases announce no boot."""
+    return name in boots and boots[name] in (boot, "")

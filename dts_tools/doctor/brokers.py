@@ -1,0 +1,56 @@
+"""Checks that no other installation uses our ZooKeeper path or Kafka topics, and that the topics have replicas."""
+
+from collections.abc import Iterator
+from contextlib import closing, suppress
+
+from common.contracts import Registry
+from common.domain.errors import Unavailable
+from common.process.settings import Settings
+from common.startup.neighbours import NeighbourCheck
+from common.store.tasks import TaskStore
+from dts_tools.doctor.verdicts import CheckResult, ok, warn
+
+TOPICS = "topics"
+NAMED = 5
+"""How many topics a warning lists."""
+
+
+def broker_checks(settings: Settings, store: TaskStore, registry: Registry) -> Iterator[CheckResult]:
+    """Yield a check of the topics if Kafka is used, and a warning for each server with another installation."""
+    if settings.bus or not settings.kafka:
+        yield from _neighbours(NeighbourCheck(settings, store, registry, None))
+        return
+    # Imported here, because loading the Kafka client takes time.
+    from common.messaging.kafka.access import kafka_access
+    from common.messaging.kafka.bus import KafkaBus
+    from common.transports.kafka.client import KafkaConnections
+
+    link = KafkaConnections(settings.kafka, "doctor", kafka_access(settings))
+    with closing(KafkaBus(link, settings.namespace, settings.session)) as bus:
+        try:
+            yield _replicas(bus.unreplicated(), link.brokers())
+        except Unavailable as error:
+            yield warn(TOPICS, f"not checked: {error}", "check DTS_KAFKA and the settings of its login")
+        yield from _neighbours(NeighbourCheck(settings, store, registry, bus))
+
+
+def _replicas(unreplicated: list[str], brokers: int) -> CheckResult:
+    if brokers == 1:
+        return ok(TOPICS, "Kafka has one broker, so no replicas are expected")
+    if not unreplicated:
+        return ok(TOPICS, f"Kafka has {brokers} brokers, and no topic of dts has only one copy")
+    names = ", ".join(unreplicated[:NAMED])
+    if len(unreplicated) > NAMED:
+        names += f" and {len(unreplicated) - NAMED} more"
+    return warn(
+        TOPICS,
+        f"Kafka has {brokers} brokers, but only one copy of {names}; work stops while its broker is down",
+        "add replicas with kafka-reassign-partitions.sh, and raise default.replication.factor for new topics",
+    )
+
+
+def _neighbours(check: NeighbourCheck) -> Iterator[CheckResult]:
+    # Other checks report a server that is away.
+    with suppress(Unavailable):
+        for found in check.find():
+            yield warn("installations", found.finding, f"ignore this if they have just stopped. {found.advice}")
