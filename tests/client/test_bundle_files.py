@@ -317,3 +317,10 @@ def test_a_dotenv_file_that_is_sent_with_its_folder_gets_a_warning(repository: P
     (warning,) = select(["src"], repository).warnings
     assert warning.startswith("src/.env: sent, because git does not ignore it")
     assert select(["src", "src/.env"], repository).warnings == select(["src", "!**/.env"], repository).warnings == []
+
+
+@pytest.mark.parametrize(("root", "message"), [("..", "leaves"), ("inner/.git", "must be a folder outside")])
+def test_a_root_above_its_file_or_in_the_files_of_git_is_refused(tmp_path: Path, root: str, message: str) -> None:
+    write(tmp_path, "private", "jobs/inner/.git/HEAD")
+    with pytest.raises(InvalidBundle, match=message):
+        select({"root": root, "include": ["."]}, tmp_path / "jobs")

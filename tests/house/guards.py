@@ -307,6 +307,46 @@ GUARDS = (
             "token is None",
         ),
     ),
+    *tested_by(
+        "stage5/system/projects/test_apply.py::test_a_job_of_another_project_is_neither_created_nor_changed",
+        (
+            "apply: no job of another project",
+            f"{AUTOMATION}/apply/rights.py",
+            "if rights is None or in_scope(project):",
+            'if rights is None or in_scope(project) or step["kind"] == "job":',
+        ),
+    ),
+    *tested_by(
+        "stage5/hosting/backup/test_restore.py::test_a_target_with_data_is_refused_and_unchanged",
+        (
+            "backup: no restore into a store with data",
+            "stage5_ops/hosting/backup/restoring.py",
+            "elif found := next(self._target.names(), None):",
+            "elif hold and (found := next(self._target.names(), None)):",
+        ),
+    ),
+    *tested_by(
+        "stage5/agents/users/test_policy.py::test_wrong_settings_are_refused",
+        (
+            "users: root is the default only if DTS_USERS lists it",
+            f"{AGENTS}/users/policy.py",
+            "if default.pw_uid == 0 and",
+            "if not chosen and default.pw_uid == 0 and",
+        ),
+    ),
+    *tested_by(
+        "stage5/agents/users/test_policy.py::test_the_agent_refuses_a_user_that_it_does_not_list",
+        (
+            "users: a task gets root only if DTS_USERS lists it",
+            f"{AGENTS}/users/task_users.py",
+            "self._policy.listed:\n            # The scheduler",
+            '(*self._policy.listed, "root"):\n            # The scheduler',
+        ),
+    ),
+    *tested_by(
+        "stage5/hosting/backup/test_hold.py::test_nothing_starts_until_the_resume",
+        ("schedule: none fires on hold", f"{STORE}/fire.lua", "or stopped and 'SHUT'", ""),
+    ),
 )
 
 if __name__ == "__main__":

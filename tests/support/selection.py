@@ -39,6 +39,8 @@ IN_MAKE_TEST = {
     "upgrade/test_moved.py": True,
 } | {test.partition("::")[0].removeprefix("tests/"): True for test in GUARD_TESTS}
 """Paths below tests/. The longest one that matches a file counts. Tests with the mark `long` are always left out."""
+REFUSAL_TESTS = (TESTS / "support/refusal_tests.txt").read_text().split()
+"""Tests of refused rights and destructive actions. They are in `make test` even if the rest of their file is not."""
 WITH_SERVERS = {"zookeeper", "kafka", "ensemble", "own_servers", "program_of", "shared_browser"}
 """Fixtures with servers that pip does not bring."""
 ALL_LONG = re.compile(rb"^pytestmark = \[?\s*pytest\.mark\.(long|needs)\b", re.MULTILINE)
@@ -53,24 +55,40 @@ def in_make_test(path: Path) -> bool:
     return next(IN_MAKE_TEST[name] for name in map(str, (inside, *inside.parents)) if name in IN_MAKE_TEST)
 
 
+@functools.cache
+def refusal_tests_in(path: Path) -> set[str]:
+    """Return the names of this file's tests in REFUSAL_TESTS."""
+    listed = (test.split("::") for test in REFUSAL_TESTS)
+    return {name for file, name in listed if TESTS.parent / file == path}
+
+
 def is_quick(config: pytest.Config) -> bool:
     """Return whether this run leaves out the long tests."""
     return config.option.markexpr.startswith("not long")
 
 
+def takes_whole_file(path: Path, config: pytest.Config) -> bool:
+    """Return whether all unmarked tests of a file count as quick.
+
+    The table does not apply to quick tests that somebody chooses by a path or with -k.
+    """
+    chosen = bool(config.option.file_or_dir or config.option.keyword)
+    return in_make_test(path) or (chosen and is_quick(config))
+
+
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """The table does not apply to tests that somebody chooses by a path or with -k."""
     if not (is_quick(config) and collection_path.match("test_*.py")):
         return None
-    chosen = config.option.file_or_dir or config.option.keyword
-    if (chosen or in_make_test(collection_path)) and not ALL_LONG.search(collection_path.read_bytes()):
+    wanted = takes_whole_file(collection_path, config) or refusal_tests_in(collection_path)
+    if wanted and not ALL_LONG.search(collection_path.read_bytes()):
         return None
     return True
 
 
 def pytest_itemcollected(item: pytest.Function) -> None:
     has_needs = item.get_closest_marker("needs") or WITH_SERVERS.intersection(item.fixturenames)
-    if has_needs or not (is_quick(item.config) or in_make_test(item.path)):
+    wanted = takes_whole_file(item.path, item.config) or item.originalname in refusal_tests_in(item.path)
+    if has_needs or not wanted:
         item.add_marker(pytest.mark.long)
 
 

@@ -101,3 +101,13 @@ def test_an_agent_never_compiles_the_launcher(tmp_path: Path, monkeypatch: pytes
     with pytest.raises(CantLaunch, match=r"older than 2.39, and the launcher is not installed|clone3 is missing"):
         find_launcher()
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_launcher_that_others_may_change_is_not_loaded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    file = compiled_file()
+    file.parent.mkdir(parents=True)
+    file.touch()
+    file.chmod(0o770)
+    with pytest.raises(NotCompiled, match="other users may change"):
+        compiled()

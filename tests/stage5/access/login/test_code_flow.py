@@ -118,7 +118,6 @@ def test_the_code_of_another_login_is_refused_by_its_verifier(team: Team) -> Non
     assert (answer.status, "PKCE" in answer.text, team.sessions()) == (403, True, [])
 
 
-@pytest.mark.long
 def test_a_login_that_took_too_long_or_names_another_issuer_is_refused(
     team: Team, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -145,7 +144,6 @@ def test_a_person_without_a_known_group_is_told_what_to_do_and_audited(team: Tea
     )
 
 
-@pytest.mark.long
 def test_a_declined_login_and_a_wrong_client_secret_have_their_own_advice(team: Team) -> None:
     assert "You cancelled it" in team.attempt(None)[1].text
     secret, team.provider.client_secret = team.provider.client_secret, "a-new-one"

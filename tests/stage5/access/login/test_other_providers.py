@@ -89,7 +89,6 @@ def test_the_domain_of_a_google_account_gives_a_role(team: Team) -> None:
 
 
 @pytest.mark.parametrize("sign", [{"_claim_names": {"groups": "src1"}}, {"hasgroups": True}])
-@pytest.mark.long
 def test_too_many_groups_are_not_taken_for_none(team: Team, sign: dict[str, Any]) -> None:
     team.provider.claims = {"groups": None} | sign
     assert outcome(team) == "operator", "the userinfo endpoint has them"

@@ -111,7 +111,6 @@ def test_an_elliptic_key_several_audiences_and_unknown_fields_are_accepted(team:
         ({"authorization_endpoint": None}, "has no authorization_endpoint"),
     ],
 )
-@pytest.mark.long
 def test_a_browser_is_not_sent_to_a_provider_with_unsafe_addresses(
     team: Team, metadata: dict[str, Any], why: str
 ) -> None:

@@ -240,3 +240,10 @@ def test_a_persons_login_links_outlast_a_logout_but_not_the_end_of_all_their_ses
     assert team.ask(team.admin, "DELETE /api/v1/sessions?person=root").status_code == 200
     assert team.api.browser().post("/login/link", link=link).status == 410
     until(lambda: browser.get("/tokens").status == 303)
+
+
+def test_a_made_up_session_is_refused_without_a_call(team: Team) -> None:
+    secret = team.session("ada")
+    calls = list(team.managers.calls)
+    assert team.ask(secret + "x").status_code == 401
+    assert list(team.managers.calls) == calls

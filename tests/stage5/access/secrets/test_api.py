@@ -13,7 +13,7 @@ from common.clock import SystemClock
 from common.features.audit.entry import AuditQuery
 from common.process.settings import Settings
 from common.process.tokens import Role, append_token, new_token
-from dts_client.errors import BadSetting
+from dts_client.errors import BadSetting, InvalidTask
 from dts_client.http import Http
 from dts_client.secrets import check_confidential
 from dts_tools.cli.root import root
@@ -158,3 +158,15 @@ def test_a_command_tells_a_missing_secret_from_an_api_without_secrets(
     with closing(ConsoleApp(backend.service, Settings.load({}, api_listen="127.0.0.1:0"))) as app:
         env = {"DTS_API_URL": app.serve() + prefix}
         assert advice in CliRunner().invoke(root, ["secret", "allow", "db", "--any-task"], env=env).stderr
+
+
+def test_the_console_takes_no_value_without_tls(browser: Browser, backend: Manager) -> None:
+    browser.client.environ_base["HTTP_X_FORWARDED_PROTO"] = "http"
+    assert "the connection has no TLS" in browser.post("/secrets", name="db", value=VALUE).text
+    assert not backend.redis.exists("secrets")
+
+
+def test_a_secret_with_labels_is_not_for_notifications(backend: Manager) -> None:
+    backend.put("db", anyTask=True, labels={"role": "db"})
+    with pytest.raises(InvalidTask, match="only agents may have it"):
+        backend.submit("report", notify="secret:db")

@@ -8,10 +8,11 @@ import pytest
 from redis import Redis
 
 from common.domain.errors import BadSetting, Unanswered
+from common.store.tasks import TaskStore
 from stage5_ops.access.secrets import rotation
 from stage5_ops.access.secrets.key_file import add_keys, read_keys
 from stage5_ops.access.secrets.server import ensure_key_file
-from stage5_ops.access.secrets.store import SecretError, SecretStore
+from stage5_ops.access.secrets.store import KeyIds, SecretError, SecretStore
 from tests.stage5.access.secrets.conftest import VALUE, Manager, key_file
 
 
@@ -164,3 +165,11 @@ def test_only_the_first_server_of_a_store_makes_a_key(backend: Manager, tmp_path
         ensure_key_file(tmp_path / name, backend.store, alone=False)
     assert SecretStore(backend.store).key_ids().current == read_keys(tmp_path / "first")[0].id
     assert not (tmp_path / "second").exists()
+
+
+def test_a_manager_does_not_replace_a_key_that_it_has_not_seen(redis: Redis) -> None:
+    secrets = SecretStore(TaskStore(redis))
+    seen = secrets.key_ids()
+    assert secrets.swap_key_ids(seen, KeyIds("first", ""))
+    assert not secrets.swap_key_ids(seen, KeyIds("second", ""))
+    assert secrets.key_ids() == KeyIds("first", "")

@@ -60,7 +60,6 @@ def test_an_agent_gets_the_labels_of_its_token_and_can_repeat_the_join(
     assert (created["user"], joined["ids"], joined["address"]) == ("admin", ["db1", *created["ids"]], "127.0.0.1")
 
 
-@pytest.mark.long
 def test_an_expired_token_admits_only_those_that_have_joined_with_it(
     api: ConsoleApp, admin: str, backend: ConsoleBackend
 ) -> None:

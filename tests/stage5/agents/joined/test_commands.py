@@ -13,7 +13,9 @@ from typing import Any
 
 import pytest
 
+from common.domain.errors import BadSetting, DuplicateAgent
 from dts_tools.lab.until import until
+from stage5_ops.agents.joined.directory import AgentDirectory
 from stage5_ops.agents.joined.run import REVOKED
 from tests.stage5.agents.joined.proxies import ConnectProxy, ReverseProxy
 from tests.stage5.agents.joined.servers import JoinedAgent, Site
@@ -240,3 +242,12 @@ def test_a_running_agent_gets_the_tasks_of_its_new_label(site: Site) -> None:
         waiting = submit(site, agent, "b", "true", labels={"room": "new"})
         assert site.dts("agent", "label", "moved", "room=new", "--remove", "zone").stdout == "moved\troom=new\n"
         assert client.wait(waiting, timeout=60).agent == "moved"
+
+
+def test_a_directory_is_for_one_agent_of_its_own_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    directory = AgentDirectory(tmp_path / "agent")
+    with os.fdopen(directory.lock()), pytest.raises(DuplicateAgent):
+        directory.lock()
+    monkeypatch.setattr(os, "geteuid", lambda: os.getuid() + 1)
+    with pytest.raises(BadSetting, match="belongs to another user"):
+        directory.lock()

@@ -173,3 +173,9 @@ def test_closing_ends_a_request_that_waits() -> None:
             line.recv(1)
             connection.close()
             until(lambda: errors, what="the request to end")
+
+
+def test_plain_http_is_only_for_this_machine() -> None:
+    assert not ServerAddress.parse("http://127.0.0.1:8080").secure
+    with pytest.raises(BadSetting, match="plain HTTP would show tasks and secrets"):
+        ServerAddress.parse("http://dts.invalid:8080")

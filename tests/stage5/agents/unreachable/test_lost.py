@@ -1,8 +1,10 @@
 """An admin declares an agent lost, and so releases the tasks that wait for it."""
 
+import io
 import json
 from pathlib import Path
 
+import click
 import pytest
 
 from common.features.audit.entry import AuditQuery
@@ -12,6 +14,7 @@ from dts_client.errors import NotAllowed
 from dts_client.http import Refused
 from dts_tools.lab.until import until
 from stage5_ops.agents.unreachable.operations import LostAgents
+from stage5_ops.base.confirmation import confirm
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.agents.unreachable.waiting import Outage
 
@@ -88,3 +91,12 @@ def test_a_machine_goes_off_is_revoked_and_restored_and_only_an_admin_releases_i
         with site.client() as client:
             until(lambda: (task := client.get(task_id)) and task.agent == "db2", within=30)
         assert "agent.lost" in site.dts("audit").stdout
+
+
+@pytest.mark.parametrize("typed", ["n\n", "\n"])
+def test_only_yes_confirms(typed: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    terminal = io.StringIO(typed)
+    monkeypatch.setattr(terminal, "isatty", lambda: True)
+    monkeypatch.setattr("sys.stdin", terminal)
+    with pytest.raises(click.UsageError, match=r"^Nothing was changed\.$"):
+        confirm("Is db1 off?", "Nothing was changed.", "Add --yes.")

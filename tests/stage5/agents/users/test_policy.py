@@ -89,7 +89,6 @@ def test_uid_0_under_another_name_is_root_too(monkeypatch: pytest.MonkeyPatch) -
         policy(monkeypatch, "root")
 
 
-@pytest.mark.needs("root")
 def test_the_agent_refuses_a_user_that_it_does_not_list(tmp_path: Path) -> None:
     with Agent(tmp_path) as agent:
         for user in ("root", "nobody", "mail"):
@@ -140,3 +139,10 @@ def test_an_agents_folder_that_another_user_made_is_not_used(public: Path) -> No
 def test_a_work_directory_that_users_cant_enter_is_refused(tmp_path: Path) -> None:
     with pytest.raises(BadSetting, match=r"other users can't enter .* Set DTS_WORK_DIR"):
         WorkPlace(Settings(work_dir=tmp_path / "work"))
+
+
+def test_a_work_directory_that_is_not_roots_is_refused(public: Path) -> None:
+    if os.geteuid() == 0:
+        os.chown(public, pwd.getpwnam("nobody").pw_uid, -1)
+    with pytest.raises(BadSetting, match="is not a directory of root"):
+        WorkPlace(Settings(work_dir=public))

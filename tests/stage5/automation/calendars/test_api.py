@@ -3,7 +3,9 @@
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from tests.stage4.api.conftest import ApiClient, ApiResponse
+from common.domain.status import Answer
+from stage5_ops.automation.calendars.store import CalendarStore
+from tests.stage4.api.conftest import ApiBackend, ApiClient, ApiResponse
 from tests.stage5.automation.jobs.conftest import api, backend, make_api
 
 __all__ = ["api", "backend", "make_api"]
@@ -104,3 +106,9 @@ def test_apply_warns_if_a_changed_calendar_repeats_a_run(api: ApiClient) -> None
 def test_apply_warns_of_an_expired_calendar(api: ApiClient) -> None:
     (warning,) = apply(api, "calendarId: cn\nvalidUntil: 2020-01-01").json["warnings"]
     assert "'cn' expired after 2020-01-01" in warning
+
+
+def test_a_calendar_with_another_revision_is_not_deleted(api: ApiClient, backend: ApiBackend) -> None:
+    api("PUT", "/api/v1/calendars/days", {})
+    assert CalendarStore(backend.store).delete("days", "ann", seen="7") == (Answer.CONFLICT, [])
+    assert api("GET", "/api/v1/calendars/days").status == 200

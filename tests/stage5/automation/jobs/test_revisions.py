@@ -9,7 +9,7 @@ from common.domain.status import Answer
 from stage5_ops.automation.jobs import api_models
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
-from stage5_ops.automation.jobs.store import KEPT_REVISIONS
+from stage5_ops.automation.jobs.store import KEPT_REVISIONS, JobStore, Writer
 from tests.stage4.api.conftest import ApiBackend, ApiClient
 from tests.stage5.automation.jobs.conftest import REPORT, put
 
@@ -116,3 +116,14 @@ def test_a_damaged_job_is_listed_and_can_be_deleted(api: ApiClient, backend: Api
     assert "can't be read back" in api("POST", f"{PATH}/runs").json["detail"]
     assert api("DELETE", PATH).status == 200
     assert api("PUT", PATH, REPORT).json["description"] == REPORT["description"]
+
+
+def test_the_store_also_keeps_a_job_with_secrets_for_admins(backend: ApiBackend) -> None:
+    jobs = JobStore(backend.store)
+    with pytest.raises(NeedsAdmin):
+        jobs.put("dump", Job.of(SECRET), Writer("ann"))
+    jobs.put("dump", Job.of(SECRET), Writer("root", admin=True))
+    with pytest.raises(NeedsAdmin):
+        jobs.put("dump", Job.of(REPORT), Writer("ann"))
+    with pytest.raises(NeedsAdmin):
+        jobs.delete("dump", Writer("ann"))

@@ -50,7 +50,6 @@ def test_a_relay_on_this_machine_needs_no_valid_certificate(
     assert ("STARTTLS" in mailbox.commands) == (scheme == "smtp")
 
 
-@pytest.mark.long
 def test_with_a_ca_the_certificate_is_verified_and_tls_required(
     harness: NotificationHarness, mailbox: SmtpServer, tmp_path: Path
 ) -> None:
@@ -148,3 +147,12 @@ def test_a_wrong_setting_is_named_without_the_password(wrong: dict[str, Any], na
     with pytest.raises(BadSetting, match=f"^{name}: ") as refused:
         NotificationHarness(**wrong)
     assert "hunter2" not in str(refused.value)
+
+
+def test_another_machine_gets_no_password_without_tls(
+    harness: NotificationHarness, mailbox: SmtpServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("stage5_ops.automation.notifications.delivery.mail.is_loopback", lambda _: False)
+    harness.set(smtp_url=f"smtp://ann:secret@127.0.0.1:{mailbox.port}")
+    assert "no password is sent" in harness.tests(OPS)["error"]
+    assert mailbox.logins == []

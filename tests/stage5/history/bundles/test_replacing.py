@@ -86,7 +86,6 @@ def test_an_archived_workflow_continues_with_the_new_files(server: Site) -> None
         assert files_of_run(server, task_id) == files
 
 
-@pytest.mark.long
 def test_a_refused_task_keeps_its_files(server: Site) -> None:
     server.do(ADMIN, "PUT", "secrets/key", value="the-value-of-the-key", anyTask=True)
     server.do(OPERATOR, "POST", "tasks", **TASK, taskId="secret", secrets={"KEY": "key"})

@@ -126,7 +126,6 @@ def test_tasks_that_move_during_a_backup_are_restored_as_they_were_at_its_moment
         assert sum(new.tables.totals().values()) == 4
 
 
-@pytest.mark.long
 def test_an_archive_with_data_and_a_target_without_one_are_refused(
     old: ArchivedSystem, source: RedisProcess, target: RedisProcess, file: Path, tmp_path: Path, use: Use
 ) -> None:

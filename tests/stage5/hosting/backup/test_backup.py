@@ -238,7 +238,6 @@ def test_wrong_usage_names_the_way_out(source: RedisProcess, file: Path) -> None
     assert list(file.parent.iterdir()) == []
 
 
-@pytest.mark.long
 def test_secret_keys_are_left_out_unless_asked_for(file: Path, tmp_path: Path) -> None:
     old, new = DataDirectory(tmp_path / "old"), DataDirectory(tmp_path / "new")
     old.create()

@@ -39,7 +39,6 @@ def held(source: RedisProcess, target: RedisProcess, file: Path) -> TaskStore:
     return driver_on(target.client()).store
 
 
-@pytest.mark.long
 def test_nothing_starts_until_the_resume(held: TaskStore, target: RedisProcess) -> None:
     def started() -> dict[str, bool]:
         (schedule,) = held.schedules(["nightly"])
@@ -130,3 +129,10 @@ def test_a_replaced_restore_cannot_mark_the_store_as_complete(redis: Redis) -> N
         hold.begin_restore(restore_id, "2026-01-01T00:00:00.000Z")
     assert (hold.end_restore("first", led=True), hold.resume()) == (Answer.CONFLICT, Answer.STALE_STATE)
     assert (hold.end_restore("second", led=True), hold.resume()) == (Answer.OK, Answer.OK)
+
+
+def test_no_restore_begins_after_another_has_finished(redis: Redis) -> None:
+    hold = HoldControl(TaskStore(redis))
+    hold.begin_restore("first", "2026-01-01T00:00:00.000Z")
+    hold.end_restore("first", led=True)
+    assert hold.begin_restore("second", "2026-01-01T00:00:00.000Z") is Answer.CONFLICT

@@ -19,6 +19,7 @@ from stage5_ops.hosting.backup import file as backup_file
 from stage5_ops.hosting.backup.errors import BackupError, BadBackup
 from stage5_ops.hosting.backup.file import open_backup
 from stage5_ops.hosting.backup.restoring import BATCH, Restore
+from stage5_ops.hosting.backup.store.hold import HoldControl
 from tests.stage5.agents.ownership.conftest import Teams
 from tests.stage5.hosting.backup.helpers import contents, driver_on, dts, dts_json
 from tests.support.servers import RedisProcess
@@ -182,3 +183,23 @@ def test_a_restore_names_the_owners_and_loans_that_it_brings_back(
     dts("backup", file, "--redis-url", source.url)
     printed = dts("restore", file, "--redis-url", target.url)
     assert "`dts agent give` and `dts agent unshare`.\n  build1 belongs to billing, lent to shop" in printed
+
+
+def test_an_unfinished_restore_is_neither_backed_up_nor_repeated_while_agents_run(
+    backup: Path, target: RedisProcess
+) -> None:
+    store = driver_on(target.client()).store
+    HoldControl(store).begin_restore("interrupted", "2026-01-01T00:00:00.000Z")
+    assert "has not finished" in dts("backup", backup, "--force", "--redis-url", target.url, code=2)
+    assert "agents are running" in dts("restore", backup, "--redis-url", target.url, code=4)
+
+
+def test_a_restore_that_was_replaced_after_its_last_write_fails(backup: Path, target: RedisProcess) -> None:
+    store = TaskStore(target.client())
+    with open_backup(backup, lambda _: None) as found:
+        first = Restore(found, store, target.client, lambda _: None)
+        first.begin("it")
+        first.write()
+        HoldControl(store).begin_restore("second", "2026-01-01T00:00:00.000Z")
+        with pytest.raises(BackupError, match="another `dts restore`"):
+            first.finish()

@@ -131,3 +131,11 @@ def test_damage_in_the_middle_is_cut_only_on_request(directory: DataDirectory) -
 def test_an_address_that_is_not_host_and_port_is_refused(text: str) -> None:
     with pytest.raises(BadSetting, match="is not HOST:PORT"):
         Address.parse(text)
+
+
+def test_only_its_owner_uses_a_directory(directory: DataDirectory, monkeypatch: pytest.MonkeyPatch) -> None:
+    directory.path.mkdir()
+    monkeypatch.setattr(os, "geteuid", lambda: os.getuid() + 1)
+    with pytest.raises(BadSetting, match="belongs to the user"):
+        directory.create()
+    assert not list(directory.path.iterdir())

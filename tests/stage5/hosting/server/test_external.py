@@ -89,7 +89,6 @@ def test_a_further_server_needs_one_step_and_takes_over_when_the_first_dies(
         assert not (second.data / "store").exists()
 
 
-@pytest.mark.long
 def test_after_a_reset_the_store_accepts_new_keys(own_redis: OwnRedis, tmp_path: Path) -> None:
     redis = own_redis()
     admit(tmp_path / "lost", redis)

@@ -131,3 +131,24 @@ def test_one_apply_adds_a_project_with_a_job_whose_files_it_can_read(own_site: S
         own_site.server.env["DTS_API_TOKEN"] = admin.create_token("lead", "admin", projects=["billing"])["token"]
     assert "export.sh" in dts("job", "files", "billing-a")
     assert "2 unchanged" in dts("apply", tmp_path, "--prune")
+
+
+def test_a_job_of_another_project_is_neither_created_nor_changed(teams: Server) -> None:
+    lead = teams.member("admin", "billing")
+    staff = teams.member("operator", "default")
+    before = list(teams.admin.jobs())
+
+    assert "yours must begin with billing-" in refusal(lead, job("shop-a", "description: mine"))
+    assert "the prefix of another project" in refusal(staff, job("shop-b"))
+    assert list(teams.admin.jobs()) == before
+
+
+def test_another_source_an_outdated_plan_and_empty_files_change_nothing(teams: Server) -> None:
+    plan = apply(teams.admin, job("dump"), prune=True, dryRun=True)["planId"]
+    apply(teams.admin, job("newer"))
+    before = list(teams.admin.jobs())
+
+    assert "belongs to the source" in refusal(teams.admin, job("dump"), source="other")
+    assert "changed" in refusal(teams.admin, job("dump"), prune=True, planId=plan)
+    assert "--prune refuses" in refusal(teams.admin, "jobs: []", prune=True)
+    assert list(teams.admin.jobs()) == before

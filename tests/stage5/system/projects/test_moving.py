@@ -12,7 +12,7 @@ from common.features.upgrades.versions import FEATURES, FIELDS, GUESTS, PROJECTS
 from common.process.settings import Settings
 from common.startup.limits import limits_of
 from common.store.tasks import TaskStore
-from dts_client.errors import NotAllowed
+from dts_client.errors import NotAllowed, Rejected
 from dts_client.http import Refused
 from stage5_ops.access.secrets.store import Record, Secret, SecretStore
 from stage5_ops.automation.jobs.model import Job
@@ -350,3 +350,27 @@ def test_the_change_of_a_calendar_says_that_other_projects_use_it(server: Server
 
     for answer in (apply(keeper, changed), keeper._http.ask("PUT", "/api/v1/calendars/days", {})):
         assert ("other projects use the calendar days" in str(answer), "billing" in str(answer)) == (True, False)
+
+
+def test_the_store_refuses_a_change_of_a_project_whose_check_is_outdated(server: Server) -> None:
+    projects = ProjectStore(server.store)
+    missing = projects.get("shop")
+    server.admin.add_project("shop")
+    assert projects.put(missing, ProjectSettings.of({"maxRunning": 1})) is Answer.CONFLICT
+
+    server.choosing("shop").submit("true")
+    assert projects.put(projects.get("shop"), None) is Answer.FENCED
+
+    checked_at = server.store.now() - 1
+    server.admin.submit("true", task_id="billing-a")
+    assert projects.put(projects.get("billing"), ProjectSettings.of({}), checked_at) is Answer.FENCED
+    assert list(projects.all()) == ["shop"]
+
+
+def test_default_is_never_removed_and_a_team_deletes_none_of_its_calendars(server: Server) -> None:
+    server.admin.add_project("shop")
+    server.admin.put_calendar("days")
+    with pytest.raises(Rejected, match="default can't be removed"):
+        server.admin.remove_project("default")
+    with pytest.raises(NotAllowed, match="operator in the project default"):
+        server.member("admin", "shop").delete_calendar("days")

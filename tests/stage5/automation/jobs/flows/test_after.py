@@ -104,7 +104,6 @@ def test_a_follower_that_cannot_start_is_a_problem(office: Nesting, remedy: str,
     assert (len(office.runs_of("report")), office.problems()) == (remedy != "drop", [])
 
 
-@pytest.mark.long
 def test_values_of_an_untrusted_run_reach_no_protected_job(office: Nesting) -> None:
     office.put("ann", "jobs/load", task=RETURNS)
     office.put("root", "jobs/report", task=PLAIN, params=TAG, after=WITH_TAG)

@@ -184,7 +184,6 @@ def test_a_slow_manager_starts_no_child_run(office: Nesting, monkeypatch: Any, m
     assert len(office.runs_of("inner")) == runs
 
 
-@pytest.mark.long
 def test_a_child_run_waits_for_the_approval_of_its_step(office: Nesting) -> None:
     office.flow("inner", {"a": {}}, "bob")
     office.flow("outer", {"go": {"job": "inner", "approval": {}}})

@@ -271,7 +271,6 @@ def test_the_button_and_the_route_need_an_operator_and_are_audited(flows: Flows,
     assert json.dumps(flows.store.audit_page(AuditQuery())[0]).count("workflow.retry") == 1
 
 
-@pytest.mark.long
 def test_only_an_admin_brings_back_an_old_revision_with_secrets(redis: Redis, tmp_path: Path) -> None:
     fleet = Fleet(redis, tmp_path)
     with closing(fleet.api):

@@ -15,7 +15,6 @@ from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG, Nesting
 from tests.stage5.automation.jobs.flows.stepped import SECRET, Flows
 from tests.stage5.history.archive.moving.world import STUB_LEAVES, World
 
-pytestmark = pytest.mark.long
 FROM = {"from": "tag"}
 
 

@@ -86,3 +86,11 @@ def test_changes_that_are_planned_together_are_checked_together(system: System) 
     assert problem.message.startswith("schedule 'report': the `schedule` of the job")
     system.put_schedule()
     assert problems_after(system.store, {"report": None}, {"sales": None}) == []
+
+
+def test_the_store_deletes_neither_it_nor_a_schedule_with_another_revision(system: System) -> None:
+    system.put_job(schedule=OWN)
+    system.put_schedule("other", task={"content": "true"})
+    assert system.store.delete_schedules(["report"], "ann") == [Answer.FENCED]
+    assert system.store.delete_schedules(["other"], "ann", revision="7") == [Answer.CONFLICT]
+    assert sorted(system.store.schedule_ids()) == ["other", "report"]

@@ -21,7 +21,6 @@ from tests.stage5.console.conftest import BOOT
 from tests.support.store_invariants import assert_consistent
 from tests.tools.doctor.history.test_team_features import in_store
 
-pytestmark = pytest.mark.long
 WEB = {"role": "web"}
 EACH = {"job": "machine", "onEach": True, "labels": WEB}
 

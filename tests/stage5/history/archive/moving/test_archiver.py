@@ -19,8 +19,9 @@ from stage5_ops.history.archive.commands import off
 from stage5_ops.history.archive.moving.archiver import Archiver
 from stage5_ops.history.archive.moving.mover import Timing
 from stage5_ops.history.archive.opening import opened_archive
+from stage5_ops.history.archive.sql.move_mark import MoveMark
 from stage5_ops.history.archive.store.backlog import Backlog, read_backlog
-from stage5_ops.history.archive.store.binding import check_binding, switch_off
+from stage5_ops.history.archive.store.binding import check_binding, check_whole, switch_off
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, KEEP_ALL, LONG, World
 from tests.support.servers import SharedDatabase
 
@@ -84,7 +85,6 @@ def test_a_scheduler_that_knows_of_the_archive_does_not_purge_before_it_is_bound
     assert TaskStore(unbound.redis, unbound.keys, limits_of(settings)).purge("leader") == 0
 
 
-@pytest.mark.long
 def test_one_manager_archives_until_it_stops(world: World) -> None:
     first, second = Manager(world, "m1"), Manager(world, "m2")
     first.run(1)
@@ -207,3 +207,11 @@ def test_a_new_database_is_refused_the_files_of_another_system(world: World, tmp
         start("staging.db")
     start("production.db")
     start("disk/in-place-of-a-lost.db")
+
+
+def test_the_target_of_an_unfinished_move_is_refused(world: World) -> None:
+    world.settle()
+    world.redis.set(world.keys.archive_id, "original")
+    world.archive.tables.mark_move(MoveMark("original", world.archive.objects.place, "digest"))
+    with pytest.raises(BadSetting, match="has only a part of an archive"):
+        check_whole(world.redis, world.keys, world.archive)

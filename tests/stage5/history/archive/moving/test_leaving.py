@@ -270,3 +270,23 @@ def test_audit_entries_stay_until_their_batch_is_archived(world: World, monkeypa
     world.settle(replace(KEEP_ALL, audit_entries=1))
     assert world.redis.xlen(world.keys.audit) == 1
     assert len(world.archive.tables.audit_page(AuditQuery(), 100)[0]) == 7
+
+
+@pytest.mark.parametrize("command", ["HSET restore:hold since then", "SET archive:id another"])
+def test_nothing_leaves_a_store_that_is_on_hold_or_has_another_archive(
+    redis: Redis, keys: Keys, local_archive: Archive, command: str
+) -> None:
+    world = World(redis, keys, local_archive)
+    world.settle()
+    world.ended("stub")
+    world.settle(HASH_LEAVES)
+    world.ended("whole", LONG)
+    world.settle()
+    before = world.task_keys()
+    mover = world.mover(STUB_LEAVES)
+
+    redis.execute_command(*command.split())
+    for step in (mover.sweep, mover.drop_output, mover.evict, mover.drop_stubs, mover.archive_audit):
+        step()
+
+    assert world.task_keys() == before

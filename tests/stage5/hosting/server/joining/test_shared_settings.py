@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from stage5_ops.hosting.server.joining.shared_settings import add_settings, left_out, shared_settings
+from common.domain.errors import BadSetting
+from stage5_ops.hosting.server.joining.shared_settings import add_settings, left_out, prepare_file, shared_settings
 
 
 def test_only_shared_values_travel_also_from_files(tmp_path: Path) -> None:
@@ -26,3 +27,11 @@ def test_values_are_added_once_and_no_line_is_lost(value: str, tmp_path: Path) -
     script = '. "$0"; printf %s "$DTS_RETENTION $DTS_NOTIFY_HEADER"'
     assert subprocess.check_output(["sh", "-c", script, path], text=True) == f"3d {value}"
     assert [path.read_text().count(word) for word in ("# mine", "DTS_NOTIFY_HEADER", "LD_PRELOAD")] == [1, 1, 0]
+
+
+def test_a_file_that_all_users_can_read_gets_no_secrets(tmp_path: Path) -> None:
+    file = tmp_path / "server.env"
+    prepare_file(file)
+    file.chmod(0o644)
+    with pytest.raises(BadSetting, match="chmod 600"):
+        prepare_file(file)
