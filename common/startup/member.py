@@ -48,9 +48,10 @@ class RegisteredProcess:
     def begin(self, pause: Callable[[float], bool]) -> bool:
         resources = self.resources
         registry = resources.registry
-        if not resources.check_neighbours(pause):
-            return False
+        # A task-api has no announcer, and may have no store to compare with.
         if self._announcer:
+            if not resources.check_neighbours(pause):
+                return False
             self._announcer.admit()
         info = {"boot": resources.boot, "host": socket.gethostname(), "pid": os.getpid(), **self._info}
         if resources.settings.zookeeper:

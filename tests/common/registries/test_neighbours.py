@@ -20,6 +20,7 @@ from dts_tools.doctor.brokers import broker_checks
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.until import until
+from stage5_ops.system.problems.finding.finder import ProblemFinder
 from tests.stage5.roles import WITHIN, roles
 from tests.support.servers import RedisServer
 
@@ -105,6 +106,24 @@ def test_a_further_process_starts_at_once_even_beside_an_intruder_which_doctor_n
     assert Pauses().until_admitted(ours) == 0
     [check] = broker_checks(ours.settings, ours.store(), ours.registry)
     assert check.seen.endswith("namespace: scheduler intruder on there")
+
+
+@pytest.mark.usefixtures("scheduler")
+def test_an_api_needs_no_settings_for_the_store(create: Create) -> None:
+    api = RegisteredProcess(create(DTS_NAMESPACE="other:"), "api", [], "")
+    assert api.begin(lambda _: True)
+    api.end()
+
+
+@pytest.mark.usefixtures("scheduler")
+def test_a_leader_of_another_installation_is_a_problem(create: Create) -> None:
+    def problems(resources: Resources) -> list[str]:
+        state = {"leader": {"scheduler": "host", "epoch": 1}}
+        finder = ProblemFinder(resources.store(), resources.settings, lambda: state, resources.registry)
+        return [problem.id for problem in finder.find(only=["leader"])]
+
+    assert problems(create()) == []
+    assert problems(create(DTS_NAMESPACE="second:")) == ["no-leader"]
 
 
 def test_a_process_starts_after_redis_was_emptied_under_a_running_one(

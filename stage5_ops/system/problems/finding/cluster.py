@@ -2,6 +2,9 @@
 
 from collections.abc import Iterator
 
+from common.contracts import Registry
+from common.domain.errors import Unavailable
+from common.startup.neighbours import NeighbourCheck
 from common.text.phrases import phrase
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.problems.finding.survey import Survey
@@ -39,6 +42,22 @@ def servers(survey: Survey) -> Iterator[Problem]:
         summary = phrase("found.leader", "No scheduler is leading, so tasks are accepted but not started.")
         advice = phrase("found.leader-do", "Restart `dts server`, or start a scheduler. Its log says why it stopped.")
         yield Problem(ProblemKind.NO_LEADER, "", summary, advice, page="/system")
+
+
+def foreign_leader(survey: Survey, registry: Registry | None) -> Iterator[Problem]:
+    """Yield a leader of another installation. Two that start at the same moment don't refuse each other."""
+    if not (registry and survey.settings.zookeeper and (leader := survey.cluster["leader"])):
+        return
+    try:
+        neighbours = list(NeighbourCheck(survey.settings, survey.store, registry, None).find())
+    except Unavailable:
+        return
+    names = [name for found in neighbours for name in found.names]
+    if any(name.startswith(f"scheduler {leader['scheduler']} on ") for name in names):
+        text = "The leader in ZooKeeper, {}, uses another Redis or namespace, so tasks are accepted but not started."
+        summary = phrase("found.foreign-leader", text, leader["scheduler"])
+        text = "If this lasts for a minute, give each installation its own path in DTS_ZOOKEEPER, and restart it."
+        yield Problem(ProblemKind.NO_LEADER, "", summary, phrase("found.foreign-leader-do", text), page="/system")
 
 
 def archive(survey: Survey) -> Iterator[Problem]:

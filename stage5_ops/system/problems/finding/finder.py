@@ -82,6 +82,7 @@ class ProblemFinder:
         # Causes come first, so that the later checks can leave out their effects.
         checks = [
             Check("hold", cluster.hold, [Kind.ON_HOLD]),
+            Check("leader", lambda survey: cluster.foreign_leader(survey, registry), [Kind.NO_LEADER]),
             Check("cluster", cluster.servers, [Kind.SERVER_DOWN, Kind.NO_LEADER]),
             Check("clock", clock.jump, [Kind.CLOCK_JUMPED]),
             Check("agents", agents.find, [Kind.AGENT_LOST, Kind.AGENT_UNREADY, Kind.NO_AGENT_FITS]),
