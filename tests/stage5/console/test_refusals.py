@@ -1,0 +1,44 @@
+"""Forms and routes that must leave everything as it is."""
+
+from click.testing import CliRunner
+
+from common.features.schedules.schedule import Schedule
+from dts_tools.cli.root import root
+from stage5_ops.console.security import NEW_KEY
+from tests.stage5.console.conftest import ConsoleBackend, MakeApi, Tokens
+from tests.support.servers import SharedDatabase
+
+
+def test_neither_a_new_schedule_nor_an_outdated_form_replaces_a_schedule(
+    backend: ConsoleBackend, make_api: MakeApi
+) -> None:
+    backend.service.put_schedule("night", Schedule.of({"every": "1d", "task": {"content": "./dump"}}), "ann")
+    browser = make_api().browser()
+    key = browser.form_key()
+    form = {"scheduleId": "night", "every": "1h", "content": "date"}
+
+    assert "already exists" in browser.post("/schedules/new", key, **form).text
+    assert browser.post("/schedules/new", key, revision="7", **form).status == 303
+    assert (backend.service.schedule("night") or {})["every"] == "1d"
+
+
+def test_a_form_from_before_the_login_submits_nothing(
+    backend: ConsoleBackend, make_api: MakeApi, tokens: Tokens
+) -> None:
+    browser = make_api(api_tokens=tokens.path).browser()
+    browser.log_in(tokens.admin)
+
+    answer = browser.post("/tasks/new", NEW_KEY, content="date")
+
+    assert "Send it now" in answer.text
+    assert not backend.store.redis.exists(backend.keys.all)
+
+
+def test_a_connected_agent_is_not_declared_lost(make_api: MakeApi, redis_at: SharedDatabase) -> None:
+    backend = ConsoleBackend(redis_at.client())
+    backend.agent()
+    answer = make_api(backend.service).app.test_client().post("/api/v1/agents/agent-1/lost")
+    assert (answer.json or {})["code"] == "AGENT_CONNECTED"
+    done = CliRunner().invoke(root, ["agent", "lost", "agent-1", "--yes", "--redis-url", redis_at.url])
+    assert done.exit_code == 4, done.output
+    assert "nothing was released" in done.stderr
