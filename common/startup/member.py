@@ -24,7 +24,10 @@ class RegisteredProcess:
         """
         self._role, self._ready, self._info = role, ready, {"version": release(), **info}
         self.lost: threading.Event = ForwardingEvent()
-        """Set if a feature comes into use that this process lacks. Its next boot then refuses to start."""
+        """Set if a feature comes into use that this process lacks, or if another installation has its ZooKeeper path.
+
+        Its next boot then refuses to start.
+        """
         self._announcer: FeatureAnnouncer | None = None
         if role in ROLES:
             self._announcer = FeatureAnnouncer(
@@ -50,7 +53,7 @@ class RegisteredProcess:
         registry = resources.registry
         # A task-api has no announcer, and may have no store to compare with.
         if self._announcer:
-            if not resources.check_neighbours(pause):
+            if not resources.check_neighbours(pause, self.lost):
                 return False
             self._announcer.admit()
         info = {"boot": resources.boot, "host": socket.gethostname(), "pid": os.getpid(), **self._info}

@@ -5,12 +5,14 @@ lists, but our Redis does not, use another store. No owner is stored, so a resto
 """
 
 import logging
+import threading
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from common.contracts import Registry
-from common.domain.errors import BadSetting, Unavailable
+from common.domain.errors import BadSetting, Unavailable, Unready
 from common.process.settings import Settings
 from common.startup.announcer import ROLES, VALID_FOR, unannounced_processes
 from common.store.tasks import TaskStore
@@ -23,6 +25,9 @@ log = logging.getLogger("dts.process")
 
 CHECK_EVERY = 0.5
 """Seconds."""
+RETURN_WITHIN = 3.0
+"""How many seconds running processes get to register again after an outage of ZooKeeper, which ends their sessions."""
+_IF_REHEARSAL = "To rehearse a restore, unset DTS_ZOOKEEPER and DTS_KAFKA instead"
 _IF_OURS = "If they belong to this installation, give all processes the same DTS_REDIS_URL and DTS_NAMESPACE"
 _OWN_PATH = "Give this installation its own path, like DTS_ZOOKEEPER={hosts}/{path}-2"
 _OWN_TOPICS = (
@@ -52,6 +57,9 @@ class Neighbours:
     def advice(self) -> str:
         return f"{self.cure}. {_IF_OURS}"
 
+    def has_scheduler(self, scheduler: str) -> bool:
+        return any(name.startswith(f"scheduler {scheduler} on ") for name in self.names)
+
 
 class NeighbourCheck:
     """Compares the processes in ZooKeeper and Kafka with those of the store. `bus` is None without Kafka."""
@@ -61,6 +69,7 @@ class NeighbourCheck:
         self._store = store
         self._registry = registry
         self._bus = bus
+        self.saw_zookeeper = False
 
     def admit(self, pause: Callable[[float], bool], clock: "Clock") -> bool:
         """Wait while only neighbours use the path or the topics. Returns False if `pause` ended the wait.
@@ -73,7 +82,7 @@ class NeighbourCheck:
         while True:
             asked = clock.monotonic()
             try:
-                found = next((others for others in self.find() if not others.beside_ours), None)
+                found = next(self.owners(), None)
             except Unavailable:
                 if seen is None:
                     return True
@@ -88,9 +97,24 @@ class NeighbourCheck:
                 seen = found
                 since = clock.monotonic()
             if asked - since > patience:
-                raise BadSetting(f"{found.finding}. {found.advice}")
+                raise BadSetting(self._refusal(found))
             if pause(CHECK_EVERY):
                 return False
+
+    def owners(self) -> Iterator[Neighbours]:
+        """Like `find`, but only for the places that have no process of ours."""
+        return (others for others in self.find() if not others.beside_ours)
+
+    def _refusal(self, first: Neighbours) -> str:
+        """Names both ZooKeeper and Kafka if both are shared, so that one correction is enough."""
+        found = [first]
+        with suppress(Unavailable):
+            found += [others for others in self.owners() if others.place != first.place]
+        sentences = [f"{others.finding}. {others.cure}" for others in found]
+        with suppress(Unavailable):
+            if self._store.hold():
+                sentences.append(_IF_REHEARSAL)
+        return ". ".join([*sentences, _IF_OURS])
 
     def find(self) -> Iterator[Neighbours]:
         """Yield the neighbours in ZooKeeper, then those in Kafka. Raises Unavailable."""
@@ -108,12 +132,13 @@ class NeighbourCheck:
             if "version" in info
         }
         boots = self._store.announced_boots()
+        self.saw_zookeeper = True
         others = {name: info for name, info in members.items() if not _is_announced(name, info.get("boot"), boots)}
         if others:
             hosts, _, path = self._settings.zookeeper.rstrip("/").partition("/")
             yield Neighbours(
                 place=f"ZooKeeper's path /{path}",
-                names=sorted(f"{name} on {info.get('host')}" for name, info in others.items()),
+                names=sorted(f"{name} on {info.get('host')} (pid {info.get('pid')})" for name, info in others.items()),
                 cure=_OWN_PATH.format(hosts=hosts, path=path or "dts"),
                 session=max(float(info.get("session", self._settings.session)) for info in others.values()),
                 beside_ours=len(others) < len(members),
@@ -130,6 +155,40 @@ class NeighbourCheck:
                 session=self._settings.session,
                 beside_ours=others != members,
             )
+
+
+class PathGuard:
+    """Makes the check for a process that has started without it, before its first node in ZooKeeper. Thread-safe."""
+
+    def __init__(self, check: NeighbourCheck, clock: "Clock", lost: threading.Event | None) -> None:
+        """`lost` is set if the path is taken. The next boot then refuses to start."""
+        self._check = check
+        self._clock = clock
+        self._lost = lost
+        self._was_away = True
+        self._not_before = 0.0
+        self._passed = False
+
+    def __call__(self) -> None:
+        """Raise Unavailable until the path is known to be free or ours."""
+        if self._passed:
+            return
+        asked = self._clock.monotonic()
+        try:
+            found = next(self._check.owners(), None)
+        except Unavailable:
+            self._was_away = True
+            raise
+        if found:
+            if self._lost:
+                self._lost.set()
+            raise Unready(f"{found.finding}. {found.advice}")
+        if self._was_away:
+            self._not_before = self._clock.monotonic() + RETURN_WITHIN
+            self._was_away = False
+        if asked < self._not_before:
+            raise Unready("ZooKeeper is back, and the processes that ran before its outage register first")
+        self._passed = True
 
 
 def _is_announced(name: str, boot: object, boots: Mapping[str, str]) -> bool:

@@ -1,5 +1,6 @@
 """Resources: the connections of a process, and the objects that its parts share."""
 
+import threading
 from collections.abc import Callable
 from contextlib import ExitStack, closing
 from functools import cached_property
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
 
     from common.domain.messages import StatusUpdate
     from common.messaging.kafka.bus import KafkaBus
+    from common.registries.zookeeper.registry import ZooKeeperRegistry
     from common.startup.waker import Waker
     from common.store.base import ScriptObserver
     from common.store.tasks import TaskStore
@@ -50,6 +52,7 @@ class Resources:
         self.health: list[ServiceHealth] = []
         """An entry for each running service of this boot."""
         self._client, self._opened = client, ExitStack()
+        self._zookeeper: ZooKeeperRegistry | None = None
 
     def redis(self, **options: Any) -> "Redis":
         """Return a new client of Redis, with these options of `connect`."""
@@ -67,7 +70,10 @@ class Resources:
         """The registry of live processes and of the leader. Raises BadSetting."""
         from common.registries.factory import create_registry
 
-        return self.opened(create_registry(self.settings, self._client, self.clock))
+        registry = self.opened(create_registry(self.settings, self._client, self.clock))
+        if self.settings.zookeeper and not self.settings.registry:
+            self._zookeeper = cast("ZooKeeperRegistry", registry)
+        return registry
 
     @cached_property
     def waker(self) -> "Waker":
@@ -89,21 +95,27 @@ class Resources:
         """The bus's queue of status updates, only for sending."""
         return self.bus.status()
 
-    def check_neighbours(self, pause: Callable[[float], bool]) -> bool:
+    def check_neighbours(self, pause: Callable[[float], bool], lost: threading.Event | None = None) -> bool:
         """Raise BadSetting if another installation uses our ZooKeeper path or Kafka topics. Internal.
 
         Only the servers that this process uses are checked. It may wait, and returns False if `pause` ended that.
+        If ZooKeeper is away, its path is checked later, and `lost` is set if that is taken.
         """
         settings = self.settings
         uses_zookeeper = "registry" in vars(self) and settings.zookeeper
         uses_kafka = "bus" in vars(self) and settings.kafka and not settings.bus
         if not (uses_zookeeper or uses_kafka):
             return True
-        from common.startup.neighbours import NeighbourCheck
+        from common.startup.neighbours import NeighbourCheck, PathGuard
 
         bus = cast("KafkaBus", self.bus) if uses_kafka else None
         with closing(self._client()) as redis:
-            return NeighbourCheck(settings, self.store(redis), self.registry, bus).admit(pause, self.clock)
+            check = NeighbourCheck(settings, self.store(redis), self.registry, bus)
+            admitted = check.admit(pause, self.clock)
+        if self._zookeeper and not check.saw_zookeeper:
+            later = NeighbourCheck(settings, self.store(), self._zookeeper, None)
+            self._zookeeper.guard(PathGuard(later, self.clock, lost))
+        return admitted
 
     def opened(self, resource: C) -> C:
         """Let `close` also close this, and return it."""

@@ -4,14 +4,14 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 
 from common.contracts import Registry
-from common.domain.errors import Unavailable
+from common.domain.errors import Unavailable, Unready
 from common.features.queries.hold import Hold
 from common.features.queries.reader import TaskReader
 from common.features.upgrades.agents import fields_lacking
 from common.features.upgrades.store import Features
 from common.features.upgrades.versions import DEPENDENCIES, JOINED_AGENTS
 from common.startup.announcer import unannounced_processes
-from dts_tools.doctor.verdicts import CheckResult, bad, ok, unknown, warn
+from dts_tools.doctor.verdicts import CheckResult, Verdict, bad, ok, unknown, warn
 
 NAMES = ("scheduler", "task-manager", "task-api")
 SCHEDULERS, MANAGERS, APIS = "live-schedulers", "live-managers", "live-apis"
@@ -29,6 +29,8 @@ def role_checks(store: TaskReader, registry: Registry, api_url: str = "") -> Ite
     for name, check in zip(NAMES, (_scheduler, _manager, _api), strict=True):
         try:
             yield check(store, registry, api_url)
+        except Unready as error:
+            yield unknown(name, str(error))
         except Unavailable as error:
             yield unknown(name, str(error), "the registry can't be reached: check DTS_ZOOKEEPER or DTS_REGISTRY")
     with suppress(Unavailable):
@@ -36,6 +38,16 @@ def role_checks(store: TaskReader, registry: Registry, api_url: str = "") -> Ite
             yield _versions(store, old)
         if DEPENDENCIES in _used_features(store):
             yield _uv(store)
+
+
+def with_other_brokers(checks: Sequence[CheckResult], mismatch: str) -> Iterator[CheckResult]:
+    """Yield the checks of a command that lacks the server's ZooKeeper or Kafka, and so may not see its processes."""
+    yield warn("brokers", mismatch, "run this with the server's DTS_ZOOKEEPER and DTS_KAFKA, and their logins")
+    for check in checks:
+        if check.name in NAMES and check.verdict is Verdict.BAD:
+            yield unknown(check.name, "not found without the server's DTS_ZOOKEEPER and DTS_KAFKA")
+        else:
+            yield check
 
 
 def _hold(hold: Hold) -> CheckResult:

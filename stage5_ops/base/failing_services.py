@@ -20,7 +20,7 @@ from common.text.decoding import UNSAFE
 GROUP = "failing-services"
 FAILS_FOR, HANGS_FOR = 10.0, 90.0
 """For how many seconds a service must fail, or one step must last, to be reported. A step may wait for a minute."""
-_Line = Annotated[str, AfterValidator(lambda text: UNSAFE.sub(" ", text[:300]))]
+_Line = Annotated[str, AfterValidator(lambda text: UNSAFE.sub(" ", text[:1000]))]
 _QUOTED = (DtsError, OSError, TypeError, AttributeError, NameError, ImportError)
 """The texts of other errors often quote data, which may be a secret."""
 

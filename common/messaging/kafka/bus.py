@@ -21,7 +21,7 @@ from common.domain.messages import (
     join_heartbeat,
 )
 from common.messaging.kafka.dead_letters import DeadLetterReader
-from common.messaging.kafka.queue import DEAD, Codec, Headers, KafkaQueue
+from common.messaging.kafka.queue import DEAD, Codec, Headers, KafkaQueue, dead_letter_topic
 from common.messaging.kafka.traffic import traffic
 from common.transports.kafka.client import KafkaConnections, Topic
 
@@ -112,6 +112,13 @@ class KafkaBus:
         with self._link.admin() as admin:
             group = admin.describe_groups([self.logs_group])[self.logs_group]
         return [member["client_id"] for member in group["members"]]
+
+    def needed_topics(self) -> list[Topic]:
+        """Return the topics that all agents share, and all those for dead letters. Raises Unavailable. Internal."""
+        prefix = f"{self._prefix}{DISPATCH}."
+        inboxes = [name for name in self._link.topics() if name.startswith(prefix) and not name.endswith(DEAD)]
+        dead = map(dead_letter_topic, [self._status.name, self._logs.name, *inboxes])
+        return [self._status, self._logs, self._beats, *dead]
 
     def unreplicated(self) -> list[str]:
         """Return the topics of this bus that have a partition with only one copy. Raises Unavailable. Internal."""

@@ -94,7 +94,7 @@ class KafkaQueue(Generic[T]):
 
     @property
     def _dead(self) -> Topic:
-        return Topic(f"{self._name}{DEAD}", 1, DEAD_LETTER_RETENTION)
+        return dead_letter_topic(self._name)
 
     def put(self, bodies: Iterable[T]) -> None:
         waiting = list(bodies)
@@ -333,3 +333,8 @@ def _noted(offsets: set[int]) -> str:
     while len(text := json.dumps(runs, separators=(",", ":"))) > MOST_METADATA:
         runs = runs[: len(runs) * MOST_METADATA // len(text)]
     return text if runs else ""
+
+
+def dead_letter_topic(name: str) -> Topic:
+    """Return the topic for the invalid messages of the topic `name`. Internal."""
+    return Topic(f"{name}{DEAD}", 1, DEAD_LETTER_RETENTION)

@@ -82,6 +82,7 @@ class ZooKeeperClient:
         self._requested_timeout, self._on_reconnect, self._on_disconnect = seconds, back, doubt
         self._granted = 0.0
         self._closing = False
+        self.before_create: Callable[[], None] = lambda: None
         self._lock = threading.Lock()
         self.zk = _Client(hosts, seconds, access)
         self.zk.add_listener(self._changed)
@@ -128,6 +129,7 @@ class ZooKeeperClient:
 
     def create(self, path: str, text: bytes, *, sequence: bool = False) -> None:
         """Create an ephemeral node and its missing parents. Raises NodeExistsError."""
+        self.before_create()
         while True:
             try:
                 self._answer(self.zk.create_async(path, text, ephemeral=True, sequence=sequence))
@@ -156,6 +158,7 @@ class ZooKeeperClient:
 
     def replace(self, path: str, text: bytes) -> None:
         """Replace a node by an ephemeral one, in one transaction. Raises NoNodeError if it does not exist."""
+        self.before_create()
         act = self.zk.transaction()
         act.delete(path)
         act.create(path, text, ephemeral=True)
@@ -324,6 +327,14 @@ def check_hosts(hosts: str) -> None:
         raise _bad(hosts, "blanks and users are not allowed")
     if chroot and not all(part and part not in (".", "..") for part in chroot.rstrip("/").split("/")):
         raise _bad(hosts, f"/{chroot} is not a valid path")
+    if "," in chroot:
+        # Not refused, because running systems may have such a path.
+        log.warning(
+            "DTS_ZOOKEEPER: only %s is used, with the path /%s. Write the path once, like zk1:2181,zk2:2181/dts, "
+            "and restart all processes together",
+            names,
+            strip_credentials(chroot),
+        )
 
 
 def _bad(hosts: str, why: str) -> BadSetting:

@@ -35,8 +35,9 @@ ERROR_TABLE: Sequence[tuple[tuple[type[Exception], ...], type[Unavailable], str]
         (exceptions.NoAuthError, exceptions.AuthFailedError, exceptions.InvalidACLError),
         Unready,
         (
-            "ZooKeeper refuses it: this node belongs to another user; give all processes the same DTS_ZOOKEEPER_AUTH. "
-            "That user needs all permissions on the path in DTS_ZOOKEEPER, or the permission to create it"
+            "ZooKeeper refuses it: this node belongs to another user. Give each installation its own path in "
+            "DTS_ZOOKEEPER, like /dts-2, and all its processes the same DTS_ZOOKEEPER_AUTH. "
+            "That user needs all permissions on the path, or the permission to create it"
         ),
     ),
     (
@@ -44,8 +45,8 @@ ERROR_TABLE: Sequence[tuple[tuple[type[Exception], ...], type[Unavailable], str]
         Unready,
         # Despite its name, the first error is the answer to any missing login.
         (
-            "ZooKeeper refuses it: it demands a login; set DTS_ZOOKEEPER_AUTH=user:password. If that is set, allow digest "
-            "logins there (enforce.auth.schemes), because dts does not support SASL"
+            "ZooKeeper refuses it: it demands a login; set DTS_ZOOKEEPER_AUTH=user:password. If that is set, "
+            "allow digest logins there (enforce.auth.schemes), because dts does not support SASL"
         ),
     ),
     (

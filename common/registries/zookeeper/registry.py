@@ -44,6 +44,10 @@ class ZooKeeperRegistry(PollingRegistry):
         super().__init__(session, clock)
         self._link = ZooKeeperClient(hosts, session, self._wake_all, self._mark_all_uncertain, access)
 
+    def guard(self, check: Callable[[], None]) -> None:
+        """Call `check` before each new node of a member or candidate. It raises Unavailable to delay that. Internal."""
+        self._link.before_create = check
+
     def leader(self, office: str) -> tuple[str, int] | None:
         self._link.session(within=ANSWER_WITHIN)
         return leader_of(self._link, office)
@@ -132,6 +136,8 @@ class _View:
         self._read_at = 0.0
 
     def look(self) -> Mapping[str, Info]:
+        # A watch may begin before the first connection.
+        self._link.session()
         names = self._link.children(self._path, self._woken)
         # Stored before the next request, because each change is notified only once.
         self._known = self._still_known()

@@ -184,6 +184,25 @@ class KafkaConnections:
                 correct_settings(admin, existing, LARGEST)
         self._made.update(topic.name for topic in missing)
 
+    def uncreatable(self, topics: Sequence[Topic]) -> dict[str, str]:
+        """Return the missing topics that our user may not create, each with the command that creates it. Internal.
+
+        Creates nothing. Raises Unavailable.
+        """
+        existing = self.topics()
+        missing = {topic.name: topic for topic in topics if topic.name not in existing}
+        if not missing:
+            return {}
+        wanted = {name: topic.settings for name, topic in missing.items()}
+        with self.admin() as admin:
+            answers = admin.create_topics(wanted, validate_only=True, raise_errors=False)
+        errors = {answer["name"]: kafka_error.for_code(answer["error_code"]) for answer in answers["topics"]}
+        return {
+            name: _create_command(name, topic)
+            for name, topic in missing.items()
+            if issubclass(errors[name], kafka_error.AuthorizationError)
+        }
+
     def doubt(self, topic: Topic) -> None:
         """Let the next `make` check this topic again, because it may have been deleted."""
         self._made.discard(topic.name)

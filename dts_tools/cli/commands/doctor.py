@@ -197,7 +197,7 @@ def _check_store(
     from dts_tools.cli.connection import record_audit
     from dts_tools.doctor.brokers import broker_checks
     from dts_tools.doctor.own_parts import transport_checks
-    from dts_tools.doctor.roles import role_checks
+    from dts_tools.doctor.roles import role_checks, with_other_brokers
     from dts_tools.doctor.server import server_checks
     from dts_tools.doctor.store_check import StoreCheck
     from dts_tools.doctor.verdicts import unknown
@@ -209,6 +209,10 @@ def _check_store(
         with _registry(place, settings) as registry:
             report.roles += role_checks(place.store, registry, settings.api_url)
             report.roles += broker_checks(settings, place.store, registry)
+    # Other checks report a store that can't be read.
+    with suppress(DtsError, ResponseError):
+        if mismatch := _server_plugin().brokers_mismatch(settings, place.store):
+            report.roles = list(with_other_brokers(report.roles, mismatch))
     report.examination = StoreCheck(place.store, place.redis, place.clock, options, progress)
     try:
         report.examination.run()

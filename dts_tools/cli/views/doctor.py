@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from dts_tools.doctor.report import Report
 from dts_tools.doctor.rules import Finding
@@ -10,6 +11,8 @@ from dts_tools.output.console import Cell, on_terminal, print_details, print_jso
 
 SHOWN = 20
 """How many findings are shown on a terminal."""
+LONG_REASON = 100
+"""A reason for unknown checks is not repeated in each row if it has more characters."""
 _STYLES = {Verdict.OK: "green", Verdict.WARN: "yellow", Verdict.BAD: "bold red", Verdict.UNKNOWN: "magenta"}
 _TITLES = {"machine": "This machine", "redis": "Redis", "processes": "Processes", "store": "Stored data"}
 _CLOSING = {
@@ -58,11 +61,21 @@ def _rows(report: Report) -> Iterator[tuple[str, ...]]:
     for finding in report.findings:
         found[finding.rule.name].append(finding)
     for checks in report.sections.values():
-        for checked in checks:
+        for checked in _without_repeats(checks):
             if checked.name not in found:
                 yield checked.verdict, checked.name, "", checked.seen, checked.advice
             for finding in found.get(checked.name, ()):
                 yield _verdict(finding), checked.name, finding.subject, finding.seen, finding.done or checked.advice
+
+
+def _without_repeats(checks: Sequence[CheckResult]) -> Iterator[CheckResult]:
+    first_with: dict[str, str] = {}
+    for checked in checks:
+        first = first_with.setdefault(checked.seen, checked.name)
+        if checked.verdict is Verdict.UNKNOWN and first != checked.name and len(checked.seen) > LONG_REASON:
+            yield replace(checked, seen=f"the same reason as for {first}")
+        else:
+            yield checked
 
 
 def _show_checks(checks: Sequence[CheckResult]) -> None:
@@ -72,7 +85,10 @@ def _show_checks(checks: Sequence[CheckResult]) -> None:
     }:
         print_details([("not checked", ", ".join(checked.name for checked in checks)), ("why", checks[0].seen)])
         return
-    rows = [(checked.name, Cell(checked.verdict, _STYLES[checked.verdict]), checked.seen) for checked in checks]
+    rows = [
+        (checked.name, Cell(checked.verdict, _STYLES[checked.verdict]), checked.seen)
+        for checked in _without_repeats(checks)
+    ]
     print_table(("check", "verdict", "found"), rows)
 
 

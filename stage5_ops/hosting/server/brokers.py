@@ -21,6 +21,15 @@ def agree_on_brokers(settings: Settings, store: TaskStore) -> None:
         )
 
 
+def brokers_mismatch(settings: Settings, store: TaskStore) -> str:
+    """Return how a command's settings differ from those of the store's servers, or ''. Raises Unavailable."""
+    used = ServerStore(store.redis, store.keys).brokers()
+    ours = _brokers(settings)
+    if used in ("", ours):
+        return ""
+    return f"`dts server` last started with {used}, but this command is set to use {ours}"
+
+
 def _brokers(settings: Settings) -> str:
     """The text is stored and compared, so don't reword it. It has no hosts, because those may change one by one."""
     path = settings.zookeeper.partition("/")[2].strip("/")

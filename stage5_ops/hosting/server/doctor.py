@@ -7,8 +7,9 @@ from pathlib import Path
 from common.process.environment import PREFIX
 from stage5_ops.base.data_directory import ARCHIVE_SETTINGS, DataDirectory
 from stage5_ops.base.data_option import directory_of_socket, own_directory
+from stage5_ops.hosting.server.brokers import brokers_mismatch
 
-__all__ = ["directory_of_socket", "directory_variables", "own_directory"]
+__all__ = ["brokers_mismatch", "directory_of_socket", "directory_variables", "own_directory"]
 
 
 @contextmanager

@@ -19,11 +19,12 @@ from typing import NamedTuple
 
 from redis import Redis
 
-from common.domain.errors import Unavailable
+from common.domain.errors import BadSetting, Unavailable
 from common.process import running
 from common.process.plugins import plugin_modules
 from common.process.service import PAUSE_AFTER_ERROR, Service, ServiceHost
 from common.process.settings import Settings
+from common.startup.member import RegisteredProcess
 from common.startup.resources import Resources
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
@@ -137,7 +138,17 @@ def _run_api(settings: Settings, client: Client, data: Path | None, host: Host) 
     if host.rests:
         _end_old_sessions(settings, client, signals, "api")
         api = partial(api, create_resources=with_long_sessions)
-    running.run(api, signals)
+    running.run(lambda: _when_path_is_ours(api(), signals), signals)
+
+
+def _when_path_is_ours(api: RegisteredProcess, signals: running.Signals) -> RegisteredProcess:
+    """Wait, so that the API neither replaces the node of another installation's API nor calls its managers."""
+    while not signals.stop.is_set():
+        # The manager reports the refusal, because it also checks Kafka.
+        with suppress(BadSetting):
+            if api.resources.check_neighbours(signals.stop.wait, api.lost):
+                return api
+    raise SystemExit(0)
 
 
 def run_agent(data: Path, identity: LocalIdentity, settings: Settings, cgroup: Path | None) -> None:

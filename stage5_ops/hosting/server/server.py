@@ -290,8 +290,10 @@ class Server:
 
     def _wait_until_ready(self, supervisor: Supervisor) -> bool:
         """Returns False if the server was stopped first. Raises BadSetting if a part refuses its settings."""
+        supervisor.starting = True
         while not supervisor.stopping():
             if self._endpoint.is_ready():
+                supervisor.starting = False
                 return True
             supervisor.step(0.03)
             if refused := [part.name for part in supervisor.parts if part.refused]:

@@ -92,6 +92,11 @@ class ServerStore:
         with redis_errors():
             self._redis.eval(ALLOW_WHEN_FULL + _END_TERM, 1, self._keys.office("scheduler"), scheduler)
 
+    def brokers(self) -> str:
+        """Return the brokers that are in use; '' before the first server has started."""
+        with redis_errors():
+            return str(self._redis.hget(self._own.brokers, "*") or "")
+
     def propose_brokers(self, server: str, brokers: str, servers: Sequence[str]) -> tuple[str, list[str]]:
         """Record the brokers of a starting server. They come into use when all `servers` have proposed them.
 

@@ -70,6 +70,8 @@ class Supervisor:
         self.valkey: Valkey | None = None
         """The store to keep running. Set it after its first start, unless there is a `member`."""
         self.member: Member | None = None
+        self.starting = False
+        """While it is set, the caller stops the server if a part refuses its settings."""
         self._store_backoff, self._disk_full = Backoff(started=time.monotonic()), False
         self._stop_requests = 0
         # Signals arrive as bytes in a pipe, so that one `select` waits for them and for Valkey's output.
@@ -111,6 +113,8 @@ class Supervisor:
                 continue
             if code is not None:
                 part.refused, pause = code == REFUSED, part.backoff.failed(time.monotonic())
+                if part.refused and self.starting:
+                    continue
                 log.error("the %s %s; it starts again in %g s", part.name, describe_exit(code), pause)
             if not (part.pid or self.stopping()) and time.monotonic() >= part.backoff.due:
                 self._start(part)

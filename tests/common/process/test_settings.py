@@ -236,3 +236,10 @@ def test_the_number_of_replicas_becomes_part_of_the_url(environ: dict[str, str],
 def test_a_time_with_a_unit_is_refused_with_the_right_form() -> None:
     with pytest.raises(BadSetting, match=r"DTS_ARCHIVE_RETENTION: .* without a unit; times are in seconds"):
         Settings.load({"DTS_ARCHIVE_RETENTION": "30d"})
+
+
+def test_a_path_after_each_zookeeper_host_gets_a_warning(caplog: pytest.LogCaptureFixture) -> None:
+    check_hosts("host1,host2/dts")
+    assert not caplog.text
+    check_hosts("host1/dts,host2/dts")
+    assert "only host1 is used" in caplog.text

@@ -1,6 +1,8 @@
 """Two installations on one ZooKeeper or Kafka, and the cases that only look like that."""
 
 import json
+import os
+import signal
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, suppress
 from functools import partial
@@ -97,15 +99,50 @@ def test_another_installation_is_refused_even_if_it_had_a_process_of_the_same_na
     second.store().announce("scheduler host", [], None, 60, boot="killed")
     with pytest.raises(BadSetting, match=r"scheduler host on .* own path, like DTS_ZOOKEEPER=\S+/dts-2"):
         Pauses().until_admitted(second)
+    assert [check.verdict for check in broker_checks(second.settings, second.store(), second.registry)] == ["bad"]
+    second.redis().hset(second.keys.hold, "since", "2020-01-01T00:00:00.000Z")
+    with pytest.raises(BadSetting, match="To rehearse a restore, unset DTS_ZOOKEEPER"):
+        Pauses().until_admitted(second)
+
+
+def begin_during_outage(resources: Resources, zookeeper: Cluster) -> RegisteredProcess:
+    process = RegisteredProcess(resources, "scheduler", [], "")
+    pid = zookeeper.member("zookeeper").pid
+    assert pid
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr("common.registries.zookeeper.client.ANSWER_WITHIN", 0.1)
+            assert process.begin(lambda _: True)
+    finally:
+        os.kill(pid, signal.SIGCONT)
+    return process
+
+
+def test_after_a_start_during_an_outage_only_our_own_process_registers(
+    scheduler: RegisteredProcess, create: Create, zookeeper: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("common.startup.neighbours.RETURN_WITHIN", 0.1)
+    schedulers = partial(scheduler.resources.registry.members, "live-schedulers")
+    with ExitStack() as stack:
+        second = begin_during_outage(create(DTS_NAMESPACE="second:"), zookeeper)
+        stack.callback(second.end)
+        until(second.lost.is_set)
+        assert schedulers()["host"]["boot"] == scheduler.resources.boot
+        ours = create()
+        ours.member = "further"
+        stack.callback(begin_during_outage(ours, zookeeper).end)
+        until(lambda: "further" in schedulers())
 
 
 @pytest.mark.usefixtures("scheduler")
 def test_a_further_process_starts_at_once_even_beside_an_intruder_which_doctor_names(create: Create) -> None:
     ours = create()
-    register(create(), "intruder", version="0.16.0", host="there")
+    register(create(), "intruder", version="0.16.0", host="there", pid=7)
     assert Pauses().until_admitted(ours) == 0
     [check] = broker_checks(ours.settings, ours.store(), ours.registry)
-    assert check.seen.endswith("namespace: scheduler intruder on there")
+    assert check.seen.endswith("namespace: scheduler intruder on there (pid 7)")
+    assert check.verdict == "warn"
 
 
 @pytest.mark.usefixtures("scheduler")
@@ -194,6 +231,11 @@ def test_another_installation_is_refused_on_the_same_topics(create: Create, kafk
     # Names of topics have an underscore in place of a colon.
     with pytest.raises(BadSetting, match=r"manager host\. Give this installation its own topics"):
         Pauses().until_admitted(on_kafka("_"))
+    register(create(), version="1")
+    on_both = create(DTS_KAFKA=first.settings.kafka, DTS_NAMESPACE=name + "_")
+    assert on_both.bus
+    with pytest.raises(BadSetting, match=r"its own path.* its own topics"):
+        Pauses().until_admitted(on_both)
     first.redis().flushdb()
     assert Pauses(60, logs.close).until_admitted(on_kafka(":")) >= 60
 
@@ -207,8 +249,9 @@ def test_stage_5_runs_tasks_beside_another_installation_only_under_its_own_path(
     with roles(tmp_path, environ) as first:
         first.start(*names)
         with roles(tmp_path / "second", environ | {"DTS_NAMESPACE": "second:"}) as second:
-            second.start(*names, logs="has processes of another Redis or namespace")
-            for name in names:
+            with_store = [name for name in names if name != "api-1"]
+            second.start(*with_store, logs="has processes of another Redis or namespace")
+            for name in with_store:
                 second.stop(name)
                 assert "ready" not in second.log(name)
                 assert "Traceback" not in second.log(name)

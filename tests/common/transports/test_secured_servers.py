@@ -272,7 +272,8 @@ def _prepare_for_guest(kafka: SecuredKafka, prefix: str, *operations: ACLOperati
 @pytest.mark.usefixtures("kafka")
 def test_without_the_permission_create_a_missing_topic_is_named_and_none_is_deleted(kafka_by_tls: SecuredKafka) -> None:
     _prepare_for_guest(kafka_by_tls, "managed-", ACLOperation.DELETE)
-    with closing(KafkaBus(link_by(kafka_by_tls, "PLAIN", DTS_KAFKA_USER="guest"), "managed-", 60)) as bus:
+    guest = link_by(kafka_by_tls, "PLAIN", DTS_KAFKA_USER="guest")
+    with closing(KafkaBus(guest, "managed-", 60)) as bus:
 
         def refusal() -> str:
             with pytest.raises(Unavailable) as raised:
@@ -281,6 +282,10 @@ def test_without_the_permission_create_a_missing_topic_is_named_and_none_is_dele
 
         until(lambda: f"managed-{DISPATCH}.agent-2: the user lacks the permission Create" in refusal())
         assert bus.destinations() == []
+        with closing(link_by(kafka_by_tls, "PLAIN")) as admin:
+            assert admin.uncreatable(bus.needed_topics()) == {}
+        for_dead_letters = [f"managed-{name}.dlq" for name in (STATUS, LOGS, f"{DISPATCH}.agent-1")]
+        assert list(guest.uncreatable(bus.needed_topics())) == for_dead_letters
 
 
 def test_stage_5_works_with_all_connections_secured_and_a_kafka_user_who_may_create_nothing(

@@ -31,7 +31,7 @@ def banner(text: str) -> str:
         ({"leader": None}, "No scheduler is leading, so tasks are accepted but not started.", "no-leader"),
         (
             {"health": [{"name": "registry", "kind": "ZooKeeper", "ok": False, "why": "it is away", "took": None}]},
-            "ZooKeeper does not answer: it is away.",
+            "ZooKeeper is unavailable: it is away.",
             "server-down",
         ),
     ],

@@ -161,6 +161,21 @@ def test_on_a_terminal_a_common_reason_for_failed_checks_is_shown_once() -> None
         assert name in screen
 
 
+def test_in_a_pipe_a_long_reason_is_shown_once_in_each_section(capsys: pytest.CaptureFixture[str]) -> None:
+    why = "long" * 30
+    doctor_view.show(Report(why=why))
+    assert capsys.readouterr().out.count(why) == 3
+
+
+def test_without_the_brokers_of_the_server_no_scheduler_is_said_to_be_missing(doctor: Doctor, redis: Redis) -> None:
+    redis.set("leader:epoch", 1)
+    assert rows(doctor())["scheduler"][0] == "bad"
+    redis.hset("server:brokers", "*", "ZooKeeper at /dts and Kafka")
+    report = rows(doctor())
+    assert report["scheduler"][0] == "unknown"
+    assert "ZooKeeper at /dts" in report["brokers"][1]
+
+
 def shown(report: Report) -> str:
     class Terminal(io.StringIO):
         def isatty(self) -> bool:
@@ -231,4 +246,4 @@ def test_missing_permissions_are_reported(doctor: Doctor, monkeypatch: pytest.Mo
     monkeypatch.setattr(Redis, "scan", refused)
     result = doctor()
     assert (result.exit_code, rows(result)["queues"][0]) == (ExitCode.USAGE, "unknown")
-    assert "NOPERM" in rows(result)["queues"][1]
+    assert "NOPERM" in rows(result)["indexes"][1]

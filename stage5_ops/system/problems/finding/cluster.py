@@ -32,8 +32,11 @@ def servers(survey: Survey) -> Iterator[Problem]:
     cluster = survey.cluster
     down = {server.get("kind", server["name"]): server["why"] for server in cluster["health"] if not server["ok"]}
     for name, why in down.items():
-        summary = phrase("found.server", "{} does not answer: {}.", name, why)
-        advice = phrase("found.server-do", "Restart it, or check the network. Running tasks continue.")
+        summary = phrase("found.server", "{} is unavailable: {}.", name, why)
+        text = (
+            "If it refuses dts, remove that cause. Otherwise restart it, or check the network. Running tasks continue."
+        )
+        advice = phrase("found.server-do", text)
         yield Problem(ProblemKind.SERVER_DOWN, name, summary, advice, page="/system")
     # Without the registry, the schedulers are unknown.
     if cluster["schedulers"] is None:
@@ -52,8 +55,7 @@ def foreign_leader(survey: Survey, registry: Registry | None) -> Iterator[Proble
         neighbours = list(NeighbourCheck(survey.settings, survey.store, registry, None).find())
     except Unavailable:
         return
-    names = [name for found in neighbours for name in found.names]
-    if any(name.startswith(f"scheduler {leader['scheduler']} on ") for name in names):
+    if any(found.has_scheduler(leader["scheduler"]) for found in neighbours):
         text = "The leader in ZooKeeper, {}, uses another Redis or namespace, so tasks are accepted but not started."
         summary = phrase("found.foreign-leader", text, leader["scheduler"])
         text = "If this lasts for a minute, give each installation its own path in DTS_ZOOKEEPER, and restart it."
