@@ -24,11 +24,19 @@ class RegisteredProcess:
         """
         self._role, self._ready, self._info = role, ready, {"version": release(), **info}
         self.lost: threading.Event = ForwardingEvent()
-        """Set if a feature comes into use that this process lacks. Its next boot then refuses to start."""
+        """Set if a feature comes into use that this process lacks, or if another installation has its ZooKeeper path.
+
+        Its next boot then refuses to start.
+        """
         self._announcer: FeatureAnnouncer | None = None
         if role in ROLES:
             self._announcer = FeatureAnnouncer(
-                resources.store(), resources.registry, f"{role} {resources.member}", self.lost, resources.clock
+                resources.store(),
+                resources.registry,
+                f"{role} {resources.member}",
+                self.lost,
+                resources.clock,
+                boot=resources.boot,
             )
             self._announcer.used = resources.used_features
             services = [resources.waker.tasks.wakes(self._announcer, 0, alone=8), resources.waker, *services]
@@ -42,10 +50,16 @@ class RegisteredProcess:
 
     def begin(self, pause: Callable[[float], bool]) -> bool:
         resources = self.resources
+        registry = resources.registry
+        # A task-api has no announcer, and may have no store to compare with.
         if self._announcer:
+            if not resources.check_neighbours(pause, self.lost):
+                return False
             self._announcer.admit()
         info = {"boot": resources.boot, "host": socket.gethostname(), "pid": os.getpid(), **self._info}
-        resources.registry.register(f"live-{self._role}s", resources.member, info)
+        if resources.settings.zookeeper:
+            info["session"] = resources.settings.session
+        registry.register(f"live-{self._role}s", resources.member, info)
         self.host.start()
         logging.getLogger(f"dts.{self._role}").info("ready: %s", self._ready)
         return True

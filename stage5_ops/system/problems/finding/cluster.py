@@ -2,6 +2,9 @@
 
 from collections.abc import Iterator
 
+from common.contracts import Registry
+from common.domain.errors import Unavailable
+from common.startup.neighbours import NeighbourCheck
 from common.text.phrases import phrase
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.problems.finding.survey import Survey
@@ -29,8 +32,11 @@ def servers(survey: Survey) -> Iterator[Problem]:
     cluster = survey.cluster
     down = {server.get("kind", server["name"]): server["why"] for server in cluster["health"] if not server["ok"]}
     for name, why in down.items():
-        summary = phrase("found.server", "{} does not answer: {}.", name, why)
-        advice = phrase("found.server-do", "Restart it, or check the network. Running tasks continue.")
+        summary = phrase("found.server", "{} is unavailable: {}.", name, why)
+        text = (
+            "If it refuses dts, remove that cause. Otherwise restart it, or check the network. Running tasks continue."
+        )
+        advice = phrase("found.server-do", text)
         yield Problem(ProblemKind.SERVER_DOWN, name, summary, advice, page="/system")
     # Without the registry, the schedulers are unknown.
     if cluster["schedulers"] is None:
@@ -39,6 +45,21 @@ def servers(survey: Survey) -> Iterator[Problem]:
         summary = phrase("found.leader", "No scheduler is leading, so tasks are accepted but not started.")
         advice = phrase("found.leader-do", "Restart `dts server`, or start a scheduler. Its log says why it stopped.")
         yield Problem(ProblemKind.NO_LEADER, "", summary, advice, page="/system")
+
+
+def foreign_leader(survey: Survey, registry: Registry | None) -> Iterator[Problem]:
+    """Yield a leader of another installation. Two that start at the same moment don't refuse each other."""
+    if not (registry and survey.settings.zookeeper and (leader := survey.cluster["leader"])):
+        return
+    try:
+        neighbours = list(NeighbourCheck(survey.settings, survey.store, registry, None).find())
+    except Unavailable:
+        return
+    if any(found.has_scheduler(leader["scheduler"]) for found in neighbours):
+        text = "The leader in ZooKeeper, {}, uses another Redis or namespace, so tasks are accepted but not started."
+        summary = phrase("found.foreign-leader", text, leader["scheduler"])
+        text = "If this lasts for a minute, give each installation its own path in DTS_ZOOKEEPER, and restart it."
+        yield Problem(ProblemKind.NO_LEADER, "", summary, phrase("found.foreign-leader-do", text), page="/system")
 
 
 def archive(survey: Survey) -> Iterator[Problem]:

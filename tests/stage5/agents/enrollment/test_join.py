@@ -105,7 +105,6 @@ def test_each_task_api_makes_room_for_more_agents(api: ConsoleApp, admin: str, b
         assert answer("db2") == "FULL"
 
 
-@pytest.mark.long
 def test_an_expired_token_admits_only_those_that_have_joined_with_it(
     api: ConsoleApp, admin: str, backend: ConsoleBackend
 ) -> None:
