@@ -7,8 +7,11 @@ from zlib import crc32
 
 from redis import Redis
 
+from common.domain.errors import Rejected
 from common.domain.messages import Heartbeat
 from common.domain.status import Answer
+from common.features.upgrades.store import Features, only_checking
+from common.features.upgrades.versions import LONG_LEASES
 from common.features.workflows.left_out import BACK_WITHIN, OUTAGE
 from common.store.base import milliseconds
 from common.store.keys import Keys
@@ -45,6 +48,15 @@ def renew_every(lease: float, servers: int = 1) -> float:
 def boot_score(boot: str) -> int:
     """Return the score in `agents:by-boot` of an agent with this boot."""
     return crc32(boot.encode())
+
+
+def require_long_leases(store: Features) -> None:
+    """Raise Rejected while an older task-manager runs.
+
+    It reads the length of a lease before it renews it, so its slow renewal could shorten a long lease.
+    """
+    with only_checking():
+        store.require([LONG_LEASES], Rejected)
 
 
 class Renewal(NamedTuple):
@@ -123,9 +135,9 @@ class Presence:
             "reachable", "", keys, [milliseconds(OUTAGE), milliseconds(REACHABLE_EVERY / 2), milliseconds(BACK_WITHIN)]
         )
 
-    def overloaded(self) -> None:
+    def overloaded(self, *, long_leases: bool = False) -> None:
         """Note that the server can't keep up now. Call it about once a second while that lasts."""
-        self._scripts.call("overloaded", "", [self._own.gateway], [milliseconds(OVERLOAD_ENDS_AFTER)])
+        self._scripts.call("overloaded", "", [self._own.gateway], [milliseconds(OVERLOAD_ENDS_AFTER), int(long_leases)])
 
     def overloaded_since(self, now: float) -> float | None:
         """Return when the present overload began, if it has lasted for OVERLOAD_COUNTS_AFTER. Times are seconds."""

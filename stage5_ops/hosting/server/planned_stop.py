@@ -7,15 +7,13 @@ goes on until each agent with tasks has renewed once more.
 import logging
 import time
 
-from common.domain.errors import DtsError, Rejected
+from common.domain.errors import DtsError
 from common.domain.status import Status
-from common.features.upgrades.store import only_checking
-from common.features.upgrades.versions import LONG_LEASES
 from common.process.settings import Settings
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
-from stage5_ops.agents.presence.store import Presence, renew_every
+from stage5_ops.agents.presence.store import Presence, renew_every, require_long_leases
 from stage5_ops.hosting.server.supervisor import Supervisor
 
 log = logging.getLogger("dts.server")
@@ -37,9 +35,7 @@ def lengthen_leases(settings: Settings, supervisor: Supervisor) -> None:
             store = TaskStore(redis, Keys(settings.namespace))
             if not store.any_in([Status.SCHEDULED, Status.DISPATCHED, Status.RUNNING]):
                 return
-            # An older task-manager reads the length before it renews, so a slow renewal could shorten a long lease.
-            with only_checking():
-                store.require([LONG_LEASES], Rejected)
+            require_long_leases(store)
             _await_renewals(Presence(redis, store.keys), supervisor, within)
     except DtsError as error:
         log.warning("agents keep their usual leases: %s", error)

@@ -12,7 +12,7 @@ local boot, new_ttl, reports_readiness = ARGV[3], tonumber(ARGV[4]), ARGV[5] == 
 local unready, heartbeat, boot_score = unpack(ARGV, 6, 8)
 -- For so many ms after a call of stopping.lua, renewals grant long leases.
 local STOPPING_FOR = 10000
--- For so many ms after a sign of overload, leases are STRETCH times as long. Renewals go first, but a large fleet has so
+-- For so many ms after a call of overloaded.lua, leases are STRETCH times as long. Renewals go first, but a large fleet has so
 -- many that they can still be late.
 local OVERLOADED_FOR = 10000
 local STRETCH = 3
@@ -25,8 +25,8 @@ if holder ~= boot or not ttl or redis.call('ZSCORE', evicted, boot) then
   return { 'FENCED' }
 end
 local usual_ttl = tonumber(ttl_before) or ttl
-local stopping, long_ttl, overloaded = unpack(redis.call('HMGET', gateway, 'stopping', 'stoppingLeaseMs', 'overloaded'))
-if overloaded and math.abs(Time.now - overloaded) < OVERLOADED_FOR and redis.call('ZCARD', expiries) > LARGE_FLEET then
+local stopping, long_ttl, stretched = unpack(redis.call('HMGET', gateway, 'stopping', 'stoppingLeaseMs', 'stretched'))
+if stretched and math.abs(Time.now - stretched) < OVERLOADED_FOR and redis.call('ZCARD', expiries) > LARGE_FLEET then
   ttl = math.max(ttl, STRETCH * usual_ttl)
 end
 if stopping and math.abs(Time.now - stopping) < STOPPING_FOR then

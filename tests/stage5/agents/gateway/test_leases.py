@@ -213,7 +213,10 @@ def test_an_overloaded_server_gives_a_large_fleet_longer_leases(rig: Rig) -> Non
     rig.redis.zadd(rig.store.keys.joined("leases"), {f"other-{number}": 1 for number in range(100)})
     rig.service.report_overload()
     assert [agent.ask("renew")["seconds"] for _ in range(2)] == [90, 90]
-    rig.redis.hdel(rig.store.keys.joined("gateway"), "overloaded")
+    rig.redis.hdel(rig.store.keys.joined("gateway"), "stretched")
     assert agent.ask("renew")["seconds"] > 60, "a lease never ends earlier than the agent was told"
     rig.redis.pexpire(rig.store.keys.agent("db1"), 20_000)
     assert agent.ask("renew")["seconds"] == 30
+    rig.store.announce("manager old", [], [], 600)
+    rig.service.report_overload()
+    assert agent.ask("renew")["seconds"] == 30, "an older task-manager could shorten a long lease"
