@@ -7,10 +7,12 @@ import re
 import selectors
 import threading
 import time
-from collections.abc import Callable
+from collections import OrderedDict
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
+from itertools import islice
 from typing import Any, NamedTuple
 
 from gunicorn import util
@@ -50,12 +52,38 @@ class _Answer(NamedTuple):
     body: bytes
 
 
+class _IdleConnections:
+    """Replaces gunicorn's deque, which searches through thousands of connections to remove one."""
+
+    def __init__(self) -> None:
+        self._oldest_first: OrderedDict[Any, None] = OrderedDict()
+
+    def __len__(self) -> int:
+        return len(self._oldest_first)
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self._oldest_first)
+
+    def __getitem__(self, index: int) -> Any:
+        return next(islice(self._oldest_first, index, None))
+
+    def append(self, conn: Any) -> None:
+        self._oldest_first[conn] = None
+
+    def remove(self, conn: Any) -> None:
+        del self._oldest_first[conn]
+
+    def popleft(self) -> None:
+        self._oldest_first.popitem(last=False)
+
+
 class AgentWorker(Worker):
     """gunicorn parses all requests and writes all answers. Any other request gets a thread, as in the base class."""
 
     def __init__(self, app: Any, *args: Any, **options: Any) -> None:
         super().__init__(app, *args, **options)
         self._application = app
+        self.keepalived_conns = _IdleConnections()
         self._incomplete: dict[Any, float] = {}
         """The connections whose requests have begun to arrive, with their deadlines."""
         self._answers: list[_Answer] = []
