@@ -2,10 +2,10 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import cache
 from typing import Any, NamedTuple
 
 from common.domain.attempt import Attempt
-from common.domain.batches import batches
 from common.domain.status import ANSWERS, Answer, Status
 from common.domain.task import Task
 from common.store import BATCH
@@ -116,19 +116,17 @@ class AssignOperations(BaseWriter):
         ]
         return Answer(self._scripts.call("defer", by, keys, [encode_epoch(epoch), *args]))
 
-    def park(self, task_ids: Sequence[str], digest: str, why: str, by: str, epoch: int) -> tuple[Answer, list[str]]:
-        """Move ready tasks with equal requirements from the queue to a line, until `wake`. Only the leader calls this.
+    def park(self, waiting: Sequence[Deferral], by: str, epoch: int) -> tuple[Answer, list[str]]:
+        """Move ready tasks from the queue to the lines of their digests, until `wake`. Only the leader calls this.
 
-        Returns OK or FENCED, and their lines. There are several if large runs of stage 5 take turns.
+        Returns OK or FENCED, and those lines. A digest has several if large runs of stage 5 take turns. Internal.
         """
-        answer = "OK"
-        lines: list[str] = []
-        for part in batches(task_ids, BATCH):
-            keys = [self.keys.epoch, self.keys.pending, *map(self.keys.task, part)]
-            args = [str(encode_epoch(epoch)), digest, encode_line_reason(why), *part]
-            answer, *used = self._scripts.call("park", by, keys, args)
-            lines += used
-        return Answer(answer), lines
+        reason = cache(encode_line_reason)
+        items = (([self.keys.task(task.task_id)], [task.task_id, task.digest, reason(task.why)]) for task in waiting)
+        replies = self._batch("park", by, [self.keys.epoch, self.keys.pending], [encode_epoch(epoch)], items)
+        if [Answer.FENCED] in replies:
+            return Answer.FENCED, []
+        return Answer.OK, sorted({line for _, *lines in replies for line in lines})
 
     def wake(self, wakes: Sequence[Wake], by: str, epoch: int) -> list[Woken]:
         """Put the first tasks of lines into the queue, unless they are there. Only the leader calls this."""

@@ -4,7 +4,6 @@ Tasks with equal requirements wait in one line, in the order of the queue. A lin
 ParkedTaskScan finds out which lines are open, and the assigner calls `wake` before it reads the queue.
 """
 
-from collections import defaultdict
 from collections.abc import Sequence
 
 from common.domain.task import Task
@@ -28,14 +27,8 @@ class Parking:
 
     def park(self, waiting: Sequence[Deferral]) -> list[str]:
         """Move tasks from the queue to their lines, and return those lines."""
-        alike = defaultdict(list)
-        for deferral in waiting:
-            alike[deferral.digest, deferral.why].append(deferral.task_id)
-        lines = []
-        for (digest, why), task_ids in alike.items():
-            answer, used = self._store.park(task_ids, digest, why, self._term.leader, self._term.epoch)
-            self._term.check([answer])
-            lines += used
+        answer, lines = self._store.park(waiting, self._term.leader, self._term.epoch)
+        self._term.check([answer])
         return lines
 
     def park_backlog(self, tasks: Sequence[Task], requirements: Requirements) -> None:

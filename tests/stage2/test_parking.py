@@ -3,8 +3,9 @@
 import pytest
 
 from common.domain.status import Answer
+from common.domain.task import UNPLACEABLE
 from common.features.queries.overview import AGENT_LABEL
-from common.store.assign import Wake
+from common.store.assign import Deferral, Wake
 from dts_tools.doctor.rules import PARKED
 from dts_tools.doctor.stalled_work import StalledWorkCheck
 from stage2_zk.scheduler import overtaking
@@ -130,7 +131,7 @@ def test_a_task_that_an_older_release_has_ended_blocks_no_line(harness: LeaderHa
 def test_only_the_leader_parks_and_wakes(harness: LeaderHarness, backlog: list[str]) -> None:
     ready = harness.submit()
     (line,) = harness.store.lines()
-    assert harness.store.park(ready, "digest", "", "old", EPOCH - 1) == (Answer.FENCED, [])
+    assert harness.store.park([Deferral(ready[0], "", digest="digest")], "old", EPOCH - 1) == (Answer.FENCED, [])
     assert harness.store.wake([Wake(line.name, len(backlog))], "old", EPOCH - 1)[0].answer is Answer.FENCED
     assert [task.task_id for task in harness.store.ready()] == ready
 
@@ -182,3 +183,18 @@ def test_a_backlog_for_a_limit_soon_leaves_the_queue_to_other_tasks(harness: Lea
         harness.assigner.step()
     assert given_to(harness, "plain") == limited[:1] + other
     assert_consistent(harness.redis, harness.keys)
+
+
+def test_a_task_that_ends_in_its_line_keeps_its_reason(harness: LeaderHarness, backlog: list[str]) -> None:
+    harness.store.cancel(backlog, "tester")
+    assert all("no gpu=yes" in harness.store.waiting(task_id) for task_id in backlog)
+
+
+@pytest.mark.long
+def test_tasks_with_different_labels_are_parked_in_batches_and_all_counted(harness: LeaderHarness) -> None:
+    waiting = [Deferral(task_id, UNPLACEABLE, digest=task_id) for task_id in harness.submit(1001)]
+    calls = []
+    harness.store._observer = lambda name, _: calls.append(name)
+    harness.assigner.batches.parking.park(waiting)
+    assert calls == ["park"] * 6
+    assert harness.store.unplaceable_waits()[0] == 1001

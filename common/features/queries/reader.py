@@ -2,7 +2,7 @@
 
 import json
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import Any, NamedTuple
 
@@ -182,6 +182,12 @@ class TaskReader(AgentReader):
             lines.append(Line(name, size, decode_line_reason(reason).get("waiting", ""), task, since))
         return lines
 
+    def _all_lines(self) -> Iterator[Line]:
+        after = ""
+        while lines := self.lines(after):
+            yield from lines
+            after = lines[-1].name
+
     def parked_with(self, task_id: str, limit: int) -> list[str]:
         """Return this id, and those of up to `limit` tasks that are parked in the same line. Internal."""
         with redis_errors():
@@ -231,7 +237,7 @@ class TaskReader(AgentReader):
                 return 0, 0.0
             aside = self._unplaceable_among(self._set_aside(1000))
             now, _ = self._redis.time()
-        lines = [line for line in self.lines() if line.is_unplaceable]
+        lines = [line for line in self._all_lines() if line.is_unplaceable]
         times = [task.due_at or task.created_at for task in aside] + [line.since for line in lines]
         oldest = min(map(_seconds, times), default=now)
         return len(aside) + sum(line.size for line in lines), max(0.0, now - oldest)

@@ -1,29 +1,43 @@
 -- park: moves ready tasks that no agent can take from the queue to their lines (lib/parking.lua). They stay PENDING.
--- Returns {'OK', the lines that got tasks}; {'FENCED'}: the epoch is old
+-- Returns per task {OK, its line}; {STALE_STATE}: it is not ready any more; {FENCED}: the epoch is old
 local Hooks = require 'hooks'
 local Leader = require 'lib.leader'
 local Parking = require 'lib.parking'
 
--- The tasks have the same requirements, of which `digest` is made. `reason` is '' if they only wait for a slot.
-local newest_epoch, pending, tasks = KEYS[8], KEYS[9], { unpack(KEYS, 10) }
-local epoch, digest, reason, ids = ARGV[3], ARGV[4], ARGV[5], { unpack(ARGV, 6) }
-
-if Leader.fenced(newest_epoch, epoch) then
-  return { 'FENCED' }
+local newest_epoch, pending = KEYS[8], KEYS[9]
+local epoch = ARGV[3]
+local count = (#ARGV - 3) / 3
+local function request(n)
+  -- `digest` is made of the task's requirements. `reason` is '' if it only waits for a slot.
+  local id, digest, reason = unpack(ARGV, 3 * n + 1, 3 * n + 3)
+  return KEYS[9 + n], id, digest, reason
 end
-local answer, has_reason = { 'OK' }, {}
-for n, id in ipairs(ids) do
+
+local stale_term = Leader.fenced(newest_epoch, epoch)
+local has_reason = {}
+
+local function park(task, id, digest, reason)
+  if stale_term then
+    return { 'FENCED' }
+  end
   local turn = redis.call('ZSCORE', pending, id)
   redis.call('ZREM', pending, id)
-  if turn and hmget(tasks[n], 'status') == 'PENDING' then
-    local line = 'agents:' .. digest .. ':' .. Hooks.turn.lane(turn)
-    redis.call('HDEL', tasks[n], 'waiting', 'waitingIds')
-    redis.call('ZREM', space .. 'tasks:unplaceable', id)
-    Parking.park(tasks[n], id, line, turn, 0)
-    if not has_reason[line] then
-      has_reason[line] = redis.call('HSET', Parking.reasons, line, reason)
-      answer[#answer + 1] = line
-    end
+  if not turn or hmget(task, 'status') ~= 'PENDING' then
+    return { 'STALE_STATE' }
   end
+  local line = 'agents:' .. digest .. ':' .. Hooks.turn.lane(turn)
+  redis.call('HDEL', task, 'waiting', 'waitingIds')
+  redis.call('ZREM', space .. 'tasks:unplaceable', id)
+  Parking.park(task, id, line, turn, 0)
+  if not has_reason[line] then
+    redis.call('HSET', Parking.reasons, line, reason)
+    has_reason[line] = true
+  end
+  return { 'OK', line }
 end
-return answer
+
+local answers = {}
+for n = 1, count do
+  answers[n] = park(request(n))
+end
+return answers

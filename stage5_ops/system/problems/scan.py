@@ -27,6 +27,7 @@ from stage5_ops.base.failing_services import describe
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.problems import Problem, ProblemKind, ProblemList, split_id
 from stage5_ops.base.settings.store import SharedSettings
+from stage5_ops.system.problems.finding.overload import find_overload
 from stage5_ops.system.problems.grouping import MOST, MOST_WITHOUT_PROJECTS, grouped
 from stage5_ops.system.problems.messages import Message, ProblemMessages
 from stage5_ops.system.problems.store import Entry, ProblemStore, Scan
@@ -134,7 +135,8 @@ class ProblemScan(Service):
             # A reader need not wait for a scan that is under way.
             return self._found
         if not self._lock.acquire(timeout=HANGS_AFTER):
-            return [self._failed(phrase("scan.hangs", "the check takes too long"))]
+            overload = find_overload(self._store, self._store.now())
+            return [*overload, self._failed(phrase("scan.hangs", "the check takes too long"))]
         try:
             if self._clock.monotonic() - self._found_at >= max_age:
                 began = thread_time()

@@ -33,6 +33,19 @@ local function leave(task, id)
   end
 end
 
+-- Like `leave`, for a task that ends. It keeps the reason of its line, which explains why it never started.
+local function leave_with_reason(task, id)
+  local line, own_reason = hmget(task, 'parkedIn', 'waiting')
+  if not line then
+    return
+  end
+  local reason = decoded(redis.call('HGET', reasons, line))
+  if not own_reason and type(reason.waiting) == 'string' and type(reason.waitingIds) == 'string' then
+    redis.call('HSET', task, 'waiting', reason.waiting, 'waitingIds', reason.waitingIds)
+  end
+  leave(task, id)
+end
+
 -- Adds a task that is in no queue to a line. The line gets `score` in its index.
 local function park(task, id, line, turn, score)
   leave(task, id)
@@ -77,4 +90,7 @@ local function wake(task)
   return true
 end
 
-return { reasons = reasons, key_of = key_of, leave = leave, park = park, place_of = place_of, front = front, wake = wake }
+return {
+  reasons = reasons, key_of = key_of, leave = leave, leave_with_reason = leave_with_reason, park = park,
+  place_of = place_of, front = front, wake = wake,
+}

@@ -32,7 +32,7 @@ local function move(id, task, before, after, ...)
   redis.call('ZREM', index[before], id)
   redis.call('ZADD', index[after], Time.now_text, id)
   if final[after] and before == 'PENDING' then
-    Parking.leave(task, id)
+    Parking.leave_with_reason(task, id)
   end
   Hooks.moved.task(id, task, before, after)
 end

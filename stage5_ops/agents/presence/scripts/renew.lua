@@ -12,8 +12,8 @@ local boot, new_ttl, reports_readiness = ARGV[3], tonumber(ARGV[4]), ARGV[5] == 
 local unready, heartbeat, boot_score = unpack(ARGV, 6, 8)
 -- For so many ms after a call of stopping.lua, renewals grant long leases.
 local STOPPING_FOR = 10000
--- For so many ms after a call of overloaded.lua, leases are STRETCH times as long. Renewals go first, but a large fleet has so
--- many that they can still be late.
+-- For so many ms after a call of overloaded.lua, leases are STRETCH times as long. Renewals go first, but a large fleet
+-- has so many that they can still be late.
 local OVERLOADED_FOR = 10000
 local STRETCH = 3
 local LARGE_FLEET = 100

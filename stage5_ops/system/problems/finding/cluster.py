@@ -31,6 +31,9 @@ def servers(survey: Survey) -> Iterator[Problem]:
     """Yield a registry or bus that is down, and a missing leader."""
     cluster = survey.cluster
     down = {server.get("kind", server["name"]): server["why"] for server in cluster["health"] if not server["ok"]}
+    if down.get("Redis") == "no answer" and not survey.settings.registry:
+        # The store has just answered this check, so the slow one is this process.
+        del down["Redis"]
     for name, why in down.items():
         summary = phrase("found.server", "{} is unavailable: {}.", name, why)
         text = (

@@ -86,7 +86,7 @@ class ProblemFinder:
             Check("leader", lambda survey: cluster.foreign_leader(survey, registry), [Kind.NO_LEADER]),
             Check("cluster", cluster.servers, [Kind.SERVER_DOWN, Kind.NO_LEADER]),
             Check("clock", clock.jump, [Kind.CLOCK_JUMPED]),
-            Check("overload", overload.find_overload, [Kind.OVERLOADED]),
+            Check("overload", lambda survey: overload.find_overload(survey.store, survey.now), [Kind.OVERLOADED]),
             Check("agents", agents.find, [Kind.AGENT_LOST, Kind.AGENT_UNREADY, Kind.NO_AGENT_FITS]),
             Check("stalls", stalls.StallCheck(agents).find, stalls.KINDS),
             Check("steps", steps.stuck_steps, [Kind.STEPS_STUCK]),

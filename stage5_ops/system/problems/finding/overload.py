@@ -1,12 +1,10 @@
 """A server that gets more work than it can do. Internal."""
 
-from collections.abc import Iterator
-
+from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from common.text.timestamps import from_seconds
 from stage5_ops.agents.presence.store import Presence
 from stage5_ops.base.problems import Problem, ProblemKind
-from stage5_ops.system.problems.finding.survey import Survey
 
 SUMMARY = phrase("found.overloaded", "The server is overloaded, so tasks start late and their output arrives late.")
 ADVICE = phrase(
@@ -16,8 +14,9 @@ ADVICE = phrase(
 )
 
 
-def find_overload(survey: Survey) -> Iterator[Problem]:
+def find_overload(store: TaskStore, now: float) -> list[Problem]:
     """Task-apis report an overload while their requests wait too long."""
-    since = Presence(survey.store.redis, survey.store.keys).overloaded_since(survey.now)
-    if since is not None:
-        yield Problem(ProblemKind.OVERLOADED, "", SUMMARY, ADVICE, since=from_seconds(since), page="/system")
+    since = Presence(store.redis, store.keys).overloaded_since(now)
+    if since is None:
+        return []
+    return [Problem(ProblemKind.OVERLOADED, "", SUMMARY, ADVICE, since=from_seconds(since), page="/system")]

@@ -30,6 +30,8 @@ class Waiting:
     run: RunRef
     schedule: str
     job: str
+    has_more: bool = False
+    """Whether tasks that were not read wait behind it."""
 
     @classmethod
     def of(cls, task: Task) -> Self:
@@ -65,6 +67,9 @@ class WaitingReader:
         found = {waiting.task.task_id: waiting for waiting in self._read.values()}
         for task_id, (task, _) in self._narrow([waiting.task for waiting in found.values()]).items():
             found[task_id] = Waiting.of(task)
+        for task_id, waiting in found.items():
+            if rows[task_id].endswith("+"):
+                found[task_id] = replace(waiting, has_more=True)
         return sorted(found.values(), key=lambda waiting: (waiting.task.created_at, waiting.task.task_id)), unread
 
 
@@ -82,6 +87,8 @@ def holding_up(survey: Survey, problem: Problem, tasks: Sequence[Waiting]) -> Pr
     names = listed(list(dict.fromkeys(waiting.name for waiting in tasks)))
     if len(runs) == 1:
         held = phrase("found.run-waits", "1 run is waiting: {}.", names)
+    elif any(waiting.has_more for waiting in tasks):
+        held = phrase("found.more-runs-wait", "At least {} runs are waiting: {}.", len(runs), names)
     else:
         held = phrase("found.runs-wait", "{} runs are waiting: {}.", len(runs), names)
     return replace(

@@ -14,7 +14,7 @@ from common.domain.status import Status
 from common.process.settings import Settings
 from common.startup.announcer import FeatureAnnouncer
 from common.startup.resources import Resources
-from common.store.assign import Wake
+from common.store.assign import Deferral, Wake
 from common.store.tasks import TaskStore
 from stage5_ops.hosting.backup import file as backup_file
 from stage5_ops.hosting.backup.errors import BackupError, BadBackup
@@ -48,7 +48,8 @@ def test_it_prints_what_it_restored_and_which_tasks_were_unfinished(backup: Path
 def test_parked_tasks_keep_their_reason_and_order(source: RedisProcess, target: RedisProcess, file: Path) -> None:
     driver = driver_on(source.client())
     task_ids = [driver.submit(name, priority=priority) for name, priority in (("b", 9), ("a", 4))]
-    _, (line,) = driver.store.park(task_ids, "digest", '{"because": "no GPU"}', "leader", 1)
+    waiting = [Deferral(task_id, '{"because": "no GPU"}', digest="digest") for task_id in task_ids]
+    _, (line,) = driver.store.park(waiting, "leader", 1)
     dts("backup", file, "--redis-url", source.url)
     dts("restore", file, "--redis-url", target.url)
     dts("resume", "--redis-url", target.url)

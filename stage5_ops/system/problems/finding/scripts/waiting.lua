@@ -1,5 +1,5 @@
 -- waiting: lists the tasks that wait for an agent. It writes nothing.
--- Returns a JSON object: id -> a text that changes with the task
+-- Returns a JSON object: id -> a text that changes with the task. It ends with + if unlisted tasks wait in its line.
 local Cancels = require 'stage5.cancels'
 local Parking = require 'lib.parking'
 local ProjectIndexes = require 'stage5.project_indexes'
@@ -33,14 +33,32 @@ local function add(ids, status, field)
   end
 end
 
+-- Adds the first task of each line, and `most` further ones. Short lines leave the rest of their shares to long ones.
+local function add_parked(lines)
+  local sizes = {}
+  for _, line in ipairs(lines) do
+    sizes[line] = redis.call('ZCARD', Parking.key_of(line))
+  end
+  table.sort(lines, function(a, b) return sizes[a] < sizes[b] end)
+  local left = most + #lines
+  for n, line in ipairs(lines) do
+    local share = math.floor(left / (#lines - n + 1))
+    local ids = redis.call('ZRANGE', Parking.key_of(line), 0, share - 1)
+    add(ids, 'PENDING', 'parkedIn')
+    left = left - #ids
+    local last = ids[#ids]
+    if #ids < sizes[line] and found[last] then
+      found[last] = found[last] .. '+'
+    end
+  end
+end
+
 add(redis.call('ZRANGE', unreachable, 0, most - 1), 'RUNNING', 'unreachableSince')
 add(redis.call('ZRANGE', unplaceable, -most, -1), 'PENDING', 'waiting')
 -- tasks:unplaceable expires while no scheduler leads.
 add(redis.call('ZRANGEBYSCORE', delayed, '-inf', Time.now + aside_ms, 'LIMIT', 0, most), 'PENDING', 'waiting')
 local lines = redis.call('ZRANGE', space .. 'parking:agents', 0, most - 1)
-for _, line in ipairs(lines) do
-  add(redis.call('ZRANGE', Parking.key_of(line), 0, math.floor(most / #lines) - 1), 'PENDING', 'parkedIn')
-end
+add_parked(lines)
 add(redis.call('ZRANGE', pending, 0, most - 1), 'PENDING', 'status')
 if Used.has_project_indexes() then
   add(Turns.ready_by_lanes(pending, most), 'PENDING', 'status')

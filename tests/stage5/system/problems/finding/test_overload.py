@@ -17,3 +17,8 @@ def test_an_overload_is_a_problem_only_while_it_lasts(system: Watched) -> None:
     assert system.problems() == []
     presence.overloaded()
     assert system.problems() == [], "a new overload begins"
+
+
+def test_a_slow_task_manager_does_not_blame_a_store_that_answers(system: Watched) -> None:
+    system.cluster["health"] = [{"name": "registry", "kind": "Redis", "ok": False, "why": "no answer"}]
+    assert system.problems() == []

@@ -10,6 +10,7 @@ from common.domain.status import Status
 from common.features.queries.overview import Member
 from common.features.schedules.decision import Decision
 from common.features.schedules.schedule import Schedule
+from common.store.assign import Deferral
 from common.store.base import Limits
 from common.store.tasks import TaskStore
 from stage5_ops.agents.enrollment.identity_store import Identities
@@ -54,7 +55,7 @@ def test_a_machine_that_holds_up_thirty_schedules_is_one_problem(system: Watched
     mark_late(system, problem.runs[1].id)
     system.restart()
     assert system.finder.find() == [problem]
-    system.store.park([task.task_id for task in system.store.ready()], "tape", "{}", "leader", 1)
+    system.store.park([Deferral(task.task_id, "{}", digest="tape") for task in system.store.ready()], "leader", 1)
     assert system.store.ready() == []
     assert system.finder.find() == [problem], "also while their tasks are parked"
 
@@ -279,3 +280,15 @@ def test_a_schedule_that_the_leader_overlooks_is_a_problem(system: Watched) -> N
     system.only("schedule-broken")
     system.cluster["leader"] = None
     assert system.only("no-leader").schedules == ("sync",)
+
+
+@pytest.mark.parametrize(("most", "text"), [(10, ". 8 runs are waiting"), (4, ". At least 5 runs are waiting")])
+def test_a_long_line_beside_short_ones_is_counted(
+    system: Watched, monkeypatch: pytest.MonkeyPatch, most: int, text: str
+) -> None:
+    monkeypatch.setattr("stage5_ops.system.problems.finding.waiting.MOST_TASKS", most)
+    for label, count in (("tape", 8), ("gpu", 1), ("dvd", 1)):
+        system.submit(count, labels={"has": label})
+        system.store.park([Deferral(task.task_id, "{}", digest=label) for task in system.store.ready()], "leader", 1)
+    (summary,) = [problem.summary for problem in system.finder.find() if "has=tape" in problem.summary]
+    assert text in summary
