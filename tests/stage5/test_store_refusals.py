@@ -8,6 +8,7 @@ from common.process.tokens import Role, hash_secret
 from common.store.base import encode_epoch
 from common.store.keys import Keys
 from common.store.leases import Leases
+from common.store.pipelining import run_alone
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from stage5_ops.access.tokens.store import TokenStore
@@ -64,8 +65,8 @@ def test_only_its_server_labels_a_local_agent(redis: Redis, keys: Keys) -> None:
 def test_a_lease_brings_back_no_removed_label(store: TaskStore) -> None:
     Identities(store.redis, store.keys).enroll_local("db1", {}, hash_secret("db1"))
     gateway = GatewayStore(store)
-    assert gateway.take_lease("db1", "boot", 60, "{}", ["labels", '{"role":"db"}'])[0] is Answer.STALE_STATE
-    assert gateway.take_lease("db1", "boot", 60, "{}", ["labels", "{}"])[0] is Answer.OK
+    for labels, answer in (('{"role":"db"}', Answer.STALE_STATE), ("{}", Answer.OK)):
+        assert run_alone(gateway.take_lease("db1", "boot", 60, "{}", ["labels", labels]))[0] is answer
 
 
 def test_only_the_running_attempt_gets_a_token(store: TaskStore, driver: TaskDriver) -> None:

@@ -17,7 +17,7 @@ def read_hashes(redis: Redis, keys: Sequence[str]) -> list[Any]:
     with redis_errors():
         if isinstance(redis, ReplicatedClient):
             found = redis.execute_all([(b"HGETALL", as_bytes(key)) for key in keys])
-            # A URL can ask for the older protocol, in which a hash is a list.
+            # A client of the caller may use the older protocol, in which a hash is a list.
             return [dict(zip(one[::2], one[1::2], strict=True)) if type(one) is list else one for one in found]
         with redis.pipeline(transaction=False) as pipe:
             for key in keys:

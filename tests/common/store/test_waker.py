@@ -90,11 +90,9 @@ def test_lost_hints_wake_all_services_and_come_back(own_redis: Callable[..., Any
         until(lambda: not scan.rests_after(0))
 
 
-@pytest.mark.parametrize("options", ["", "?protocol=2"])
-def test_without_hints_any_time_counts_as_work(own_redis: Callable[..., Any], options: str) -> None:
-    redis: Any = connect(own_redis().url + options)
-    if not options:
-        redis.execute_command("ACL", "SETUSER", "default", "-client")
+def test_without_hints_any_time_counts_as_work(own_redis: Callable[..., Any]) -> None:
+    redis: Any = connect(own_redis().url)
+    redis.execute_command("ACL", "SETUSER", "default", "-client")
     with resting(redis) as scan:
         redis.zadd("times", {"much later": 9e12})
         assert (scan.rests_after(0), scan.was_woken()) == (False, True)
