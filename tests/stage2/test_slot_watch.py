@@ -1,26 +1,28 @@
 """The leader counts the tasks of an agent when they change, and waits for such a change while all agents are full."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from typing import Any
 
 import pytest
 from redis import Redis
 
 from common.contracts import Candidate
 from common.store.keys import Keys
+from common.transports.redis.client import connect
 from common.transports.redis.key_watch import KeyWatch
 from dts_tools.lab.until import until
 from stage2_zk.scheduler.slot_watch import TURN, TURN_EVERY, SlotWatch
 from tests.stage2.conftest import StoppedClock
-from tests.support.servers import RedisServer
 
 AGENTS = [Candidate(f"agent-{number}", "b", 1) for number in range(2 * TURN)]
 
 
 @pytest.fixture
-def client(redis_at: RedisServer) -> Iterator[Redis]:
-    with redis_at.client() as client:
+def client(own_redis: Callable[..., Any]) -> Iterator[Redis]:
+    """Hints are not limited to one database, so the tests need a server of their own."""
+    with connect(own_redis().url) as client:
         yield client
 
 
