@@ -106,7 +106,7 @@ class Company:
         self.site.run(DESK, "dts schedule pause rollout && dts schedule pause minutely")
         runs = until(self._ended_runs, within=120, every=2)
         for run in runs:
-            # The schedules allow overlaps, so after an outage a run may end after the next one, and rightly warns of it.
+            # The schedules allow overlaps, so after an outage a run may end after the next one, and rightly warns.
             warnings = [warning for warning in run["warnings"] if warning["kind"] != "newer-run"]
             assert (run["counts"], warnings) == ({"SUCCESS": len(AGENTS)}, []), run
         # The tasks have written this record themselves.
