@@ -13,7 +13,7 @@ from common.store.base import ScriptObserver
 from common.text.timestamps import to_seconds
 from stage5_ops.system.metrics.base import SECONDS
 
-_TASK_VERBS = ("submit", "fire", "cancel", "retry", "abandon", "wake")
+_TASK_VERBS = ("submit", "fire", "cancel", "retry", "abandon", "park", "wake")
 _ATTEMPT_VERBS = ("assign", "dispatched", "start", "begun", "log", "report", "requeue")
 
 
