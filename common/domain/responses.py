@@ -25,7 +25,12 @@ class Page:
 
 @dataclass(frozen=True, slots=True)
 class LogPage:
-    """A part of an attempt's log. Offsets are in bytes of the stored log."""
+    """A part of an attempt's output.
+
+    From `read_log`, offsets are in bytes of the stored log. From `read_tail`, they are *positions*, which count all
+    bytes that the attempt has printed. Both are the same up to the cut. A page of `read_tail` contains no mark: if it
+    begins after the position that was asked for, the bytes in between are left out.
+    """
 
     text: str
     """Decoded as UTF-8; invalid bytes are replaced."""
@@ -39,6 +44,13 @@ class LogPage:
     """In the last part: how many bytes were not kept, because the output exceeded its limit."""
     encoding: str = ""
     """The task's `output_encoding`."""
+    tail: int | None = None
+    """Set at the end of a running attempt's full head, and in its live tail: the position after its newest byte.
+
+    Go on with `read_tail(task_id, attempt, next_offset)`, and keep to it until a page is `complete`; it also works
+    after the attempt has ended. For only the newest N bytes, begin at `tail - N`. With an older agent, which sends no
+    live tail, this stays the length of the head.
+    """
 
     @classmethod
     def of(cls, document: Mapping[str, Any] | None, offset: int) -> "LogPage":
@@ -47,7 +59,7 @@ class LogPage:
             return cls("", offset, offset)
         raw = b64decode(document["base64"]) if document.get("base64") else None
         ended = document.get("complete"), document.get("lostBytes", 0)
-        return cls(document["text"], document["offset"], document["nextOffset"], raw, *ended)
+        return cls(document["text"], document["offset"], document["nextOffset"], raw, *ended, tail=document.get("tail"))
 
     @property
     def data(self) -> bytes:

@@ -157,9 +157,15 @@ class Position:
 
     attempt: int
     offset: int
+    in_tail: bool = False
+    """Whether `offset` is a position for `read_tail`; see LogPage. Such pages become events named `tail`.
+
+    A stream gets there only with the query `tail=true`, or begins there with `position=N`.
+    """
 
     def __str__(self) -> str:
-        return f"{self.attempt}:{self.offset}"
+        place = f"{self.attempt}:{self.offset}"
+        return f"{place}:tail" if self.in_tail else place
 
 
 Form = Callable[[Position, LogPage], tuple[Position, Mapping[str, Any]]]
