@@ -172,11 +172,12 @@ class Api(Generic[T]):
         body = _listed(self._http, "/api/v1/tasks", _parameters(query, limit, cursor))
         return [self._read(task) for task in body["tasks"]], body["nextCursor"] or ""
 
-    def _log(self, task_id: str, attempt: int, offset: int, limit: int) -> Document | None:
+    def _log(self, task_id: str, attempt: int, offset: int, limit: int, *, in_tail: bool = False) -> Document | None:
         """Return a part of the attempt's output from byte `offset` on; None if the task or attempt does not exist."""
         query = [("attempt", str(attempt)), ("offset", str(offset)), ("limit", str(limit))]
+        route = "log/tail" if in_tail else "log"
         try:
-            return self._http.ask("GET", f"{path_of(task_id)}/log", query=query)
+            return self._http.ask("GET", f"{path_of(task_id)}/{route}", query=query)
         except Refused as refused:
             _only_unknown(refused)
             return None

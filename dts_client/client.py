@@ -21,7 +21,7 @@ from dts_client.encoding import decode_result
 from dts_client.environment import api_ca, api_token, api_url, chosen_project
 from dts_client.errors import DtsError, InvalidTask, Rejected, TaskFailed, Unanswered, Unavailable
 from dts_client.fields import Composed, TaskLike, with_options
-from dts_client.http import Document, Http, repeat_with, rest_of
+from dts_client.http import Document, Http, Refused, repeat_with, rest_of
 from dts_client.interception import hooks
 from dts_client.jobs import Jobs
 from dts_client.late_runs import LateRuns
@@ -85,6 +85,8 @@ Content = str | Sequence[str] | Callable[..., Any] | Composed
 
 LOOK = 30.0
 """How long one request waits for a task's end, in seconds."""
+FOLLOWER_PATIENCE = 3600.0
+"""How long the API may be away once `follow` has reached it, in seconds."""
 PATIENCE = 60.0
 """How long the API may be away before a wait fails, in seconds."""
 
@@ -211,35 +213,50 @@ class Tasks(Api[T]):
     def follow(self, task_id: TaskOrId) -> Iterator[str]:
         """Yield the task's output as it is printed, through all attempts, until the task has ended.
 
-        Continues after a lost connection. Raises Rejected if the task does not exist.
+        A line marks where output is left out. If the API goes away, this waits up to an hour, and then continues where
+        it was. Raises Rejected if the task does not exist.
         """
         place, gone_since = "", None
+        patience = PATIENCE
+        query = "?tail=true"
         while True:
             try:
-                with self._http.stream(f"{path_of(task_id)}/log/stream", _after(place)) as lines:
+                with self._http.stream(f"{path_of(task_id)}/log/stream{query}", _after(place)) as lines:
+                    patience = FOLLOWER_PATIENCE
+                    gone_since = None
                     for event, event_id, data in _events(lines):
                         if event == "unavailable" and self._http.has_choice:
                             break
-                        place, gone_since = event_id or place, None
+                        place = event_id or place
                         if event == "end":
                             return
-                        if event == "log":
-                            yield json.loads(data)["text"]
+                        if event in ("log", "tail"):
+                            piece = json.loads(data)
+                            yield _gap_marker(piece.get("skipped", 0)) + piece["text"]
+            except Refused as refused:
+                if not query or refused.status not in (400, 422):
+                    raise
+                # An older API has no live tail.
+                query = ""
             except Unavailable:
                 now = self._http.clock.monotonic()
                 gone_since = gone_since or now
-                if now - gone_since > PATIENCE:
+                if now - gone_since > patience:
                     raise
             # The connection broke or the API is stopping. Another API may continue.
             self._http.clock.wait(threading.Event(), 0.2)
 
     def log(self, task_id: TaskOrId, attempt: int = 0) -> str:
-        """Return the whole stored output of the latest attempt, or of `attempt`."""
+        """Return the whole stored output of the latest attempt, or of `attempt`. A line marks what is left out."""
         number = attempt or self.task(task_id).attempt
         pieces, offset = [], 0
-        while number and (piece := self._log(id_of(task_id), number, offset, 1_000_000)) and piece["text"]:
-            pieces.append(piece["text"])
+        newest = 0
+        while number and (piece := self._log(id_of(task_id), number, offset, 1_000_000, in_tail=newest > 0)):
+            pieces.append(_gap_marker(piece["offset"] - offset) + piece["text"])
             offset = piece["nextOffset"]
+            newest = newest or piece.get("tail", 0)
+            if not piece["text"] or 0 < newest <= offset:
+                break
         return "".join(pieces)
 
     def tasks(self, *statuses: Status | str, query: Query | None = None) -> Iterator[T]:
@@ -365,6 +382,10 @@ def _where(task: AnyTask) -> str:
     if task.status.final or task.status is Status.PENDING or not task.agent:
         return task.waiting
     return f"it runs on {task.agent}" if task.status is Status.RUNNING else f"{task.agent} has not started it yet"
+
+
+def _gap_marker(skipped: int) -> str:
+    return f"\n... {skipped:,} bytes cut by dts ...\n" if skipped else ""
 
 
 def _after(place: str) -> dict[str, str]:

@@ -2,12 +2,13 @@
 
 The result is the attempt's log: the head, which is streamed while the task runs; then, added at the end, a line that
 marks the cut; then the tail. The original bytes are kept, in any encoding, and passed on as text in which bytes that
-are not UTF-8 are escaped (see as_text).
+are not UTF-8 are escaped (see as_text). Until the end, the tail is published apart from the log, as the live tail.
 """
 
 import re
 import threading
 from codecs import getincrementaldecoder
+from typing import NamedTuple
 
 _MARK = re.compile(rb"\n(?:\.\.\.|\xe2\x80\xa6) ([\d,]+) bytes cut by dts (?:\.\.\.|\xe2\x80\xa6)\n")
 """Matches the mark. Older versions wrote an ellipsis, whose bytes depend on the encoding."""
@@ -17,6 +18,22 @@ EXCERPT_HEAD, EXCERPT_TAIL = 1024, 3072
 """The size of an excerpt's beginning and end, in bytes."""
 _WIDEST = 4
 """The longest UTF-8 character, in bytes."""
+LAST_POSITION = 10**15 - 1
+"""The largest position in an output. The numbers of Lua and JavaScript are exact up to here."""
+LINE_WITHIN = 1024
+"""How many bytes are left out at most, so that output after a gap begins with a whole line."""
+
+
+class TailPart(NamedTuple):
+    """Output beyond the head. `text` (see as_text) begins at this `position` in all bytes that were printed."""
+
+    position: int
+    text: str
+
+    @property
+    def end(self) -> int:
+        """The position of the next part."""
+        return self.position + len(as_bytes(self.text))
 
 
 class TaskOutput:
@@ -30,9 +47,10 @@ class TaskOutput:
     returned, publish `finish()`. Together, these parts are the log.
     """
 
-    def __init__(self, limit: int) -> None:
+    def __init__(self, limit: int, encoding: str = "") -> None:
         self._lock = threading.Lock()
         self._limit = limit
+        self._encoding = encoding
         self._first = bytearray()
         """The first EXCERPT_HEAD bytes."""
         self._head = bytearray()
@@ -65,6 +83,22 @@ class TaskOutput:
             self._drained += len(whole)
             self._discard()
             return offset, as_text(whole)
+
+    def full_head(self) -> int:
+        """Return the length of the head if more output has followed it and all of it was drained; otherwise 0."""
+        with self._lock:
+            return self._drained if self._tail and self._drained == self._from + len(self._head) else 0
+
+    def newest(self, position: int, most: int, otherwise: int) -> TailPart:
+        """Return the tail from `position` on. If that exceeds `most` bytes or is gone, return the last `otherwise`."""
+        with self._lock:
+            if self._tail is None:
+                return TailPart(position, "")
+            count = self._total - position
+            if count > min(most, self._tail.size):
+                count = min(count, otherwise)
+            data = self._tail.last(count)
+            return TailPart(self._total - len(data), as_text(data))
 
     def finish(self) -> tuple[int, str]:
         """Return the rest of the log after the last `drain`, as offset and text. Can be called repeatedly."""
@@ -124,9 +158,13 @@ class TaskOutput:
         """Return the number of missing bytes, and the tail."""
         if self._tail is None:
             return 0, b""
-        raw = self._tail.content()
+        raw = self._tail.last(self._tail.size)
         tail = _from_whole_character(raw) if self._tail.lost else raw
-        return self._tail.lost + len(raw) - len(tail), tail
+        cut = self._tail.lost + len(raw) - len(tail)
+        # The mark must not shift the characters of UTF-16 and UTF-32.
+        while cut and (len(truncation_marker(cut)) - cut) % len(_encoded("\n", self._encoding)):
+            cut += 1
+        return cut, raw[cut - self._tail.lost :]
 
 
 class _Ring:
@@ -152,8 +190,10 @@ class _Ring:
             ring[: len(view) - before_end] = view[before_end:]
         self._next = (self._next + len(view)) % self.size
 
-    def content(self) -> bytes:
-        return bytes(self._bytes[self._next :] + self._bytes[: self._next])
+    def last(self, count: int) -> bytes:
+        newer = self._bytes[max(0, self._next - count) : self._next]
+        older = self._bytes[max(self._next, len(self._bytes) - count + len(newer)) :]
+        return bytes(older + newer)
 
 
 def _incomplete_length(data: bytes | bytearray) -> int:
@@ -180,10 +220,56 @@ def truncation_marker(count: int) -> str:
     return f"\n... {count:,} bytes cut by dts ...\n"
 
 
+def gap_marker(start: int, stop: int, encoding: str = "") -> bytes:
+    """Return the line that replaces the bytes between these positions, in this encoding; b'' if there are none."""
+    if stop <= start:
+        return b""
+    padding = bytes(-start % len(_encoded("\n", encoding)))
+    return padding + _encoded(truncation_marker(stop - start), encoding)
+
+
+def from_line_start(data: bytes, position: int, encoding: str = "") -> bytes:
+    """Return output that follows a gap from its first start of a line on, or else from its first whole character."""
+    line_end = _encoded("\n", encoding)
+    data = data[-position % len(line_end) :]
+    for at in range(0, min(LINE_WITHIN, len(data) - len(line_end)), len(line_end)):
+        if data.startswith(line_end, at):
+            return data[at + len(line_end) :]
+    return data if encoding else _from_whole_character(data)
+
+
+def _encoded(text: str, encoding: str) -> bytes:
+    """Encode ASCII text for the middle of a log, where no byte order mark belongs."""
+    if not encoding.startswith(("utf-16", "utf-32")):
+        return text.encode()
+    return text.encode(encoding).removeprefix("".encode(encoding))
+
+
+class Cut(NamedTuple):
+    """The offsets at which the mark in a log begins and ends, and how many bytes it replaces."""
+
+    start: int
+    stop: int
+    missing: int
+
+
+def find_cut(piece: bytes, offset: int = 0) -> Cut | None:
+    """Return the first mark in this part of a log, which begins at `offset`."""
+    found = _MARK.search(piece)
+    if found is None:
+        return None
+    return Cut(offset + found.start(), offset + found.end(), int(found[1].replace(b",", b"") or 0))
+
+
+def shortest_head(limit: int) -> int:
+    """Return the least length of a full head. A character that would be split belongs to the tail."""
+    return limit // 2 - _WIDEST + 1
+
+
 def truncated_bytes(piece: bytes) -> int:
     """Return the number of missing bytes from the first mark in this part of a log, or 0 without a mark."""
-    found = _MARK.search(piece)
-    return int(found[1].replace(b",", b"")) if found else 0
+    cut = find_cut(piece)
+    return cut.missing if cut else 0
 
 
 def marker_offset(limit: int) -> int:
@@ -201,6 +287,10 @@ def decoded_part(data: bytes, encoding: str = "", *, last: bool) -> tuple[str, i
 
     An incomplete character at the end is left for the next part, unless this is the `last`.
     """
+    if encoding in ("utf-16", "utf-32"):
+        # Only the first part has a byte order mark, and these decoders refuse a part without one.
+        marks = tuple("\ufeff".encode(f"{encoding}-{order}") for order in ("le", "be"))
+        encoding += "" if data.startswith(marks) else "-le"
     decoder = getincrementaldecoder(encoding or "utf-8")("replace")
     text = decoder.decode(data, last)
     return text, len(data) - len(decoder.getstate()[0])

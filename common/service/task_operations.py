@@ -137,6 +137,14 @@ class StoreTaskOperations(Operations):
             self._store.note_reader(task_id)
         return page
 
+    @reads(Role.VIEWER, f"GET {PATH}/log/tail", project=From.TASK, first="task", result=codecs.LOG)
+    def read_tail(self, task_id: str, attempt: int, position: int, limit: int = 65_536) -> LogPage:
+        """Return an attempt's output from this position in all that it has printed; see TaskReader.read_tail."""
+        page = self._store.read_tail(task_id, attempt, position, limit)
+        if not page.complete:
+            self._store.note_reader(task_id)
+        return page
+
     @reads(Role.VIEWER, f"GET {PATH}/history", project=From.TASK, first="task")
     def history(self, task_id: str) -> list[HistoryEntry]:
         """Return all changes of the task, oldest first; empty if it does not exist."""

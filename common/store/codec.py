@@ -251,6 +251,9 @@ def _result(fields: dict[str, str], status: Status) -> Result:
     size = int(fields.get("outputBytes") or 0)
     # After a cancel or a lost agent, the stored exception belongs to an earlier attempt, and is ignored.
     raised = fields.get("exception") if fields.get("reason") == Reason.EXIT_CODE else None
+    # The excerpt of a lost attempt is made by a script, which can't convert encodings.
+    is_decoded = not (size and fields.get("outputEncoding") and fields.get("reason") == Reason.AGENT_LOST)
+    limit = int(fields.get("outputLimit") or OUTPUT_LIMIT)
     return Result(
         # A task that waits for its next attempt shows the result of the last one.
         status=status if status.final else Status.FAILED,
@@ -259,7 +262,7 @@ def _result(fields: dict[str, str], status: Status) -> Result:
         error=decode_error(fields),
         output=fields.get("result", ""),
         output_bytes=size,
-        whole=is_complete(fields.get("result", ""), size, int(fields.get("outputLimit") or OUTPUT_LIMIT)),
+        whole=is_decoded and is_complete(fields.get("result", ""), size, limit),
         background_ended=int(fields.get("backgroundEnded") or 0),
         returned_json=fields.get("returned", ""),
         gaps_json=fields.get("gaps", ""),

@@ -3,6 +3,7 @@
     task:<taskId>              hash     the task; every field is readable text
     task:<taskId>:history      list     one JSON entry per change, oldest first
     task:<taskId>:log:<n>      string   output of attempt n
+    task:<taskId>:tail         string   a ring with the newest output of the running attempt, once its head is full
     task:<taskId>:needed       set      ids of the tasks that wait for this one
     request:<requestId>        string   "<taskId> <digest>" of the task that this request created
     tasks:<STATUS>             zset     ids of the tasks in this status, by when they entered it (ms)

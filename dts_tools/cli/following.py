@@ -39,6 +39,7 @@ class Shown(NamedTuple):
     children: bool = False
     raw: bool = False
     encoding: str = ""
+    follows: bool = False
 
 
 class _TaskFollower:
@@ -47,22 +48,23 @@ class _TaskFollower:
     def __init__(
         self, place: TaskConnection, task: StepDocument, read_model: Callable[[], AnyTask], shown: Shown
     ) -> None:
-        """`read_model` returns any task of its step: they all have the same encoding and limit of output."""
+        """`read_model` returns any task of its step: they all have the same encoding of output."""
         self._read_model, self._shown = read_model, shown
-        self._watcher = TaskWatcher(place.tasks, place.clock, task["taskId"])
+        self._watcher = TaskWatcher(place.tasks, place.clock, task["taskId"], follows=shown.follows)
         skipped = max(task["attempt"] - 1, 0) if shown.skipped is None else shown.skipped.get(task["taskId"], 0)
         self._prefix, self._child = b"", ""
-        self._attempt, self._offset, self._unfinished = skipped + 1, 0, b""
+        self._attempt = skipped + 1
+        self._at = LogPosition(0)
+        self._unfinished = b""
         self._read = LogPosition(0)
         self._output: TaskOutput | None = None
-        self._limit = 0
         self.ended = False
         self.exit_code = ExitCode.OK
         """Whether all of its output was printed."""
 
     def advance(self, task: StepDocument, prefix: str) -> bool:
         """Print what is new, given the task's entry in its workflow. Returns whether there was anything."""
-        before, final = (self._attempt, self._offset), Status(task["status"]).final
+        before, final = (self._attempt, self._at), Status(task["status"]).final
         self._prefix = prefix.encode()
         if task.get("child", self._child) != self._child:
             self._child = task["child"]
@@ -70,28 +72,28 @@ class _TaskFollower:
         last_with_output = 0 if self._child else task["attempt"] - (1 if task.get("silent") else 0)
         while self._attempt <= last_with_output:
             over = final or self._attempt < task["attempt"]
-            reached = self._watcher.read(self._attempt, self._offset, self._write, over=over)
-            self._offset = reached.offset
+            self._at = self._watcher.read(self._attempt, self._at, self._write, over=over)
             if not over:
                 break
             self.end_line()
-            self._attempt, self._offset, self._read = self._attempt + 1, 0, self._read + reached
+            self._attempt += 1
+            self._read += self._at
+            self._at = LogPosition(0)
             if self._attempt <= task["attempt"]:
                 print_note(f"{_name(task)} attempt {self._attempt}")
         if final:
             self.ended = True
-            self.exit_code = exit_for(self._read, self._limit)
-        return final or before != (self._attempt, self._offset)
+            self.exit_code = exit_for(self._read)
+        return final or before != (self._attempt, self._at)
 
     def await_output(self, *, news: bool) -> None:
         """Wait a moment, or until the task has more output or has ended."""
-        self._watcher.await_output(self._attempt, self._offset, news=news, brief=True)
+        self._watcher.await_output(self._attempt, self._at, news=news, brief=True)
 
     def _write(self, data: bytes) -> None:
         if self._output is None:
             spec = self._read_model().spec
             self._output = TaskOutput(raw=self._shown.raw, encoding=self._shown.encoding, usual=spec.output_encoding)
-            self._limit = spec.output_limit
         *lines, self._unfinished = (self._unfinished + data).split(b"\n")
         self._output.write(b"".join(self._prefix + line + b"\n" for line in lines))
         if len(self._unfinished) > LONGEST_LINE:
@@ -149,15 +151,18 @@ class _StepsFollower:
 
     def _advance_child(self, task: StepDocument) -> bool:
         place, run = self._place, task.get("child") if self._shown.children else None
-        found = run and TaskWatcher(place.tasks, place.clock, run).request(partial(place.tasks.workflow, run))
+        found = run and self._watcher(run).request(partial(place.tasks.workflow, run))
         if not (run and found):
             return False
         child = self._children.setdefault(run, _StepsFollower(place, self._shown, f"{self._outer}{_name(task)} / "))
         return child.advance(steps_of(found["tasks"]))
 
+    def _watcher(self, run_id: str) -> TaskWatcher:
+        return TaskWatcher(self._place.tasks, self._place.clock, run_id, follows=self._shown.follows)
+
     def _follower(self, step: str, task: StepDocument) -> _TaskFollower:
         if step not in self._models:
-            self._models[step] = cache(TaskWatcher(self._place.tasks, self._place.clock, task["taskId"]).task)
+            self._models[step] = cache(self._watcher(task["taskId"]).task)
         return _TaskFollower(self._place, task, self._models[step], self._shown)
 
     def _print_counts(self, step: StepDocument, *, meanwhile: bool) -> None:
@@ -191,7 +196,7 @@ def follow_run(
 
 def once_created(place: TaskConnection, name: str) -> FoundRun:
     """Like `run_to_read`, but wait for a run that its schedule has not created yet."""
-    note, watcher = cache(print_note), TaskWatcher(place.tasks, place.clock, name)
+    note, watcher = cache(print_note), TaskWatcher(place.tasks, place.clock, name, follows=True)
     find = partial(run_to_read, place, name)
     ask: Callable[[], FoundRun] = find
     while True:
@@ -228,8 +233,8 @@ def print_workflow_output(place: TaskConnection, workflow_id: str, shown: Shown)
 
 def follow_workflow(place: TaskConnection, workflow_id: str, shown: Shown) -> int:
     """Print the output of all tasks until the workflow has ended, and return the exit code."""
-    watcher = TaskWatcher(place.tasks, place.clock, workflow_id)
-    follower, approvals = _StepsFollower(place, shown), ApprovalNotes(place)
+    watcher = TaskWatcher(place.tasks, place.clock, workflow_id, follows=True)
+    follower, approvals = _StepsFollower(place, shown._replace(follows=True)), ApprovalNotes(place)
     since = last_end = EVER
     awaited_runs = set[str]()
     print_note(f"workflow {workflow_id}")
@@ -242,7 +247,7 @@ def follow_workflow(place: TaskConnection, workflow_id: str, shown: Shown) -> in
             news = follower.advance(steps)
             # One poll behind, because tasks also end while the server reads the others.
             since, last_end = last_end, max(last_end, *(task["finishedAt"] or "" for task in tasks))
-            approvals.of_workflow(workflow)
+            watcher.request(partial(approvals.of_workflow, workflow))
             for run in {step["behind"] for step in steps if step.get("behind")} - awaited_runs:
                 awaited_runs.add(run)
                 print_note(f"waits for {run}")

@@ -40,3 +40,7 @@ class TaskClient(Api[ApiTask], ApiSchedules, ApiWorkflows, Audit):
     def read_log(self, task_id: str, attempt: int, offset: int = 0, limit: int = 65_536) -> LogPage:
         """Return about `limit` bytes of the attempt's output from byte `offset` on; empty if it does not exist."""
         return LogPage.of(self._log(task_id, attempt, offset, limit) if attempt else None, offset)
+
+    def read_tail(self, task_id: str, attempt: int, position: int, limit: int = 65_536) -> LogPage:
+        """Return the attempt's output from this position in all that it has printed; see LogPage.tail."""
+        return LogPage.of(self._log(task_id, attempt, position, limit, in_tail=True), position)

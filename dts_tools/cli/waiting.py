@@ -49,7 +49,7 @@ def follow_output(watcher: TaskWatcher, attempt: int, output: TaskOutput) -> tup
 def print_output(watcher: TaskWatcher, task: AnyTask, attempt: int, output: TaskOutput) -> LogPosition:
     """Print the attempt's output so far."""
     over = task.status.final or task.attempt > attempt
-    reached = watcher.read(attempt, 0, output.write, over=over)
+    reached = watcher.read(attempt, LogPosition(0), output.write, over=over)
     output.end()
     return reached
 
@@ -80,14 +80,15 @@ def _all_bytes(task: AnyTask) -> bytes | None:
     return data if len(data) == result.output_bytes and "\ufffd" not in result.output else None
 
 
-def exit_for(reached: LogPosition, limit: int) -> ExitCode:
-    """Print a warning if output is missing, and return the exit code for it. `limit` is the task's output limit."""
+def exit_for(reached: LogPosition) -> ExitCode:
+    """Print a warning if output is missing, and return the exit code for it."""
     if reached.lost:
-        size = reached.lost + limit
+        size = reached.printed
+        kept = size - reached.lost
         more = f"--output-limit {size}" if size <= LARGEST_OUTPUT else "a file that the task writes itself"
         print_note(
             Cell("Warning:", "bold yellow"),
-            f"{reached.lost:,} bytes are missing in the middle of this output: {limit:,} of {size:,} were kept. "
+            f"{reached.lost:,} bytes are missing in the middle of this output: {kept:,} of {size:,} were kept. "
             f"To keep all of it, submit the task with {more}.",
         )
     if not reached.complete:
@@ -138,7 +139,7 @@ def watch_task(
     place: TaskConnection, submitted: Submitted, *, encoding: str, follow: bool, as_json: bool, attempt: int = 1
 ) -> int:
     """Wait until the task has ended, print its output, or the task as JSON, and return the exit code."""
-    watcher = TaskWatcher(place.tasks, place.clock, submitted.task_id)
+    watcher = TaskWatcher(place.tasks, place.clock, submitted.task_id, follows=follow)
     with noting_task_continues(submitted.task_id):
         print_note(f"task {submitted.task_id}")
         output = TaskOutput(usual=encoding)
@@ -150,13 +151,13 @@ def watch_task(
                 print_json({**json_of(task), "answer": submitted.answer})
                 # The output itself is not shown here, but whether all of it was kept.
                 reached = (
-                    watcher.read(task.attempt, 0, lambda _: None, over=True) if _is_truncated(task) else LogPosition(0)
+                    watcher.read(task.attempt, LogPosition(0), lambda _: None, over=True) if _is_truncated(task) else LogPosition(0)
                 )
             else:
                 reached = print_result(watcher, task, output)
         if not as_json:
             print_returned(task, output)
-        return print_outcome(task) or exit_for(reached, task.spec.output_limit)
+        return print_outcome(task) or exit_for(reached)
 
 
 def _is_truncated(task: AnyTask) -> bool:

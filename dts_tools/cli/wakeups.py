@@ -3,7 +3,7 @@
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from common.clock import Clock, SystemClock
 from common.domain.errors import DtsError
@@ -20,13 +20,22 @@ LONG, BRIEF = 30, 1
 """How many seconds a request waits at the API: usually, and if the command has to look at something else, too."""
 
 
+class WantedOutput(NamedTuple):
+    """An offset in the log of an attempt or, if `in_tail`, a position in its live tail."""
+
+    task_id: str
+    attempt: int
+    offset: int
+    in_tail: bool
+
+
 class Wakeups(Protocol):
     """Without news, a call takes at least `rest` seconds. Errors are left to the next read. Not thread-safe."""
 
     def wait_for_end(self, task_id: str, rest: float, *, brief: bool) -> None:
         """Wait until the task has ended. If `brief`, for about a second at most."""
 
-    def wait_for_output(self, task_id: str, attempt: int, offset: int, rest: float, *, brief: bool) -> None:
+    def wait_for_output(self, wanted: WantedOutput, rest: float, *, brief: bool) -> None:
         """Wait until the attempt has output at this offset, or no more can follow."""
 
 
@@ -46,8 +55,10 @@ class _ApiWakeups:
     def wait_for_end(self, task_id: str, rest: float, *, brief: bool) -> None:
         self._wait(path_of(task_id), lambda task: Status(task["status"]).final, rest, brief=brief)
 
-    def wait_for_output(self, task_id: str, attempt: int, offset: int, rest: float, *, brief: bool) -> None:
-        path = f"{path_of(task_id)}/log?attempt={attempt}&offset={offset}&limit=64"
+    def wait_for_output(self, wanted: WantedOutput, rest: float, *, brief: bool) -> None:
+        task_id, attempt, offset, in_tail = wanted
+        route = "log/tail" if in_tail else "log"
+        path = f"{path_of(task_id)}/{route}?attempt={attempt}&offset={offset}&limit=64"
         self._wait(path, lambda page: page["nextOffset"] > offset or page["complete"], rest, brief=brief)
 
     def _wait(self, path: str, is_news: Callable[[Document], bool], rest: float, *, brief: bool) -> None:
@@ -79,15 +90,17 @@ class _StoreWakeups:
             if not (progress and progress.status.final):
                 self._clock.wait(woken, rest)
 
-    def wait_for_output(self, task_id: str, attempt: int, offset: int, rest: float, *, brief: bool) -> None:
+    def wait_for_output(self, wanted: WantedOutput, rest: float, *, brief: bool) -> None:
         from common.features.queries.watches import CHANGE
 
+        task_id, attempt, offset, in_tail = wanted
+        read = self._service.read_tail if in_tail else self._service.read_log
         with self._hints.listening(task_id, CHANGE, woken := threading.Event()):
             # No hint comes for what has happened since the last read.
             progress = self._hints.watch(task_id, CHANGE)
             if progress and (progress.status.final or progress.attempt > attempt):
                 return
             with suppress(DtsError):
-                if progress and self._service.read_log(task_id, attempt, offset, 64).next_offset > offset:
+                if progress and read(task_id, attempt, offset, 64).next_offset > offset:
                     return
             self._clock.wait(woken, rest)

@@ -52,7 +52,7 @@ class Key(NamedTuple):
     of: str = ""
 
 
-_TASK = re.compile(r"([A-Za-z0-9][A-Za-z0-9._-]{0,127})(?::(history|needed|late|log:\d+))?", re.ASCII)
+_TASK = re.compile(r"([A-Za-z0-9][A-Za-z0-9._-]{0,127})(?::(history|needed|late|tail|log:\d+))?", re.ASCII)
 _AGENT = re.compile(r"([A-Za-z0-9][A-Za-z0-9._-]{0,63})(:tasks)?", re.ASCII)
 _INBOX = re.compile(r"([A-Za-z0-9][A-Za-z0-9._-]{0,63})(?::(?:dead|(?:moving|held):.+))?", re.ASCII)
 _GROUP = re.compile(r"([^:]+)(:info)?")

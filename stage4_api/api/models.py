@@ -59,7 +59,10 @@ class Children(ApiModel):
 
 
 class Logs(ApiModel):
-    """The addresses of a task's output and, on request, the end of the output."""
+    """The addresses of a task's output and, on request, the end of the output.
+
+    `text` is the end of the stored log. If a running attempt has printed more, `newest` is the end of that.
+    """
 
     href: str
     stream: str
@@ -67,6 +70,7 @@ class Logs(ApiModel):
     text: str | None = None
     offset: int | None = None
     next_offset: int | None = None
+    newest: str | None = None
 
 
 ApprovalState = Literal["later", "waiting", "approved", "rejected", "expired", "withdrawn"]
@@ -200,7 +204,8 @@ class LogPart(ApiModel):
 
     `complete`: the attempt has ended, and this is the last part. `lostBytes`, in the last part, is how many bytes are
     missing because the attempt printed more than its outputLimit; a line in the middle marks the cut. `base64` has the
-    original bytes if they are not `text` in UTF-8.
+    original bytes if they are not `text` in UTF-8. `tail` appears once a running attempt has filled the first half of
+    its outputLimit, and says how many bytes it has printed: continue at nextOffset with …/log/tail.
     """
 
     task_id: TaskId
@@ -211,6 +216,7 @@ class LogPart(ApiModel):
     next_offset: int
     complete: bool
     lost_bytes: int
+    tail: int | None = None
 
 
 class History(ApiModel):

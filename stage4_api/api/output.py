@@ -11,6 +11,7 @@ from typing import Any
 from flask import Response
 
 from common.domain.errors import DtsError, Unavailable
+from common.domain.output import gap_marker
 from common.domain.responses import LogPage
 from common.features.operations.declarations import role_of
 from common.features.queries.reader import Progress
@@ -35,17 +36,31 @@ LATE = 10.0
 KEEPALIVE_EVERY = 10.0
 """After this many seconds without output, a stream sends a comment to find out whether the client is still there."""
 
+Read = Callable[[str, int, int, int], LogPage]
+"""`read_log` or `read_tail` of the service."""
+
 
 def read_log(context: Context, request: Request) -> Reply:
     """Read a part of an attempt's output. Continue at nextOffset; while the task runs, more can follow. With
     `Prefer: wait=N` the answer waits up to N seconds until there is output, or until no more can follow.
     """
+    return _read_part(context, request, context.service.read_log)
+
+
+def read_tail(context: Context, request: Request) -> Reply:
+    """Like …/log, but with the newest output of a running attempt at any size. Offsets count all bytes that it has
+    printed. If the answer's offset is larger than the one you asked for, the bytes in between are not kept.
+    """
+    return _read_part(context, request, context.service.read_tail)
+
+
+def _read_part(context: Context, request: Request, read: Read) -> Reply:
     task_id, wanted, waited = request.path["taskId"], request.query, preferred_wait(request)
     progress = context.progress(task_id)
     if waited:
-        progress = _wait_for_output(context, task_id, wanted, waited)
+        progress = _wait_for_output(context, task_id, wanted, waited, read)
     attempt = _attempt(progress, wanted.attempt)
-    page = context.service.read_log(task_id, attempt, wanted.offset, wanted.limit).read_as(wanted.encoding)
+    page = read(task_id, attempt, wanted.offset, wanted.limit).read_as(wanted.encoding)
     over = progress.status.final or progress.attempt > attempt
     return Reply(
         {
@@ -57,12 +72,13 @@ def read_log(context: Context, request: Request) -> Reply:
             "nextOffset": page.next_offset,
             "complete": (over and page.next_offset == page.offset) if page.complete is None else page.complete,
             "lostBytes": page.lost,
+            **({} if page.tail is None else {"tail": page.tail}),
         },
         headers={"Preference-Applied": f"wait={waited}"} if waited else {},
     )
 
 
-def _wait_for_output(context: Context, task_id: str, wanted: requests.ReadLog, seconds: float) -> Progress:
+def _wait_for_output(context: Context, task_id: str, wanted: requests.ReadLog, seconds: float, read: Read) -> Progress:
     """Wait up to `seconds` until the wanted output exists, or no more can follow. Returns the task's progress."""
     deadline, rest = context.clock.monotonic() + seconds, FIRST_REST
     with context.follower.following(task_id) as watch:
@@ -73,7 +89,7 @@ def _wait_for_output(context: Context, task_id: str, wanted: requests.ReadLog, s
             if progress.status.final or progress.attempt > attempt or left <= 0 or context.stopping.is_set():
                 return progress
             if 0 < attempt <= progress.attempt:
-                page = context.service.read_log(task_id, attempt, wanted.offset, 64).read_as(wanted.encoding)
+                page = read(task_id, attempt, wanted.offset, 64).read_as(wanted.encoding)
                 if page.next_offset > page.offset:
                     return progress
             rest = min(_next_rest(rest, hinted=hinted), context.longest_rest)
@@ -98,6 +114,11 @@ def raw_log(context: Context, request: Request) -> Response:
     task_id = request.path["taskId"]
     attempt = _attempt(context.progress(task_id), request.query.attempt)
     end = context.service.read_log(task_id, attempt, -1, 4)
+    # The live tail is read first, because the header needs the size of its gap.
+    newest = None
+    if end.tail and end.tail > end.next_offset:
+        newest = context.service.read_tail(task_id, attempt, end.next_offset, PIECE * 8)
+    lost = newest.offset - end.next_offset if newest else end.lost
 
     def pieces() -> Iterator[bytes]:
         offset = 0
@@ -105,16 +126,29 @@ def raw_log(context: Context, request: Request) -> Response:
             yield page.data
             offset = page.next_offset
 
-    response = Response(pieces(), content_type=f"text/plain; charset={end.encoding or 'utf-8'}")
-    if end.lost:
-        response.headers["Dts-Lost-Bytes"] = str(end.lost)
+    def with_tail(newest: LogPage, stop: int) -> Iterator[bytes]:
+        position = 0
+        while position < stop:
+            page = newest
+            if position != end.next_offset:
+                page = context.service.read_tail(task_id, attempt, position, PIECE * 8)
+            if page.next_offset <= position:
+                return
+            yield gap_marker(position, page.offset, page.encoding) + page.data
+            position = page.next_offset
+
+    body = with_tail(newest, end.tail) if newest and end.tail else pieces()
+    response = Response(body, content_type=f"text/plain; charset={end.encoding or 'utf-8'}")
+    if lost:
+        response.headers["Dts-Lost-Bytes"] = str(lost)
     return response
 
 
 def stream_log(context: Context, request: Request, form: "Form | None" = None) -> Response:
     """Follow a task's output, through all further attempts, as server-sent events: `log` with `{"attempt", "offset",
     "text"}` and, when the task has ended, `end` with `{"taskId", "status", "attempt"}`. To continue after a lost
-    connection, send the id of the last event as Last-Event-ID.
+    connection, send the id of the last event as Last-Event-ID. With `tail=true`, output beyond the first half of
+    outputLimit comes at once, as `tail` with `{"attempt", "offset", "skipped", "text"}`.
     """
     task_id = request.path["taskId"]
     progress = context.progress(task_id)
@@ -125,7 +159,7 @@ def stream_log(context: Context, request: Request, form: "Form | None" = None) -
         context.service.read_log(task_id, position.attempt, position.offset, 4)
     if not context.streams.acquire(blocking=False):
         raise Problem(TOO_MANY_STREAMS, "read the log in parts, or try again later")
-    events = _Stream(context, task_id, position, request.query.encoding, form or _as_text).events()
+    events = _Stream(context, task_id, position, request.query, form or _as_text).events()
     response = Response(events, content_type="text/event-stream")
     response.headers.update({"Cache-Control": "no-store", "X-Accel-Buffering": "no"})
     response.call_on_close(context.streams.release)
@@ -176,13 +210,17 @@ It returns the position at which to continue after a lost connection, and the ev
 
 
 def _as_text(at: Position, page: LogPage) -> tuple[Position, Mapping[str, Any]]:
-    return Position(at.attempt, page.next_offset), {"attempt": at.attempt, "offset": at.offset, "text": page.text}
+    data = {"attempt": at.attempt, "offset": page.offset, "text": page.text}
+    if at.in_tail:
+        data["skipped"] = page.offset - at.offset
+    return Position(at.attempt, page.next_offset, at.in_tail), data
 
 
 class _Stream:
-    def __init__(self, context: Context, task_id: str, position: Position, encoding: str, form: "Form") -> None:
+    def __init__(self, context: Context, task_id: str, position: Position, query: requests.StreamLog, form: "Form") -> None:
         self._context, self._task_id, self._position = context, task_id, position
-        self._encoding, self._form = encoding, form
+        self._encoding, self._form = query.encoding, form
+        self._wants_tail = query.tail or position.in_tail
         self._complete, self._late = True, 0.0
         """Whether the attempt's output was complete at the last read, and for how many seconds its rest is overdue."""
         self._rest, self._silent, self._hinted = FIRST_REST, 0.0, False
@@ -228,12 +266,15 @@ class _Stream:
         self._complete = True
         while self._position.attempt and not self._context.stopping.is_set():
             at = self._position
-            page = self._context.service.read_log(self._task_id, at.attempt, at.offset, PIECE).read_as(self._encoding)
+            read = self._context.service.read_tail if at.in_tail else self._context.service.read_log
+            page = read(self._task_id, at.attempt, at.offset, PIECE).read_as(self._encoding)
             self._complete = page.complete is not False
-            if page.next_offset <= at.offset:
+            in_tail = at.in_tail or (self._wants_tail and page.tail is not None)
+            self._position = Position(at.attempt, page.next_offset, in_tail)
+            if self._position == at:
                 return
-            self._position = Position(at.attempt, page.next_offset)
-            yield _event("log", *self._form(at, page))
+            if page.next_offset > at.offset:
+                yield _event("tail" if at.in_tail else "log", *self._form(at, page))
 
     def _wait(self, watch: OutputWatch, progress: Progress | None, *, news: bool) -> Iterator[bytes]:
         self._rest = FIRST_REST if news else _next_rest(self._rest, hinted=self._hinted)
@@ -260,11 +301,13 @@ def _position(request: Request, progress: Progress) -> Position:
     last = request.headers.get("Last-Event-ID", "")
     if not last:
         attempt = _attempt(progress, request.query.attempt)
+        if request.query.position:
+            return Position(attempt, request.query.position, in_tail=True)
         return Position(attempt, request.query.offset)
-    found = re.fullmatch(r"([0-9]{1,9}):([0-9]{1,12})", last, re.ASCII)
+    found = re.fullmatch(r"([0-9]{1,9}):([0-9]{1,15})(:tail)?", last, re.ASCII)
     if not found:
         raise Problem(BAD_HEADER, f"Last-Event-ID: {last[:50]!r} is not an id of this stream", header="Last-Event-ID")
-    return Position(_attempt(progress, int(found[1])), int(found[2]))
+    return Position(_attempt(progress, int(found[1])), int(found[2]), in_tail=bool(found[3]))
 
 
 def _attempt(progress: Progress, wanted: int) -> int:
@@ -274,14 +317,14 @@ def _attempt(progress: Progress, wanted: int) -> int:
 
 
 ROUTES = [
-    route_for(
-        StoreService.read_log,
-        read_log,
-        query=requests.ReadLog,
+    *(route_for(
+        operation,
+        handler,
+        query=query,
         headers={"Prefer": "wait=N: wait up to N seconds (at most 60) for output"},
         answers={200: ResponseSpec("The part.", models.LogPart)},
         problems=(NOT_FOUND, CORRUPT_TASK),
-    ),
+    ) for operation, handler, query in ((StoreService.read_log, read_log, requests.ReadLog), (StoreService.read_tail, read_tail, requests.ReadTail),)),
     Route(
         method="GET",
         path="/api/v1/tasks/{taskId}/log/raw",

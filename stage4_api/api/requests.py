@@ -16,6 +16,7 @@ from pydantic_core import ErrorDetails
 from werkzeug.datastructures import MultiDict
 from werkzeug.exceptions import ClientDisconnected, RequestEntityTooLarge
 
+from common.domain.output import LAST_POSITION
 from common.domain.errors import BadText, InvalidCalendar, InvalidJob, InvalidSchedule, InvalidTask, InvalidWorkflow
 from common.domain.parsing.coercion import EXTENSION, parse_json, validate_json
 from common.domain.parsing.field_types import Instant, text_encoding
@@ -275,6 +276,14 @@ class ReadLog(BaseModel):
     )
 
 
+class ReadTail(ReadLog):
+    """Selects a part of a task's output by its position."""
+
+    offset: Annotated[int, Field(ge=0, le=LAST_POSITION), IN_DIGITS] = Field(
+        0, description="the first byte, counted in all that the attempt has printed"
+    )
+
+
 class RawLog(BaseModel):
     """Selects an attempt."""
 
@@ -295,6 +304,10 @@ class StreamLog(BaseModel):
     )
     offset: Annotated[int, Field(ge=0, le=10**11), IN_DIGITS] = Field(0, description="the first byte of that attempt")
     encoding: Encoding = Field("", description="the output's encoding, as for a part of it")
+    tail: bool = Field(default=False, description="after the first half of outputLimit, go on with `tail` events")
+    position: Annotated[int, Field(ge=0, le=LAST_POSITION), IN_DIGITS] = Field(
+        0, description="unless 0: begin with `tail` events, at this offset of …/log/tail"
+    )
 
 
 class Batch(ApiModel):

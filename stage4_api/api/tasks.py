@@ -154,6 +154,9 @@ def read_task(context: Context, task_id: str, log_bytes: int = 0) -> TaskDocumen
     if log_bytes and task["attempt"]:
         page = context.service.read_log(task_id, task["attempt"], -log_bytes, log_bytes)
         logs |= {"text": page.text, "offset": page.offset, "nextOffset": page.next_offset}
+        if page.tail and page.tail > page.next_offset:
+            position = max(page.next_offset, page.tail - log_bytes)
+            logs["newest"] = context.service.read_tail(task_id, task["attempt"], position, log_bytes).read_as().text
     first: Any = dict.fromkeys(("taskId", "status", "result", "error"))  # Only sets the order of the keys.
     return {**first, "logs": logs, **task}
 

@@ -25,10 +25,12 @@ from common.service.tasks import ServiceProxy, TaskService
 __all__ = ["CallSpec", "Codec", "ManagerClient", "RemoteService", "methods"]
 
 EXACT = "exact"
-"""The argument that callers send if they can read all fields of a LogPage.
+"""The argument that callers send if they can read seven fields of a LogPage.
 
 Callers of version 0.1.0 read only the first three fields.
 """
+WITH_TAIL = "withTail"
+"""The argument that callers send if they can also read LogPage.tail."""
 
 
 class ManagerClient(RpcClient):
@@ -62,7 +64,9 @@ def methods(service: TaskService) -> Methods:
         value = call.result.write(method(*(form.read(payload[name]) for name, form in parameters)))
         if call.changes:
             failpoint("call-carried-out")
-        return value[:3] if call.result is LOG and not payload.get(EXACT) else value
+        if call.result is not LOG or payload.get(WITH_TAIL):
+            return value
+        return value[:7] if payload.get(EXACT) else value[:3]
 
     calls = {name: operation.call for name, operation in all_operations().items()}
     return {call.name: partial(serve, getattr(service, name), call, call.parameters) for name, call in calls.items()}
@@ -84,7 +88,7 @@ class RemoteService(ServiceProxy):
             payload = operation.payload(operation.values(given, named))
             again = call.repeatable(payload)
             if call.result is LOG:
-                payload[EXACT] = True
+                payload |= {EXACT: True, WITH_TAIL: True}
             private = {"private": True} if call.private and call.private(payload) else {}
             return call.result.read(self._caller.call(call.name, payload, again=again, **private))
 

@@ -58,7 +58,8 @@ def _query_of(payload: dict[str, Any]) -> Query:
 
 def _log(page: LogPage) -> list[Any]:
     raw = None if page.raw is None else b64encode(page.raw).decode()
-    return [page.text, page.offset, page.next_offset, raw, page.complete, page.lost, page.encoding]
+    fields = [page.text, page.offset, page.next_offset, raw, page.complete, page.lost, page.encoding]
+    return fields if page.tail is None else [*fields, page.tail]
 
 
 def _log_of(payload: list[Any]) -> LogPage:

@@ -2,20 +2,25 @@
 
 import json
 from collections.abc import Callable, Sequence
-from typing import Protocol
+from dataclasses import replace
+from typing import NamedTuple, Protocol
 
 from redis import Redis
 
-from common.domain.output import MARK_WITHIN, as_bytes, decoded_part, marker_offset, truncated_bytes
+from common.domain.output import LINE_WITHIN, MARK_WITHIN, Cut, as_bytes, decoded_part, find_cut, from_line_start, marker_offset, shortest_head
 from common.domain.responses import LARGEST_RESULT, LogPage
 from common.domain.status import IN_PROGRESS, Status
 from common.store.keys import Keys
+from common.store.scripts import Scripts
 from common.transports.redis.client import redis_errors
 
-STATE = ("status", "attempt", "logBytes", "outputLimit", "outputEncoding")
+STATE = ("status", "attempt", "logBytes", "outputLimit", "outputEncoding", "liveTail", "sealedLogs")
 """The fields of a task that are needed to read its log."""
 _CONTINUATION = bytes(range(0x80, 0xC0))
 """UTF-8 continuation bytes."""
+_SMALLEST_TAIL_PAGE = 2 * LINE_WITHIN
+_SPLIT_CHARACTER = 3
+"""The most bytes that a decoder leaves for the next page."""
 
 
 def full_output(read: Callable[[int], LogPage], encoding: str = "") -> str | None:
@@ -50,16 +55,38 @@ class Log(Protocol):
         ...
 
 
+class TailBytes(NamedTuple):
+    """What was read of the output after the `head`: `data` from position `start` on. The output ends at `stop`."""
+
+    head: int
+    start: int
+    data: bytes
+    stop: int
+
+
 class LogReader:
     """Reads logs from a Redis server. Thread-safe; raises Unavailable."""
 
     def __init__(self, redis: Redis, keys: Keys) -> None:
         self._redis, self._keys = redis, keys
+        self._scripts = Scripts(redis, keys)
 
     def read(self, task_id: str, attempt: int, offset: int, limit: int) -> LogPage:
         """See TaskReader.read_log."""
         with redis_errors():
             return read_page(_RedisLog(self._redis, self._keys, task_id, attempt), attempt, offset, limit)
+
+    def read_tail(self, task_id: str, attempt: int, position: int, limit: int) -> LogPage:
+        """See TaskReader.read_tail."""
+        log = _RedisLog(self._redis, self._keys, task_id, attempt)
+        limit = max(limit, _SMALLEST_TAIL_PAGE)
+        found = self._scripts.call("read_tail", "", [self._keys.task(task_id)], [attempt, position, limit])
+        with redis_errors():
+            if not found:
+                return read_stored_tail(log, attempt, position, limit)
+            head, start, text, stop = found
+            page = _tail_page(log, TailBytes(head, start, as_bytes(text), stop), position, limit, has_ended=False)
+            return replace(page, tail=stop)
 
 
 class _RedisLog:
@@ -94,10 +121,62 @@ def read_page(log: Log, attempt: int, offset: int, limit: int) -> LogPage:
         offset, raw = offset + len(raw) - len(begun), begun
     length = _length(log, attempt, state) if at_end else None
     complete = length is not None and offset + len(raw) >= length
+    page = _page(raw, offset, state, complete=complete)
+    if complete:
+        cut = _cut(log, attempt, state)
+        return replace(page, lost=cut.missing) if cut else page
+    return replace(page, tail=_newest_position(attempt, state, offset + len(raw)))
+
+
+def read_stored_tail(log: Log, attempt: int, position: int, limit: int) -> LogPage:
+    """See TaskReader.read_tail. This is for an attempt without a live tail."""
+    limit = max(limit, _SMALLEST_TAIL_PAGE)
+    state, _ = log.read(0, 1)
+    size = log.size()
+    length = _length(log, attempt, state)
+    if length is None or size < length:
+        # Only a complete log shows whether it is cut, and so at which positions the bytes after its head are.
+        head = shortest_head(int(state[3] or 0))
+        raw = log.read(position, min(head, position + limit))[1] if position < head else b""
+        return replace(_page(raw, position, state, complete=False), tail=_newest_position(attempt, state, size))
+    cut = _cut(log, attempt, state) or Cut(0, 0, 0)
+    start = max(position, cut.start + cut.missing)
+    shift = cut.start + cut.missing - cut.stop
+    _, data = log.read(start - shift, start - shift + limit)
+    return _tail_page(log, TailBytes(cut.start, start, data, size + shift), position, limit, has_ended=True)
+
+
+def _tail_page(log: Log, tail: TailBytes, position: int, limit: int, *, has_ended: bool) -> LogPage:
+    """Return the page at `position`, which may still be in the head."""
+    in_head = max(0, min(limit, tail.head - position))
+    state, raw = log.read(position, position + in_head + 1)
+    raw = raw[:in_head]
+    if in_head > _SPLIT_CHARACTER:
+        return _page(raw, position, state, complete=False)
+    if tail.start == position + in_head:
+        raw += tail.data
+    else:
+        raw = from_line_start(tail.data, tail.start, state[4] or "")
+    end = tail.start + len(tail.data)
+    return _page(raw, end - len(raw), state, complete=has_ended and end >= tail.stop)
+
+
+def _newest_position(attempt: int, state: Sequence[str | None], reached: int) -> int | None:
+    """Return LogPage.tail for a reader that has `reached` this offset of the log."""
+    status, latest, _, limit, _, live_tail, _ = state
+    if status != Status.RUNNING or latest != str(attempt) or not (limit and limit.isdecimal()):
+        return None
+    if not shortest_head(int(limit)) <= reached <= int(limit) // 2:
+        return None
+    # lib/live_tail.lua explains the field.
+    numbers = (live_tail or "").split(" ")
+    return int(numbers[-1]) if numbers[0] == latest else reached
+
+
+def _page(raw: bytes, offset: int, state: Sequence[str | None], *, complete: bool) -> LogPage:
     text, size = decoded_part(raw, last=complete)
-    lost = _lost(log, int(state[3] or 0)) if complete else 0
     same = len(text.encode()) == size and "\ufffd" not in text
-    return LogPage(text, offset, offset + size, None if same else raw[:size], complete, lost, str(state[4] or ""))
+    return LogPage(text, offset, offset + size, None if same else raw[:size], complete, 0, str(state[4] or ""))
 
 
 def _length(log: Log, attempt: int, state: Sequence[str | None]) -> int | None:
@@ -115,10 +194,13 @@ def _length(log: Log, attempt: int, state: Sequence[str | None]) -> int | None:
     return 0
 
 
-def _lost(log: Log, limit: int) -> int:
-    """Return how many bytes were cut from the log.
+def _cut(log: Log, attempt: int, state: Sequence[str | None]) -> Cut | None:
+    """Return where a complete log is cut.
 
-    Only a cut log is longer than its limit, because of the mark at the cut.
+    A cut log is longer than its limit, because of the mark, unless it ends with the live tail of a lost attempt.
     """
-    place = marker_offset(limit)
-    return truncated_bytes(log.read(place, place + MARK_WITHIN + 1)[1]) if log.size() > limit else 0
+    _, _, _, limit, _, _, sealed = state
+    if log.size() <= int(limit or 0) and str(attempt) not in (sealed or "").split():
+        return None
+    place = marker_offset(int(limit or 0))
+    return find_cut(log.read(place, place + MARK_WITHIN + 1)[1], place)

@@ -271,6 +271,13 @@ class TaskReader(AgentReader):
         """
         return self._log_reader.read(task_id, attempt, offset, limit)
 
+    def read_tail(self, task_id: str, attempt: int, position: int, limit: int = 65_536) -> LogPage:
+        """Return about `limit` bytes of the attempt's output from this position in all that it has printed.
+
+        If the bytes there are not kept, the page begins at the next line that is. See LogPage.tail.
+        """
+        return self._log_reader.read_tail(task_id, attempt, position, limit)
+
     def cancelling(self, limit: int) -> list[Task]:
         """Return up to `limit` running tasks with a request to cancel, oldest request first."""
         with redis_errors():

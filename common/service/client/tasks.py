@@ -39,6 +39,10 @@ class ApiTasks(Api[Task], ApiSchedules, ApiWorkflows, ApiNotifications, Audit):
         """Return about `limit` bytes of the attempt's output from byte `offset` on; empty if it does not exist."""
         return LogPage.of(self._log(task_id, attempt, offset, limit) if attempt else None, offset)
 
+    def read_tail(self, task_id: str, attempt: int, position: int, limit: int = 65_536) -> LogPage:
+        """Return the attempt's output from this position in all that it has printed; see LogPage.tail."""
+        return LogPage.of(self._log(task_id, attempt, position, limit, in_tail=True), position)
+
     def find(self, query: Query, limit: int = 50, cursor: str = "") -> Page:
         """Return a page of tasks, which can be short or empty. Raises InvalidTask for a bad cursor."""
         return Page(*self._found(query, limit, cursor))

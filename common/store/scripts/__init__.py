@@ -31,6 +31,7 @@ READING = frozenset(
         "lines",
         "audit",
         "note_reader",
+        "read_tail",
     }
 )
 """Scripts that write nothing that a replica must have."""

@@ -7,7 +7,7 @@ local Hooks = require 'hooks'
 local Status = require 'lib.status'
 local Watches = require 'lib.watches'
 
-local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'watches', unpack(Hooks.fields.log) }
+local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'watches', 'sealedLogs', unpack(Hooks.fields.log) }
 local count = (#ARGV - 2) / 5
 local function request(n)
   local key, log = unpack(KEYS, 6 + 2 * n, 7 + 2 * n)
@@ -19,6 +19,8 @@ local function write(task, log, attempt, agent, boot, offset, text)
   local append_elsewhere = Hooks.reported.output(task, attempt)
   if not task.status then
     return 'NOT_FOUND'
+  elseif task.sealedLogs and string.find(' ' .. task.sealedLogs .. ' ', ' ' .. attempt .. ' ', 1, true) then
+    return 'STALE_ATTEMPT' -- See lib/lost_output.lua.
   elseif task.attempt ~= attempt then
     local leaves_gap = not append_elsewhere and redis.call('STRLEN', log) < tonumber(offset)
     if leaves_gap or tonumber(attempt) > (tonumber(task.attempt) or 0) then

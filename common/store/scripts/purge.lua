@@ -12,7 +12,7 @@ local Workflows = require 'lib.workflows'
 
 local all_tasks, expiring = unpack(KEYS, 8, 9)
 local before_ms, status = tonumber(ARGV[3]), ARGV[4] -- It deletes tasks that ended before this time with this status.
-local FIELDS = { 'status', 'finishedAt', 'workflow', 'linked', unpack(Hooks.fields.purge) }
+local FIELDS = { 'status', 'finishedAt', 'workflow', 'linked', 'liveTail', unpack(Hooks.fields.purge) }
 local count, last_key = (#ARGV - 4) / 3, 9
 local function request(n)
   -- `keys` are the task's hash, then its history, logs and request. Unless these are `all` its keys, the hash stays.
@@ -69,6 +69,9 @@ for n = 1, count do
   elseif due then
     if task.linked then
       redis.call('UNLINK', task.key .. ':needed')
+    end
+    if task.liveTail then
+      redis.call('UNLINK', task.key .. ':tail') -- An older release has ended the attempt.
     end
     if all then
       Retention.leave_schedule(task.key, task.id, task.workflow)

@@ -21,7 +21,7 @@ local pending, delayed, bell, dead, cancelling = unpack(KEYS, 8, 12)
 -- How many agents may be lost with one task, and the longest wait before a retry in ms, unless the task sets these.
 local most_lost, longest_wait = ARGV[3], ARGV[4]
 local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'reported', 'failures', 'lost', 'cancelRequested', 'createdAt',
-  'dueAt', 'linked', 'watches', 'startedAt' }
+  'dueAt', 'linked', 'watches', 'liveTail', 'startedAt' }
 local count = (#ARGV - 4) / 23
 local function request(n)
   -- `log` is the output of this attempt, and `held` the agent's list of tasks. A missing argument is ''.
@@ -138,6 +138,10 @@ local function report(task, result)
     'reported', result.attempt, 'failures', tonumber(task.failures) or '0', 'lost', tonumber(task.lost) or '0',
     'finishedAt', ended or is_final and Time.stamp or '', unpack(rare_fields(task, result)))
   Attempts.let_go(result.held, task.id)
+  if task.liveTail then
+    redis.call('UNLINK', task.key .. ':tail')
+    redis.call('HDEL', task.key, 'liveTail')
+  end
   if task.cancelRequested == '1' then
     redis.call('ZREM', cancelling, task.id)
   end

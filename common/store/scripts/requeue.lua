@@ -15,6 +15,7 @@ local Ending = require 'lib.ending'
 local History = require 'lib.history'
 local Hooks = require 'hooks'
 local Leader = require 'lib.leader'
+local LostOutput = require 'lib.lost_output'
 local Queue = require 'lib.queue'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
@@ -101,6 +102,9 @@ local function requeue(task, seen)
     Status.move(id, key, status, after, 'lost', lost, 'reason', 'AGENT_LOST', 'finishedAt', Time.stamp, 'exitCode', '',
       'error', 'its agent was lost ' .. lost .. ' time(s); see its history' .. release.advice)
     Attempts.give_up(dead, id, lost)
+  end
+  if status == 'RUNNING' then
+    LostOutput.keep_output(task, Status.final[after])
   end
   -- Remove these entries only now. A full Redis checks only a script's first write, so that write must need memory.
   Attempts.let_go(seen.held, id)

@@ -35,8 +35,9 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
     In a pipe you get the exact bytes, or UTF-8 text with --encoding. On a terminal, colours and progress bars are
     shown, and other control sequences are removed, because they could take control of your terminal; --raw keeps them.
 
-    If the output was longer than the task's --output-limit, its middle is missing. A warning says so, and the exit
-    code is 6.
+    The newest lines are always there. If the output is longer than the task's --output-limit, its middle is missing: a
+    line marks the gap, and the exit code is 6. -f leaves nothing out while the task prints less than 256 KiB, and less
+    than half of that limit, in a second. If the server goes away, -f waits up to an hour for it.
 
     \b
     Examples:
@@ -70,20 +71,19 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
             ctx.exit(_all_steps(place, run.id, shown, options))
         task_id = task.task_id
         attempt = _attempt(task, options["attempt"])
-        watcher = TaskWatcher(place.tasks, place.clock, task_id)
-        usual, limit = task.spec.output_encoding, task.spec.output_limit
-        output = TaskOutput(raw=options["raw"], encoding=encoding, usual=usual)
+        watcher = TaskWatcher(place.tasks, place.clock, task_id, follows=options["follow"])
+        output = TaskOutput(raw=options["raw"], encoding=encoding, usual=task.spec.output_encoding)
         if options["follow"]:
             with noting_task_continues(task_id):
                 task, reached = follow_output(watcher, max(attempt, 1), output)
-                ctx.exit(print_outcome(task) or exit_for(reached, limit))
+                ctx.exit(print_outcome(task) or exit_for(reached))
         if options["as_json"]:
             document, code = _log_document(place, task, attempt, encoding)
             print_json(document)
             ctx.exit(code)
         _note_not_started(task)
         if attempt:
-            ctx.exit(exit_for(print_output(watcher, task, attempt, output), limit))
+            ctx.exit(exit_for(print_output(watcher, task, attempt, output)))
 
 
 def _note_not_started(task: "AnyTask") -> None:
@@ -115,9 +115,9 @@ def _log_document(place: "TaskConnection", task: "AnyTask", attempt: int, encodi
 
     data, watcher = bytearray(), TaskWatcher(place.tasks, place.clock, task.task_id)
     over = task.status.final or task.attempt > attempt
-    reached = watcher.read(attempt, 0, data.extend, over=over) if attempt else LogPosition(0)
+    reached = watcher.read(attempt, LogPosition(0), data.extend, over=over) if attempt else LogPosition(0)
     text, _ = decoded_part(bytes(data), encoding or task.spec.output_encoding, last=True)
-    return {"taskId": task.task_id, "attempt": attempt, "log": text}, exit_for(reached, task.spec.output_limit)
+    return {"taskId": task.task_id, "attempt": attempt, "log": text}, exit_for(reached)
 
 
 def _encoding(name: str) -> str:

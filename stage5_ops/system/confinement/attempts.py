@@ -25,7 +25,7 @@ from stage5_ops.system.confinement.service import NOTHING
 from stage5_ops.system.problems.deadlocks import StoreDeadlocks
 from stage5_ops.system.runners import views
 
-_OF_TASK = ("", "/log", "/log/raw", "/log/stream", "/history", "/attempts", "/explain", "/artifacts")
+_OF_TASK = ("", "/log", "/log/raw", "/log/stream", "/log/tail", "/history", "/attempts", "/explain", "/artifacts")
 ATTEMPT_ROUTES = frozenset(
     {
         *("POST /api/v1/tasks", "POST /api/v1/tasks:batch", "POST /api/v1/workflows"),
@@ -34,7 +34,7 @@ ATTEMPT_ROUTES = frozenset(
     }
 )
 _READS = frozenset({
-    "get", "document", "progress", "read_log", "history", "explain", "workflow", "workflow_steps",
+    "get", "document", "progress", "read_log", "read_tail", "history", "explain", "workflow", "workflow_steps",
     "artifacts", "artifact", "artifact_data",
 })  # fmt: skip
 """Each has the ids of its tasks or workflow in its first argument."""

@@ -14,7 +14,7 @@ from common.text.timestamps import to_seconds
 from stage5_ops.system.metrics.base import SECONDS
 
 _TASK_VERBS = ("submit", "fire", "cancel", "retry", "abandon", "park", "wake")
-_ATTEMPT_VERBS = ("assign", "dispatched", "start", "begun", "log", "report", "requeue")
+_ATTEMPT_VERBS = ("assign", "dispatched", "start", "begun", "log", "write_tail", "report", "requeue")
 
 
 class StoreMetrics:

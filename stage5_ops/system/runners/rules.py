@@ -21,6 +21,7 @@ ROUTES = frozenset(
         "POST /api/v1/tasks:cancel",
         "GET /api/v1/tasks/{taskId}/log",
         "GET /api/v1/tasks/{taskId}/log/raw",
+        "GET /api/v1/tasks/{taskId}/log/tail",
         "GET /api/v1/tasks/{taskId}/log/stream",
         "GET /api/v1/tasks/{taskId}/artifacts",
         "GET /api/v1/tasks/{taskId}/artifacts/{path}",

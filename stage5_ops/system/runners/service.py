@@ -38,7 +38,8 @@ log = logging.getLogger("dts.runners")
 
 
 _UNCHANGED = frozenset({
-    "job_run", "usual_seconds", "runs_of_day", "late_runs", "progress", "read_log", "cancel", "cancel_workflow",
+    "job_run", "usual_seconds", "runs_of_day", "late_runs", "progress", "read_log", "read_tail",
+    "cancel", "cancel_workflow",
     "artifacts", "artifacts_of", "artifact", "artifact_data",
 })  # fmt: skip
 """The operations whose answers a runner gets as they are."""

@@ -21,6 +21,7 @@ KINDS = {
     "task:<taskId>": KeyKind.TASK,
     "task:<taskId>:history": KeyKind.HISTORY,
     "task:<taskId>:log:<n>": KeyKind.LOG,
+    "task:<taskId>:tail": KeyKind.LOG,
     "task:<taskId>:needed": KeyKind.LOG,
     "request:<requestId>": KeyKind.REQUEST,
     "workflow:<id>": KeyKind.WORKFLOW,

@@ -1,9 +1,10 @@
 """Internal. Reads the output of attempts from Redis or the archive."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 
 from common.domain.responses import LogPage
-from common.features.outputs.attempt_logs import STATE, read_page
+from common.features.outputs.attempt_logs import STATE, Log, read_page, read_stored_tail
 from common.transports.redis.fields import text_field
 from stage5_ops.history.archive.reading.source import ArchiveSource, key_of, lost_row
 from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedTask
@@ -20,21 +21,31 @@ class LogReads:
         self._live, self._source = live, source
 
     def read_log(self, task_id: str, attempt: int, offset: int, limit: int) -> LogPage:
+        live = partial(self._live.read_log, task_id, attempt, offset, limit)
+        return self._read(task_id, attempt, live, lambda log: read_page(log, attempt, offset, limit))
+
+    def read_tail(self, task_id: str, attempt: int, position: int, limit: int) -> LogPage:
+        live = partial(self._live.read_tail, task_id, attempt, position, limit)
+        return self._read(task_id, attempt, live, lambda log: read_stored_tail(log, attempt, position, limit))
+
+    def _read(
+        self, task_id: str, attempt: int, live: Callable[[], LogPage], archived: Callable[[Log], LogPage]
+    ) -> LogPage:
         # The script that deletes a log also sets the mark, and so does the one that brings it back.
         before = self._marks(task_id)
         if not _log_has_left(before, attempt):
-            page = self._live.read_log(task_id, attempt, offset, limit)
+            page = live()
             before = self._marks(task_id)
             if not _log_has_left(before, attempt):
                 return page
         row = self._row(task_id, before)
         if row is None:
-            return self._live.read_log(task_id, attempt, offset, limit)
+            return live()
         if before.has_left:
-            return read_page(ArchivedLog(self._source, row, attempt, row.fields, row.history), attempt, offset, limit)
+            return archived(ArchivedLog(self._source, row, attempt, row.fields, row.history))
         # It may have been retried since its row was written.
         history = self._live.history_texts(task_id) or row.history
-        return read_page(ArchivedLog(self._source, row, attempt, before.fields, history), attempt, offset, limit)
+        return archived(ArchivedLog(self._source, row, attempt, before.fields, history))
 
     def _marks(self, task_id: str) -> MarkedTask:
         return read_marked(self._live, [task_id], *_MARKS)[0]

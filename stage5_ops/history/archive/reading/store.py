@@ -123,6 +123,9 @@ class ReadingStore(TaskStore):
     def read_log(self, task_id: str, attempt: int, offset: int = 0, limit: int = 65_536) -> LogPage:
         return self._log_reads.read_log(task_id, attempt, offset, limit)
 
+    def read_tail(self, task_id: str, attempt: int, position: int, limit: int = 65_536) -> LogPage:
+        return self._log_reads.read_tail(task_id, attempt, position, limit)
+
     def find(self, query: Query, limit: int = 50, cursor: str = "", finder: TaskFinder | None = None) -> Page:
         return self._task_lists.find(query, limit, cursor, finder)
 

@@ -31,7 +31,7 @@ end
 local function drop_logs(task)
   local first, last = attempts_in_redis(task)
   for attempt = first, last do
-    redis.call('UNLINK', task .. ':log:' .. attempt)
+    redis.call('UNLINK', task .. ':log:' .. attempt, task .. ':tail')
   end
   redis.call('HSET', task, 'outputLeft', last)
 end

@@ -20,7 +20,7 @@ from tests.stage5.access.trust.office import PLAIN, Office
 from tests.stage5.automation.approvals.conftest import steps
 from tests.stage5.console.conftest import ConsoleApp
 
-OF_TASK = ("", "/log", "/log/raw", "/log/stream", "/history", "/attempts", "/explain", "/artifacts")
+OF_TASK = ("", "/log", "/log/raw", "/log/stream", "/log/tail", "/history", "/attempts", "/explain", "/artifacts")
 
 
 def test_it_reads_descendants_of_any_depth_and_finds_nothing_else(office: Office) -> None:
@@ -67,7 +67,7 @@ def test_every_operation_is_refused_or_checks_the_token_again(office: Office) ->
         checking.update([name] if str(refusal.value) != ONLY_DESCENDANTS else [])
 
     assert checking == {
-        *("submit_all", "submit_workflow", "get", "document", "progress", "read_log", "history", "explain"),
+        *("submit_all", "submit_workflow", "get", "document", "progress", "read_log", "read_tail", "history", "explain"),
         *("workflow", "workflow_steps", "artifacts", "artifact", "artifact_data"),
     }
 

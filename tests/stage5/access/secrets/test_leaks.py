@@ -40,7 +40,7 @@ echo "$PASSWORD"; exit 3
 VERBOSE = {"DTS_LOG_LEVEL": "DEBUG", "OTEL_BSP_SCHEDULE_DELAY": "100"}
 PAGES = ("/", "/secrets", "/secrets?edit=db", "/tasks", "/tasks/direct", "/tasks/joined", "/audit", "/agents")
 ANSWERS = ("/secrets", "/tasks", "/audit", "/agents")
-OF_A_TASK = ("", "/log", "/log/raw", "/history", "/attempts", "/explain")
+OF_A_TASK = ("", "/log", "/log/raw", "/log/tail", "/history", "/attempts", "/explain")
 
 
 def files_in(folder: Path) -> bytes:

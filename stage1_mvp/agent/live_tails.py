@@ -1,0 +1,67 @@
+"""LiveTails: decides how much of the output beyond the head is sent while a task runs. Internal."""
+
+from collections.abc import Iterable, Sequence
+
+from common.clock import Clock
+from common.domain.attempt import LogChunk
+from stage1_mvp.agent.running_tasks import RunningTask
+
+TAIL_EVERY = 1.0
+"""Seconds between two reads of the tails. All are read at the same time, so that they share a request."""
+BYTES_A_SECOND = 262_144
+"""Up to this average rate, the output of a task is sent without gaps."""
+AFTER_GAP = 16_384
+"""How many of its newest bytes are sent for a task that prints faster."""
+
+
+class LiveTails:
+    """Not thread-safe. Nothing piles up during an outage, because each read replaces the chunk that still waits."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._tails: dict[RunningTask, _LiveTail] = {}
+        self._read_at = clock.monotonic()
+
+    def read(self, running: Iterable[RunningTask]) -> list[LogChunk]:
+        """Return the newest output of these attempts that is not reported yet. Report it after their heads."""
+        loud = [run for run in running if run.result is None and run.output.full_head()]
+        self._tails = {run: self._tails.get(run) or _LiveTail(run) for run in loud}
+        seconds = self._clock.monotonic() - self._read_at
+        if seconds >= TAIL_EVERY:
+            self._read_at += seconds
+            for tail in self._tails.values():
+                tail.read(seconds)
+        return [tail.waiting for tail in self._tails.values() if tail.waiting]
+
+    def remove(self, chunks: Sequence[LogChunk]) -> None:
+        """Note that these chunks have been reported."""
+        done = set(map(id, chunks))
+        for tail in self._tails.values():
+            if id(tail.waiting) in done:
+                tail.confirm()
+
+
+class _LiveTail:
+    """A token bucket. It begins full, so output that stays within its limit never has a gap."""
+
+    def __init__(self, run: RunningTask) -> None:
+        self._run = run
+        self._head = run.output.full_head()
+        self._sent = self._head
+        self._burst = run.task.spec.output_limit - self._head
+        self._allowance = self._burst
+        self.waiting: LogChunk | None = None
+        self.read(0)
+
+    def read(self, seconds: float) -> None:
+        self._allowance = min(self._burst, self._allowance + int(seconds * BYTES_A_SECOND))
+        self._part = self._run.output.newest(self._sent, self._allowance, AFTER_GAP)
+        if self._part.text:
+            self.waiting = LogChunk(self._run.task, self._head, "", tail=self._part)
+
+    def confirm(self) -> None:
+        # Bytes that were left out count too, so a task that stays too fast never saves up for a burst.
+        end = self._part.end
+        self._allowance = max(0, self._allowance - (end - self._sent))
+        self._sent = end
+        self.waiting = None
