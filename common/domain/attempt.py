@@ -7,7 +7,7 @@ from operator import attrgetter
 from typing import Any, NamedTuple, Self
 
 from common.domain.errors import BadMessage, CorruptTask
-from common.domain.output import as_bytes, as_text
+from common.domain.output import TailPart, as_bytes, as_text
 from common.domain.result import Reason, Result, TerminationProof, failure
 from common.domain.status import FINAL, STATUSES
 from common.domain.task import Task
@@ -51,6 +51,8 @@ class LogChunk:
     task: Task | Attempt
     offset: int
     text: str
+    tail: TailPart | None = None
+    """Output for the live tail. `offset` is then the length of the head, and `text` is empty."""
 
     @property
     def end(self) -> int:
@@ -64,6 +66,9 @@ class LogChunk:
             piece = LogChunk(self.task, offset, self.text[at : at + longest])
             yield piece
             offset = piece.end
+        if self.tail:
+            for piece in LogChunk(self.task, *self.tail).pieces(longest):
+                yield LogChunk(self.task, offset, "", tail=TailPart(piece.offset, piece.text))
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,6 +24,7 @@ from common.domain.attempt import (
     encode_log,
 )
 from common.domain.errors import BadMessage
+from common.domain.output import LAST_POSITION, TailPart
 from common.domain.task import Task
 
 SCHEMA = 1
@@ -176,9 +177,10 @@ class LogUpdate:
     def encode(self) -> bytes:
         """Return the message as JSON."""
         chunk = self.chunk
-        return to_json(
-            {"schema": SCHEMA, "of": encode_attempt(chunk.task), "offset": chunk.offset, **encode_log(chunk.text)}
-        )
+        message = {"schema": SCHEMA, "of": encode_attempt(chunk.task), "offset": chunk.offset, **encode_log(chunk.text)}
+        if chunk.tail:
+            message["tail"] = {"position": chunk.tail.position, **encode_log(chunk.tail.text)}
+        return to_json(message)
 
     @classmethod
     def decode(cls, raw: bytes) -> Self:
@@ -191,7 +193,19 @@ class LogUpdate:
             raise BadMessage("a piece of a log has an offset and a log") from error
         if type(offset) is not int or offset < 0:
             raise BadMessage("a piece of a log has an offset and a log")
-        return cls(LogChunk(decode_attempt(message.get("of")), offset, text))
+        return cls(LogChunk(decode_attempt(message.get("of")), offset, text, tail=_tail(message.get("tail"))))
+
+
+def _tail(members: Any) -> TailPart | None:
+    if members is None:
+        return None
+    try:
+        part = TailPart(members["position"], decode_log(members))
+    except (ValueError, KeyError, TypeError) as error:
+        raise BadMessage("a tail has a position and a log") from error
+    if type(part.position) is not int or not 0 <= part.position <= LAST_POSITION:
+        raise BadMessage("a tail has a position and a log")
+    return part
 
 
 @dataclass(frozen=True, slots=True)

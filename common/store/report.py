@@ -6,12 +6,14 @@ from typing import Any
 from pydantic_core import to_json
 
 from common.domain.attempt import FinishedAttempt, LogChunk
-from common.domain.output import as_bytes
+from common.domain.output import TailPart, as_bytes
 from common.domain.result import Result
 from common.domain.status import ANSWERS, STATUSES, Answer, Status
 from common.domain.task_fields import MAX_TIMEOUT
 from common.features import store_hooks
 from common.store.base import BaseWriter, decode_answers, milliseconds
+from common.store.pipelining import Pipelined
+from common.store.scripts import ScriptCall
 from common.transports.redis.client import redis_errors
 from dts_client.status import warning_documents
 
@@ -38,7 +40,24 @@ class ReportOperations(BaseWriter):
             keys = [self.keys.task(task.task_id), self.keys.log(task.task_id, task.attempt)]
             return keys, [task.attempt, task.agent, task.boot, chunk.offset, as_bytes(chunk.text)]
 
-        return decode_answers(self._batch("log", by, [], [], map(item, chunks)))
+        # Heads come first, because a live tail can only follow a full one.
+        logs = iter(self._batch("log", by, [], [], (item(chunk) for chunk in chunks if not chunk.tail)))
+        parts = (self._tail(chunk, chunk.tail) for chunk in chunks if chunk.tail)
+        tails = iter(self._batch("write_tail", by, [], [], parts))
+        return decode_answers([next(tails if chunk.tail else logs) for chunk in chunks])
+
+    def write_tails(self, chunks: Sequence[LogChunk], by: str) -> Pipelined[None]:
+        """Like `log`, for one batch of live tails."""
+        items = [self._tail(chunk, chunk.tail) for chunk in chunks if chunk.tail]
+        keys = [key for own_keys, _ in items for key in own_keys]
+        args = [arg for _, own_args in items for arg in own_args]
+        yield ScriptCall(self._scripts, "write_tail", by, keys, args)
+
+    def _tail(self, chunk: LogChunk, part: TailPart) -> tuple[list[str], list[Any]]:
+        task = chunk.task
+        keys = [self.keys.task(task.task_id), self.keys.log(task.task_id, task.attempt)]
+        attempt = [task.task_id, task.attempt, task.agent, task.boot]
+        return keys, [*attempt, chunk.offset, part.position, as_bytes(part.text)]
 
     def applied(self, numbers: Mapping[str, tuple[str, int]], refused: Mapping[Answer, int]) -> None:
         """Store the boot and number of the newest status update that a task-manager applied, for each agent.

@@ -12,6 +12,7 @@ from common.domain.errors import Unavailable
 from common.process.failpoints import failpoint
 from common.process.service import UNTIL_WOKEN, Service
 from common.store import BATCH
+from stage1_mvp.agent.live_tails import LiveTails
 from stage1_mvp.agent.outbox import COMMAND_CHARACTERS, Outbox, batches, characters
 from stage1_mvp.agent.reporter import ResultSender, Spooler
 from stage1_mvp.agent.running_tasks import RunningTask, RunningTasks
@@ -63,6 +64,7 @@ class Reporter(Service):
     ) -> None:
         self._runs, self._report, self._outbox, self._spooler = runs, report, outbox, spooler
         self._sender = ResultSender(runs, report, outbox)
+        self._tails = LiveTails(clock)
         self._clock, self._hurry = clock, hurry
         self._turn, self.wakeup = threading.Lock(), threading.Event()
         self._turn_since = 0.0
@@ -171,7 +173,7 @@ class Reporter(Service):
                 run.start_reported = True
 
     def _send_logs(self, running: Sequence[RunningTask]) -> None:
-        chunks = self._outbox.read(running)
+        chunks = self._outbox.read(running) + self._tails.read(running)
         if not (chunks and self.output_is_due(chunks)):
             return
         failpoint("output-read")
@@ -179,3 +181,4 @@ class Reporter(Service):
         for portion in batches(chunks, characters):
             self._report.logs(portion)
             self._outbox.remove_output(portion)
+            self._tails.remove(portion)

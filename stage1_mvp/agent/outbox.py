@@ -105,7 +105,7 @@ class Outbox:
 
 def characters(chunk: LogChunk) -> int:
     """Return the length of a chunk of output, in characters."""
-    return len(chunk.text)
+    return len(chunk.tail.text if chunk.tail else chunk.text)
 
 
 def batches(items: Iterable[T], size: Callable[[T], int], enough: int = BATCH_CHARACTERS) -> Iterator[list[T]]:

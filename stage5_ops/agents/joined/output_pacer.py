@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 
 from common.clock import Clock
 from common.domain.attempt import LogChunk
+from stage1_mvp.agent.outbox import characters
 
 MUCH = 65_536
 """So many characters of output don't wait any longer."""
@@ -27,6 +28,11 @@ class OutputPacer:
         now = self._clock.monotonic()
         places = [(chunk.task.task_id, chunk.task.attempt, chunk.offset) for chunk in chunks]
         self._since = {place: self._since.get(place, now) for place in places}
-        if self._watched() or sum(len(chunk.text) for chunk in chunks) >= MUCH:
-            return True
-        return now >= min(self._since.values(), default=now) + self._jitter * self._every()
+        due_at = min(self._since.values(), default=now) + self._jitter * self._every()
+        if now < due_at and not self._watched() and sum(map(characters, chunks)) < MUCH:
+            return False
+        # The next part of a live tail has the same offset, and has to wait again.
+        for place, chunk in zip(places, chunks, strict=True):
+            if chunk.tail:
+                self._since.pop(place, None)
+        return True

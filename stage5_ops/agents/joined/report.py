@@ -14,7 +14,7 @@ from common.domain.task import Task
 from common.process.logs import log_by_outcome, task_fields
 from stage5_ops.agents.joined.client import GatewayClient, Revoked
 from stage5_ops.base.agent_api import protocol
-from stage5_ops.base.agent_api.conversion import attempt_ids, chunk_from_wire, chunk_to_wire, end_to_wire, gap_filler
+from stage5_ops.base.agent_api.conversion import attempt_ids, chunk_from_wire, chunk_to_wire, end_to_wire, gap_filler, tail_to_wire
 from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.protocol import MAX_BATCH, Chunk, End, Stored
 
@@ -49,7 +49,8 @@ class GatewayReport:
         # Checked first, or all that has piled up in an outage would be converted again and again.
         self._client.output_backoff.check()
         with contextlib.suppress(Revoked):
-            self._send_logs(_merged(chunks))
+            self._send_logs(_merged(chunk for chunk in chunks if not chunk.tail))
+            self._send_tails([chunk for chunk in chunks if chunk.tail])
 
     def finished(self, ends: Sequence[FinishedAttempt]) -> None:
         """Long output is sent before its result, because the server takes output only while an attempt runs."""
@@ -89,6 +90,17 @@ class GatewayReport:
                 self._send_logs(chunks)
             else:
                 log.error("output is lost, because it was refused: %s", error)  # noqa: TRY400
+
+    def _send_tails(self, chunks: Sequence[LogChunk]) -> None:
+        pieces = (piece for chunk in chunks for piece in chunk.pieces(self._largest // WIDEST))
+        try:
+            for batch in _batches((tail_to_wire(piece, piece.tail) for piece in pieces if piece.tail), self._largest):
+                self._client.call(protocol.OUTPUT, protocol.OutputRequest(chunks=[], tails=batch))
+        except Refused as error:
+            if self._shrink(error):
+                self._send_tails(chunks)
+            else:
+                log.warning("the newest output was refused: %s", error)
 
     def _store(self, chunks: list[Chunk]) -> list[Stored]:
         return self._client.call(protocol.OUTPUT, protocol.OutputRequest(chunks=chunks)).chunks

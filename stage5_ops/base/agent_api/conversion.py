@@ -13,7 +13,8 @@ from pydantic.alias_generators import to_camel
 
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk, encode_log
 from common.domain.messages import Heartbeat
-from common.domain.output import as_text
+from stage5_ops.base.agent_api.protocol import TailChunk
+from common.domain.output import TailPart, as_text
 from common.domain.result import Reason, Result, TerminationProof
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
@@ -113,6 +114,17 @@ def chunk_from_wire(chunk: Chunk, agent: str) -> LogChunk:
     """Raises ValueError for invalid Base64."""
     text = chunk.log if chunk.log_base64 is None else as_text(log_bytes(chunk))
     return LogChunk(Attempt(chunk.task_id, chunk.attempt, agent, chunk.boot), chunk.offset, text)
+
+
+def tail_to_wire(chunk: LogChunk, part: TailPart) -> TailChunk:
+    """Convert a chunk with this part of a live tail."""
+    return TailChunk(**dict(chunk_to_wire(LogChunk(chunk.task, chunk.offset, part.text))), position=part.position)
+
+
+def tail_from_wire(tail: TailChunk, agent: str) -> LogChunk:
+    """Raises ValueError for invalid Base64."""
+    chunk = chunk_from_wire(tail, agent)
+    return LogChunk(chunk.task, chunk.offset, "", tail=TailPart(tail.position, chunk.text))
 
 
 def gap_filler(size: int) -> str:

@@ -11,6 +11,7 @@ from typing import Annotated, Any, Generic, Literal, Self, TypeVar
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, StringConstraints, model_validator
 from pydantic.alias_generators import to_camel
 
+from common.domain.output import LAST_POSITION
 from common.domain.parsing.names import TaskId, TypeName
 from common.domain.result import LARGEST_VALUE, Reason
 from common.domain.status import Status
@@ -257,10 +258,17 @@ class Chunk(AttemptId, Log):
     offset: Offset = 0
 
 
+class TailChunk(Chunk):
+    """Output for the live tail, from this `position` in all printed bytes on. `offset` is the length of the head."""
+
+    position: int = Field(ge=0, le=LAST_POSITION)
+
+
 class OutputRequest(Model):
     """Appends output of running attempts."""
 
     chunks: list[Chunk] = Field(max_length=MAX_BATCH)
+    tails: list[TailChunk] = Field(default=[], max_length=MAX_BATCH)
 
 
 class Stored(Model):

@@ -24,7 +24,7 @@ from stage5_ops.agents.enrollment.identity_store import Identity
 from stage5_ops.agents.gateway.manager.store import GatewayStore, OutputChunk
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.artifact_protocol import UPLOADED
-from stage5_ops.base.agent_api.conversion import end_from_wire, gap_note, log_bytes, task_to_wire
+from stage5_ops.base.agent_api.conversion import end_from_wire, gap_note, log_bytes, tail_from_wire, task_to_wire
 from stage5_ops.base.agent_api.errors import Refused
 
 log = logging.getLogger("dts.manager")
@@ -62,7 +62,15 @@ class JoinedAttempts:
                 chunks.append(OutputChunk(chunk.task_id, chunk.attempt, chunk.boot, chunk.offset, log_bytes(chunk)))
             except ValueError:
                 raise Refused("INVALID_BODY", f"chunks.{number}.logBase64: is not Base64") from None
-        answers = yield from self._gateway.append_output(who.agent, chunks)
+        try:
+            tails = [tail_from_wire(tail, who.agent) for tail in request.tails]
+        except ValueError:
+            raise Refused("INVALID_BODY", "tails: a logBase64 is not Base64") from None
+        answers = []
+        if chunks:
+            answers = yield from self._gateway.append_output(who.agent, chunks)
+        if tails:
+            yield from self._store.write_tails(tails, who.agent)
         return protocol.OutputAnswer(chunks=[protocol.Stored(answer=one, length=length) for one, length in answers])
 
     def report(self, who: Identity, request: protocol.ReportRequest) -> Pipelined[protocol.ReportAnswer]:
