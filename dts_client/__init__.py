@@ -25,6 +25,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
+    from dts_client.checkpoints import TaskProgress, last_progress, progress
     from dts_client.client import Client
     from dts_client.device_login import log_in
     from dts_client.errors import (
@@ -68,12 +69,15 @@ __all__ = [
     "Submitted",
     "Task",
     "TaskFailed",
+    "TaskProgress",
     "TaskStopped",
     "Unanswered",
     "Unavailable",
     "Untrusted",
+    "last_progress",
     "log_in",
     "param",
+    "progress",
     "submittable",
 ]
 
@@ -97,12 +101,15 @@ _MODULES = {
     "Submitted": "status",
     "Task": "task",
     "TaskFailed": "errors",
+    "TaskProgress": "checkpoints",
     "TaskStopped": "errors",
     "Unanswered": "errors",
     "Unavailable": "errors",
     "Untrusted": "errors",
+    "last_progress": "checkpoints",
     "log_in": "device_login",
     "param": "steps",
+    "progress": "checkpoints",
     "submittable": "functions",
 }
 

@@ -7,6 +7,7 @@ from dataclasses import fields
 from functools import cache
 from typing import Any, Generic, TypeVar, cast
 
+from dts_client.checkpoints import TaskProgress
 from dts_client.client import Client
 from dts_client.hints import Hint
 from dts_client.http import Document
@@ -19,13 +20,14 @@ from dts_client.workflows import LOOK_EVERY, read_steps, went_well
 R_co = TypeVar("R_co", covariant=True)
 _waiting = threading.Lock()
 _STORED_STATUS = vars(Task)["status"]
-"""The slot that the property `FunctionTask.status` hides."""
+_STORED_PROGRESS = vars(Task)["progress"]
+"""The slots that the properties of FunctionTask hide."""
 
 
 class FunctionTask(Task, Generic[R_co]):
     """The task of a function, or of the last step of a workflow.
 
-    `status`, `ready` and `get` ask the server, and also update the other fields.
+    `status`, `progress`, `ready` and `get` ask the server, and also update the other fields.
     """
 
     # Not a field, so that `asdict` and `pickle` never see the client and its token.
@@ -59,6 +61,16 @@ class FunctionTask(Task, Generic[R_co]):
     @status.setter
     def status(self, status: Status) -> None:
         _STORED_STATUS.__set__(self, status)
+
+    @property
+    def progress(self) -> TaskProgress | None:
+        """The last value that the function has reported, or None. Like `status`, it may block for a request."""
+        self.ready()
+        return cast("TaskProgress | None", _STORED_PROGRESS.__get__(self))
+
+    @progress.setter
+    def progress(self, progress: TaskProgress | None) -> None:
+        _STORED_PROGRESS.__set__(self, progress)
 
     def ready(self) -> bool:
         """Return whether it has ended, with or without success, so that `get` does not wait."""

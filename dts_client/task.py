@@ -7,6 +7,7 @@ from functools import lru_cache
 from types import SimpleNamespace
 from typing import Any
 
+from dts_client.checkpoints import TaskProgress, read_progress
 from dts_client.errors import Unanswered
 from dts_client.fields import task_document
 from dts_client.status import Raised, RunWarning, Status, exception_of, warnings_of
@@ -110,6 +111,8 @@ class Task:
     submitted: Mapping[str, Any] | None = None
     """If it has submitted tasks: their `count`, and the ids of the first 20 in `tasks` and `workflows`."""
     _: KW_ONLY  # New fields go below this line.
+    progress: TaskProgress | None = None
+    """The last value that it has reported with `progress(…)` or in $TASK_PROGRESS."""
 
     def __post_init__(self) -> None:
         # Programs for 0.7.1 pass `warnings` in the position that `project` has now.
@@ -157,6 +160,7 @@ def task_of(document: Mapping[str, Any]) -> Task:
         job, state["late"] = fields.pop("job", None), bool(fields.pop("late", False))
         state["warnings"] = warnings_of({"warnings": fields.pop("warnings", None)})
         state["submitted"] = fields.pop("submitted", None)
+        state["progress"] = read_progress(fields.pop("progress", None))
         state["trusted"] = bool(fields.pop("trusted", False))
         state["project"] = fields.pop("project", None) or "default"
         state["job"] = job and JobRun(

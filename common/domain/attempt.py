@@ -6,6 +6,7 @@ from dataclasses import asdict, dataclass, replace
 from operator import attrgetter
 from typing import Any, NamedTuple, Self
 
+from common.domain.progress import ProgressUpdate, decode_progress, encode_progress
 from common.domain.errors import BadMessage, CorruptTask
 from common.domain.output import TailPart, as_bytes, as_text
 from common.domain.result import Reason, Result, TerminationProof, failure
@@ -53,6 +54,8 @@ class LogChunk:
     text: str
     tail: TailPart | None = None
     """Output for the live tail. `offset` is then the length of the head, and `text` is empty."""
+    progress: ProgressUpdate | None = None
+    """Internal. It has a chunk of its own, without text and at offset 0, which older versions store as nothing."""
 
     @property
     def end(self) -> int:
@@ -66,6 +69,8 @@ class LogChunk:
             piece = LogChunk(self.task, offset, self.text[at : at + longest])
             yield piece
             offset = piece.end
+        if self.progress:
+            yield self
         if self.tail:
             for piece in LogChunk(self.task, *self.tail).pieces(longest):
                 yield LogChunk(self.task, offset, "", tail=TailPart(piece.offset, piece.text))
@@ -80,6 +85,8 @@ class FinishedAttempt:
     log: LogChunk
     seconds: float = 0.0
     """How long it ran, in seconds of its agent's clock."""
+    progress: ProgressUpdate | None = None
+    """Internal. Its last progress, even if that was sent before."""
 
     def without_log(self) -> "FinishedAttempt":
         """Return a copy without the rest of the log, which is sent separately. It still has the log's length."""
@@ -118,6 +125,8 @@ def encode_finished(end: FinishedAttempt) -> dict[str, Any]:
         "offset": end.log.offset,
         **encode_log(end.log.text),
     }
+    if end.progress:
+        record |= encode_progress(end.progress)
     if end.seconds:
         record["seconds"] = round(end.seconds * 1000) / 1000
     return record
@@ -147,7 +156,8 @@ def decode_finished(record: Mapping[str, Any]) -> FinishedAttempt:
             exception=exception_of(result.get("exception")),
         )
         log = LogChunk(task, _whole(record["offset"]), decode_log(record))
-        return FinishedAttempt(task, read, log, float(record.get("seconds") or 0.0))
+        progress = decode_progress(record.get("progress"))
+        return FinishedAttempt(task, read, log, float(record.get("seconds") or 0.0), progress)
     except (ValueError, TypeError, KeyError, AttributeError) as error:
         raise BadMessage(f"not the end of an attempt: {error!r}") from error
 

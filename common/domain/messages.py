@@ -12,6 +12,7 @@ from typing import Any, ClassVar, Self, TypeVar
 
 from pydantic_core import from_json, to_json
 
+from common.domain.progress import decode_progress, encode_progress
 from common.domain.attempt import (
     Attempt,
     FinishedAttempt,
@@ -139,6 +140,8 @@ def update_size(update: Update) -> int:
     result = update.result
     texts = (update.log.text, result.output, result.error, result.returned_json, str(result.exception or ""))
     widest = SHORT + WIDEST * sum(map(len, texts))
+    if update.progress:
+        widest += SHORT + WIDEST * len(update.progress.text)
     # An estimate for short ones, because encoding each update twice would cost too much.
     return widest if widest <= 4 * SHORT else len(to_json(encode_finished(update), inf_nan_mode="constants"))
 
@@ -180,7 +183,7 @@ class LogUpdate:
         message = {"schema": SCHEMA, "of": encode_attempt(chunk.task), "offset": chunk.offset, **encode_log(chunk.text)}
         if chunk.tail:
             message["tail"] = {"position": chunk.tail.position, **encode_log(chunk.tail.text)}
-        return to_json(message)
+        return to_json(message | encode_progress(chunk.progress))
 
     @classmethod
     def decode(cls, raw: bytes) -> Self:
@@ -193,7 +196,8 @@ class LogUpdate:
             raise BadMessage("a piece of a log has an offset and a log") from error
         if type(offset) is not int or offset < 0:
             raise BadMessage("a piece of a log has an offset and a log")
-        return cls(LogChunk(decode_attempt(message.get("of")), offset, text, tail=_tail(message.get("tail"))))
+        progress = decode_progress(message.get("progress"))
+        return cls(LogChunk(decode_attempt(message.get("of")), offset, text, _tail(message.get("tail")), progress))
 
 
 def _tail(members: Any) -> TailPart | None:

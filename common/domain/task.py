@@ -3,7 +3,7 @@
 import hashlib
 import inspect
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from operator import itemgetter
 from typing import Any, Self, TypeVar
 
@@ -11,6 +11,7 @@ from pydantic import ConfigDict, ValidationError, field_validator
 from pydantic.alias_generators import to_camel
 from pydantic_core import ErrorDetails
 
+from dts_client.checkpoints import TaskProgress
 from common.domain.errors import BadText, InvalidTask
 from common.domain.parsing.coercion import coerce, first_valid, parse_json
 from common.domain.parsing.names import ONLY_JOBS, WORKFLOW_FIELDS, RequestId, TaskId, error_message
@@ -44,7 +45,7 @@ MAX_ERROR_LENGTH = 200
 S = TypeVar("S")
 MAX_NEEDS = 100
 """How many names a task may list in `needs`. One of them can stand for many tasks."""
-DEFAULTS = {name: field.get_default(call_default_factory=True) for name, field in AllFields.model_fields.items()}
+DEFAULTS = {name: info.get_default(call_default_factory=True) for name, info in AllFields.model_fields.items()}
 """Internal. Don't change its lists and dicts."""
 _LATER = {name for name, since in DECLARED.items() if since.version != FIRST.version}
 _later = itemgetter(*_LATER)
@@ -175,6 +176,8 @@ class Task(Stage5State):
     """While dts waits for its agent: since when that is unreachable. Otherwise empty."""
     job: JobRun | None = None
     """Its job, if it is a run of one, or a task of such a run."""
+    progress: TaskProgress | None = field(default=None, kw_only=True)
+    """The last value that an attempt has written to $TASK_PROGRESS."""
 
     def as_submission(self) -> Submission:
         """Return the request for this task, with its id, project and job. Internal."""

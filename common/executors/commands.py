@@ -8,6 +8,9 @@ from dataclasses import replace
 from pathlib import Path
 from types import MappingProxyType
 
+from common.executors.progress.files import FILE
+from dts_client.checkpoints import VARIABLE as PROGRESS
+from common.executors.directory_pool import Directory, DirectoryPool
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, failure
 from common.domain.task import Task
@@ -46,7 +49,7 @@ def marker_variables(task: Task) -> dict[str, str]:
     return {"TASK_ID": task.task_id, "TASK_ATTEMPT": str(task.attempt), "DTS_BOOT": task.boot}
 
 
-def attempt_environment(task: Task, base: Mapping[str, str], directory: str) -> dict[str, str]:
+def attempt_environment(task: Task, base: Mapping[str, str], directory: str, progress: str = "") -> dict[str, str]:
     """Return the environment of an attempt: `base`, its private directory, the task's `env`, then its mark."""
     return {
         **base,
@@ -57,6 +60,7 @@ def attempt_environment(task: Task, base: Mapping[str, str], directory: str) -> 
         "PWD": task.spec.cwd or task.paths.files or directory,
         **({"TRACEPARENT": task.traceparent} if task.traceparent else {}),
         **({"TRACESTATE": task.tracestate} if task.tracestate else {}),
+        **({PROGRESS: progress} if progress else {}),
         **task.run_variables,
         **task.spec.env,
         **({FILES: task.paths.files} if task.paths.files else {}),
@@ -87,6 +91,8 @@ class CommandRunner:
     def __init__(self, context: ExecutorContext) -> None:
         self._context = context
         self._directories = AttemptDirectories(context.work_dir)
+        self._for_progress = DirectoryPool(context.work_dir, FILE)
+        self._owner = (context.user.uid, context.user.gid) if context.user else None
         self._inherited = inherited_environment(context)
         self.short = self._directories.short
         """Returns the path by which tasks reach a directory in the work directory."""
@@ -108,18 +114,23 @@ class CommandRunner:
         """
         if refused := self.check_cwd(task):
             return refused
-        needs = None
+        needs = progress = None
         try:
             needs, warnings = self.write_needs(task, cancelled)
+            progress = self._for_progress.take(self._owner)
+            progress_file = f"{progress.path}/{FILE}"
+            self._context.progress.open(task, progress_file, self._context.user)
             directory = self._directories.create(task, files)
         except OSError as error:
+            if progress:
+                self._close_progress(task, progress, reusable=False)
             if needs:
                 remove_directory(needs)
             return machine_failure(error)
         result = None
         try:
             _make_executable(directory, files)
-            command = self.command(task, argv, directory)
+            command = self.command(task, argv, directory, progress_file)
             if needs:
                 path = self.short(needs)
                 command = replace(command, env={**command.env, NEEDS: path}, paths=command.paths.writing(path))
@@ -130,12 +141,22 @@ class CommandRunner:
             return with_warning(result, warnings)
         finally:
             # A task may have sent its open directory to another sandbox.
-            if result and result.proof and result.proof.certain and not self._context.sandbox:
+            reusable = bool(result and result.proof and result.proof.certain) and not self._context.sandbox
+            self._close_progress(task, progress, reusable=reusable)
+            if reusable:
                 self._directories.give_back(directory, files)
             else:
                 remove_directory(directory)
             if needs:
                 remove_directory(needs)
+
+    def _close_progress(self, task: Task, directory: Directory, *, reusable: bool) -> None:
+        used = not directory.untouched()
+        self._context.progress.close(task, used=used)
+        if reusable and not used:
+            self._for_progress.give_back(directory)
+        else:
+            directory.remove()
 
     def run_script(
         self,
@@ -209,13 +230,16 @@ class CommandRunner:
                 return machine_failure(error)
         return None
 
-    def command(self, task: Task, argv: Sequence[str], directory: str) -> Command:
-        """Return how to run `argv` for this attempt, whose private directory is `directory`."""
+    def command(self, task: Task, argv: Sequence[str], directory: str, progress: str = "") -> Command:
+        """Return how to run `argv` for this attempt, with its private `directory` and its file for `progress`."""
         memory, processes, directory = task.spec.memory, task.spec.processes, self.short(directory)
+        paths = task.paths
+        if self._context.sandbox:
+            paths = paths.writing(directory, str(Path(progress).parent)) if progress else paths.writing(directory)
         return Command(
             argv=argv,
             cwd=task.spec.cwd or task.paths.files or directory,
-            env=attempt_environment(task, self._inherited, directory),
+            env=attempt_environment(task, self._inherited, directory, progress),
             mark=marker_variables(task),
             timeout=task.spec.timeout,
             grace=self._context.grace,
@@ -224,7 +248,7 @@ class CommandRunner:
             user=self._context.user,
             own_cwd=bool(task.spec.cwd),
             sandbox=self._context.sandbox,
-            paths=task.paths.writing(directory) if self._context.sandbox else task.paths,
+            paths=paths,
         )
 
 

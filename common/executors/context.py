@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from common.executors.progress.files import ProgressFiles
 from common.contracts import Cancellation
 from common.domain.needed import NeededResult
 from common.domain.task import Task
@@ -70,3 +71,5 @@ class ExecutorContext:
     """Internal."""
     sandbox: Sandbox | None = None
     """Internal. Runs all its commands, if they must not run outside."""
+    progress: ProgressFiles = field(default_factory=ProgressFiles, kw_only=True)
+    """Internal."""

@@ -18,7 +18,7 @@ from common.features.stage5.jobs.job_run import GRANTED_VARIABLES, decode_job, e
 from common.features.stage5.run_warnings import encode_warnings, task_warnings
 from common.features.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_fields, stored_key, written_limit
-from common.features.stage5.trust import ORIGIN, ROLLOUT, SHARED, Trust, callers_trust, gives
+from common.features.stage5.trust import ORIGIN, ROLLOUT, SHARED, USES_PROGRESS, Trust, callers_trust, gives
 from common.features.task_hooks import STAGE_5_FIELDS, stage_5_fields_used
 
 __all__ = [
@@ -41,7 +41,7 @@ The caller appends the value of `notifies`, which is `default` or `workflow`.
 GATED = ("secrets", "secretFiles", "submits", ORIGIN)
 """The fields of the tasks that must pass `secret_gate` when they start."""
 BRIEF_SPEC = tuple(name for name in STAGE_5_FIELDS if ":" not in name)
-BRIEF_STATE = ("trusted", "withheld", SHARED, ROLLOUT, "project")
+BRIEF_STATE = ("trusted", "withheld", SHARED, ROLLOUT, USES_PROGRESS, "project")
 """With BRIEF_SPEC, the fields that can affect the choice of an agent."""
 
 

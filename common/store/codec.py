@@ -9,6 +9,7 @@ from typing import Any
 from pydantic.alias_generators import to_camel
 from pydantic_core import from_json
 
+from common.store.progress import relies_on_progress, stored_progress
 from common.domain.errors import CorruptTask
 from common.domain.output import as_bytes, is_complete
 from common.domain.result import Reason, Result
@@ -46,6 +47,8 @@ def encode_submission(submission: Submission) -> list[str]:
         flat += ["traceparent", traceparent]
         if tracestate := caller.get().tracestate:
             flat += ["tracestate", tracestate]
+    if relies_on_progress(submission):
+        flat += ["usesProgress", "1"]
     store_hooks.add_marks(submission, flat)
     values = _optional(submission.__dict__)
     if submission.limits:
@@ -104,6 +107,7 @@ def decode_task(fields: dict[str, str]) -> Task:
             decode_dependency_results(fields[ENDED]) if ENDED in fields else (),
             _waiting_reason(fields) if status == "PENDING" else "",
             get("tracestate", ""),
+            progress=stored_progress(fields) if "progress" in fields else None,
             **store_hooks.decode_state(fields),
         )
     except (KeyError, ValueError, TypeError, RecursionError) as error:

@@ -5,6 +5,7 @@ from typing import Any
 
 from pydantic_core import to_json
 
+from common.store.progress import progress_argument
 from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.output import TailPart, as_bytes
 from common.domain.result import Result
@@ -38,7 +39,8 @@ class ReportOperations(BaseWriter):
         def item(chunk: LogChunk) -> tuple[list[str], list[Any]]:
             task = chunk.task
             keys = [self.keys.task(task.task_id), self.keys.log(task.task_id, task.attempt)]
-            return keys, [task.attempt, task.agent, task.boot, chunk.offset, as_bytes(chunk.text)]
+            progress = progress_argument(chunk.progress)
+            return keys, [task.attempt, task.agent, task.boot, chunk.offset, as_bytes(chunk.text), progress]
 
         # Heads come first, because a live tail can only follow a full one.
         logs = iter(self._batch("log", by, [], [], (item(chunk) for chunk in chunks if not chunk.tail)))
@@ -97,6 +99,7 @@ class ReportOperations(BaseWriter):
                 milliseconds(end.seconds) if 0 < end.seconds < 2 * MAX_TIMEOUT else 0,
                 to_json(result.exception).decode() if result.exception else "",
                 result.gaps_json,
+                progress_argument(end.progress),
             ],
         )  # fmt: skip
 

@@ -20,7 +20,7 @@ from dts_client.outcomes import Refused, arguments, brief, raised, returned, tri
 from dts_client.status import Status
 from dts_client.task_rules import LARGEST_VALUE, NOT_RETRIED, WITH_RETURNS
 from dts_client.testing.records import Record
-from dts_client.testing.variables import prepare_attempt
+from dts_client.testing.variables import keep_progress, prepare_attempt
 
 current_task: ContextVar[str] = ContextVar("current_task", default="")
 _lock = threading.Lock()
@@ -33,8 +33,10 @@ def call(record: Record, needs: Sequence[Record], folder: str) -> None:
     while not record.status.final:
         attempt = record.task["attempt"] + 1
         record.update(attempt=attempt, agent="test")
-        with _variables(prepare_attempt(record, needs, folder)):
+        variables = prepare_attempt(record, needs, folder)
+        with _variables(variables):
             outcome = _isolated_attempt(record.task)
+        keep_progress(record, variables)
         if "returned" in outcome:
             record.end(Status.SUCCESS, exitCode=0, returned=json.loads(outcome["returned"]))
         elif outcome.get("done") or outcome.get("final") or attempt > record.task["retries"]:

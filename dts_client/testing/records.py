@@ -40,7 +40,7 @@ STEP_FIELDS = (
     *("atOnce", "stopAfter", "job", "shards", "onEach", "requireAll"),
 )
 _IDS = ("taskId", "requestId", "project", "traceparent", "tracestate")
-_UNSET = ("agent", "boot", "requestId", "startedAt", "finishedAt")
+_UNSET = ("agent", "boot", "requestId", "startedAt", "finishedAt", "progress")
 _RESULT = ("result", "reason", "exitCode", "error", "outputBytes", "returned")
 
 

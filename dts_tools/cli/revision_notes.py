@@ -1,13 +1,14 @@
-"""What `dts retry` says about older revisions and releases. Internal."""
+"""What `dts retry` says about older revisions and releases, and about progress. Internal."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import cache, partial
 
+from common.features.workflows.retry_progress import AFRESH, drops_progress
 from common.domain.errors import DtsError
 from common.features.stage5.jobs.revisions import older_revision_notes, retried_runs
 from common.features.stage5.run_warnings import NEWER_RUN, ROLLED_BACK
-from common.features.workflows.answers import WorkflowDocument
+from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.steps import with_steps
 from dts_client.jobs import PATH
 from dts_client.json_types import Document
@@ -61,4 +62,23 @@ def old_code_notes(place: TaskConnection, *, task_ids: Sequence[str] = (), workf
             if task and task.spec.files and not task.job:
                 advice = f"To use the code on your disk: `dts retry {task.task_id} --include PATH`"
                 return [f"This retry keeps the old code, which is stored with the task. {advice}."]
+    return []
+
+
+def progress_notes(place: TaskConnection, *, task_ids: Sequence[str] = (), workflow_id: str = "") -> list[str]:
+    """Return a note if a retry drops progress. Ask before the retry."""
+
+    @cache
+    def tasks_of(run_id: str) -> list[StepDocument]:
+        return run["tasks"] if run_id and (run := find_workflow(place, run_id)) else []
+
+    with suppress(DtsError):
+        steps = list(tasks_of(workflow_id))
+        for task in filter(None, map(place.tasks.get, task_ids[:CHECKED])):
+            if task.progress:
+                return [AFRESH]
+            # A step is retried with its items, or with its child run.
+            steps += [step for step in tasks_of(task.workflow) if f"{step['taskId']}.".startswith(f"{task.task_id}.")]
+        if drops_progress(steps, tasks_of):
+            return [AFRESH]
     return []

@@ -4,6 +4,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from dts_tools.cli.views.progress import progress_cell
 from common.clock import Clock
 from common.domain.output import as_bytes
 from common.domain.result import Reason
@@ -25,12 +26,13 @@ SHOWN = 1000
 
 
 def wait_for_end(watcher: TaskWatcher, clock: Clock) -> AnyTask:
-    """Block until the task has ended. On a terminal, show its status and the elapsed time."""
+    """Block until the task has ended. On a terminal, show its status, the elapsed time and its progress."""
     begun = clock.monotonic()
     with waiting() as show:
         for task in watcher.until_final(brief=sys.stderr.isatty()):
             where = f"on {task.agent}, attempt {task.attempt}," if task.agent else "for"
-            show(status_cell(task.status), where, format_duration(clock.monotonic() - begun))
+            bar = [progress_cell(task.progress, clock.time(), short=True)] if task.progress else []
+            show(status_cell(task.status), where, format_duration(clock.monotonic() - begun), *bar)
         return task
 
 

@@ -11,7 +11,7 @@ from dts_client import http
 from dts_client.workflows import Workflows
 from dts_tools.cli.approval_notes import ApprovalNotes
 from dts_tools.cli.connection import TaskConnection
-from dts_tools.cli.revision_notes import old_code_notes, retry_warnings, revision_notes
+from dts_tools.cli.revision_notes import old_code_notes, progress_notes, retry_warnings, revision_notes
 from dts_tools.cli.steps import no_workflow, read_steps
 from dts_tools.cli.task_actions import BY, Outcome
 from dts_tools.output.console import print_note
@@ -21,6 +21,7 @@ def retry_failed(place: TaskConnection, workflow_id: str, *, new_files: bool = F
     """Run again what failed or was cancelled."""
     notes = revision_notes(place, workflow_id=workflow_id)
     notes += [] if new_files else old_code_notes(place, workflow_id=workflow_id)
+    notes += progress_notes(place, workflow_id=workflow_id)
     answer = place.tasks.retry_workflow(workflow_id, BY)
     if answer is Answer.NOT_FOUND:
         raise no_workflow(workflow_id)

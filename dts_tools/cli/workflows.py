@@ -6,14 +6,14 @@ from typing import Any
 
 from common.domain.status import Status
 from common.features.workflows.answers import WorkflowDocument
-from common.features.workflows.steps import listed_tasks, steps_of
+from common.features.workflows.steps import label, listed_tasks, steps_of
 from common.text.formatting import plural
 from dts_client.workflows import last_to_end
 from dts_tools.cli.approval_notes import ApprovalNotes
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.steps import find_workflow, no_workflow, read_steps, rest_if_large
-from dts_tools.cli.views.workflow import progress_of, show_workflow
+from dts_tools.cli.views.workflow import progress_of, show_workflow, step_progress
 from dts_tools.cli.watcher import TaskWatcher
 from dts_tools.output.console import on_terminal, print_json, print_note, status_cell, waiting
 from dts_tools.output.exit_codes import ExitCode
@@ -87,10 +87,18 @@ def watch_workflow(place: TaskConnection, workflow_id: str, *, as_json: bool, st
             if Status(status).final:
                 break
             approvals.of_workflow(found)
-            update(status_cell(found["status"]), progress_of(found))
+            update(status_cell(found["status"]), progress_of(found), *_first_bar(found, step, place.clock.time()))
             rest_if_large(place, found)
             watcher.await_end(last_to_end(found["steps"]), brief=True)
     print_workflow(
         place, watcher.request(lambda: read_to_show(place, workflow_id, step, as_json=as_json)), step, as_json=as_json
     )
     return ExitCode.OK if status == Status.SUCCESS else ExitCode.FAILED
+
+
+def _first_bar(workflow: WorkflowDocument, step: str, now: float) -> list[str]:
+    """Return the name and the bar of the first running task that reports progress, in this step or in any."""
+    for task in listed_tasks([known for known in workflow["steps"] if step in ("", known["name"])]):
+        if task["status"] == Status.RUNNING and (bar := step_progress(task, now)):
+            return ["–", label(task), bar]
+    return []

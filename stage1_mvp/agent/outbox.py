@@ -4,6 +4,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
+from common.executors.progress.files import ProgressFiles
 from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.result import Result
 from stage1_mvp.agent.running_tasks import RunningTask
@@ -24,20 +25,25 @@ class Outbox:
     The Spooler adds results. The Reporter sends them and then removes them.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, progress: ProgressFiles | None = None) -> None:
+        self._progress_files = progress or ProgressFiles()
+        self._progress: dict[RunningTask, LogChunk] = {}
+        """Only the newest progress of each attempt waits."""
         self._lock = threading.Lock()
         self._changed = threading.Condition(self._lock)
         self._chunks: list[LogChunk] = []
         self._ended: dict[RunningTask, FinishedAttempt] = {}
 
     def read(self, running: Iterable[RunningTask]) -> list[LogChunk]:
-        """Read new output of these attempts. Returns all output that is not reported yet.
+        """Read new output and progress of these attempts. Returns all that is not reported yet.
 
         The chunks of an earlier call may be replaced by longer ones, so that waiting output takes little memory.
         """
         with self._lock:
             newest = {id(chunk.task): at for at, chunk in enumerate(self._chunks)}
             for run in running:
+                if run.result is None and (update := self._progress_files.poll(run.task)):
+                    self._progress[run] = LogChunk(run.task, 0, "", progress=update)
                 # Once an attempt has ended, `finish` sends the rest of its output with the result.
                 offset, text = run.output.drain() if run.result is None else (0, "")
                 if not text:
@@ -47,18 +53,20 @@ class Outbox:
                     self._chunks[at] = LogChunk(run.task, waiting.offset, waiting.text + text)
                 else:
                     self._chunks.append(LogChunk(run.task, offset, text))
-            return list(self._chunks)
+            return [*self._chunks, *self._progress.values()]
 
     def remove_output(self, chunks: Sequence[LogChunk]) -> None:
         """Remove these chunks of output after they have been reported."""
         done = set(map(id, chunks))
         with self._lock:
             self._chunks = [chunk for chunk in self._chunks if id(chunk) not in done]
+            self._progress = {run: chunk for run, chunk in self._progress.items() if id(chunk) not in done}
 
     def finish(self, run: RunningTask, result: Result) -> FinishedAttempt:
         """Return the report of an ended attempt: its result, and all its output that is not reported yet."""
         with self._lock:
             offset, text = run.output.finish()
+            self._progress.pop(run, None)
             if self._chunks and (own := [chunk for chunk in self._chunks if chunk.task is run.task]):
                 # Another thread may be sending some of these chunks now. Reporting them twice does no harm.
                 self._chunks = [chunk for chunk in self._chunks if chunk.task is not run.task]
@@ -66,7 +74,8 @@ class Outbox:
         if run.output.total:
             output = run.output.excerpt(run.task.spec.output_encoding)
             result = result.with_output(output, run.output.total)
-        return FinishedAttempt(run.task, result, LogChunk(run.task, offset, text), run.seconds)
+        progress = self._progress_files.finish(run.task)
+        return FinishedAttempt(run.task, result, LogChunk(run.task, offset, text), run.seconds, progress)
 
     def add(self, ends: Mapping[RunningTask, FinishedAttempt]) -> None:
         """Add results that are ready to be reported."""

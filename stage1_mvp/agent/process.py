@@ -99,6 +99,7 @@ class AgentProcess:
             needed=backend.needed,
             needed_files=lambda *given: self.needed_files(*given),  # noqa: PLW0108 - it is replaced later
         )
+        self.progress = context.progress
         executors = load_executors(settings.executors, context)
         self._watchdog = Watchdog(self.runs, custom_types(executors), settings.grace)
         if users:
@@ -166,7 +167,7 @@ class AgentProcess:
 
     def reporting(self, report: Report) -> tuple[Spooler, Reporter]:
         """Return the services that write results to disk and report them. Start them in this order."""
-        outbox = Outbox()
+        outbox = Outbox(self.progress)
         spooler = Spooler(self.runs, self.spool, outbox)
         reporter = Reporter(self.runs, report, outbox, spooler, clock=self.resources.clock, hurry=self.signals.hurry)
         self.runs.deliver = reporter.deliver

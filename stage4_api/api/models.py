@@ -43,6 +43,18 @@ class Cancelled(ApiModel):
     cancel_requested: bool
 
 
+class TaskProgress(ApiModel):
+    """The last line that a task has written to $TASK_PROGRESS."""
+
+    text: str
+    fraction: float | None
+    """From 0 to 1, if the text begins like `30/200` or `15%`."""
+    seconds_left: int | None
+    """While the attempt that wrote it runs: the estimated time from `updatedAt` to its end."""
+    attempt: int
+    updated_at: str
+
+
 class RunWarning(ApiModel):
     """Something that a run has lost. Its `kind` is agent-left-out, artifact-dropped, restarted, or a later one."""
 
@@ -169,6 +181,7 @@ class TaskDocument(TaskSpec):
     late_at: str | None = None
     """With `lateAfter`: the time from which the task is late, unless it has ended."""
     late: bool = False
+    progress: TaskProgress | None = None
     warnings: list[RunWarning] = Field(default_factory=list)
     is_trusted: bool = Field(False, alias="trusted")
     """Whether an admin submitted the task, or wrote what it runs. Only the server decides that."""

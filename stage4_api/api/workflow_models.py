@@ -4,6 +4,7 @@ from typing import Annotated, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
+from stage4_api.api.models import TaskProgress
 from common.domain.parsing.names import TaskId
 from common.domain.status import Status
 from common.features.workflows.workflow import WorkflowId
@@ -98,6 +99,7 @@ class WorkflowTask(ApiModel):
     warnings: list[RunWarning] = Field(default_factory=list)
     title: str | None = None
     """The task's machine, or the beginning of its item."""
+    progress: TaskProgress | None = None
     silent: bool = False
     """Whether a task with a title succeeded without output, so that there is no log to read."""
     failure_allowed: bool = False

@@ -22,6 +22,8 @@ SHORTEST_REST = 0.25
 FIRST_REST, LONGEST_REST = 1.0, 10.0
 """After so many seconds a page is sent again even if its mark is the same, because marks don't contain everything, like
 why a task waits. The time doubles as long as the mark stays the same."""
+MOVING_BAR = b'"progress s-RUNNING'
+"""Marks don't contain the progress of tasks either. The time does not double for a page that has this."""
 SIGN_OF_LIFE = 2.0
 """After so many seconds without content, an empty line is sent."""
 RUNNER_EVERY = 2
@@ -103,7 +105,7 @@ class _OpenPage:
             except (NoSession, Problem, DtsError):
                 # The browser asks again, and gets the error.
                 return
-            rest = FIRST_REST if changed else min(2 * rest, LONGEST_REST)
+            rest = FIRST_REST if changed or MOVING_BAR in content else min(2 * rest, LONGEST_REST)
             sent, pause = now, SPACING if content != shown else SHORTEST_REST
             yield content if content != shown else b"\n"
             shown = content

@@ -86,6 +86,8 @@ def event(entry: Mapping[str, Any], words: Catalogue) -> str:
     verb, after = entry.get("verb"), entry.get("to")
     if verb == "cancel" and entry.get("from") == after:
         verb = "cancelling"
+    elif verb == "retry" and "progress" in entry.get("was", ()):
+        verb = "retry-afresh"
     ends = f".{after}" if verb in ("report", "requeue", "judge", "resolve") else ""
     # A scheduler ends a task whose workflow was rejected while it waited for others.
     by = entry.get("decidedBy") or entry.get("by")

@@ -132,12 +132,16 @@ class Load:
         chance, seconds = rng.random(), rng.choice((0, 0, 0.05, 0.2))
         fields: dict[str, Any] = {"retry_delay": 0.1}
         cancelled = chance < CANCELLED
+        with_progress = f"{PRINT}; {self._journal.checkpoint}"
         if cancelled:
             content = self._journal.task(30, PRINT)
         elif chance < CANCELLED + FAILING:
-            content, fields["retries"] = self._journal.task(0, PRINT) + "; test $TASK_ATTEMPT -gt 1", 50
+            content = self._journal.task(0, with_progress) + "; test $TASK_ATTEMPT -gt 1"
+            fields["retries"] = 50
+        elif chance < CANCELLED + FAILING + LONG:
+            content = self._journal.task(rng.uniform(1, 4), with_progress)
         else:
-            content = self._journal.task(rng.uniform(1, 4) if chance < CANCELLED + FAILING + LONG else seconds, PRINT)
+            content = self._journal.task(seconds, PRINT)
         if self.waiting and rng.random() < self.waiting:
             fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
         if rng.random() < REUSED:

@@ -34,6 +34,15 @@ class Journal:
         )
 
     @property
+    def checkpoint(self) -> str:
+        """Return a command for `meanwhile` that writes progress, and notes whether it has found none (I49)."""
+        note = f'"$TASK_ID $TASK_ATTEMPT $$ $at" >> {self._path}'
+        return (
+            f'test -s "$TASK_PROGRESS" || echo afresh {note}; '
+            f'echo "$TASK_ATTEMPT/50" > "$TASK_PROGRESS" && echo checkpoint {note}'
+        )
+
+    @property
     def daemon(self) -> str:
         """Return a command that leaves a daemon without its task's session, variables and parent.
 

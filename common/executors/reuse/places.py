@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from common.executors.progress.files import FILE
 from common.executors.directory import FREE, remove_directory
 from common.executors.user import TaskUser
 
@@ -20,7 +21,11 @@ class WorkerPlaces:
         work_dir.mkdir(0o700, parents=True, exist_ok=True)
         self.private = tempfile.mkdtemp(prefix=FREE, dir=work_dir.absolute())
         self.files, self._borrowed_from = f"{self.private}.files", ""
+        self._for_progress = f"{self.private}.{FILE}"
+        self.progress = f"{self._for_progress}/{FILE}"
+        """The file $TASK_PROGRESS."""
         try:
+            self._create(self._for_progress)
             if user:
                 user.give(self.private)
             if links:
@@ -56,19 +61,23 @@ class WorkerPlaces:
             remove_directory(self.files)
             self._borrowed_from = ""
 
-    def empty(self) -> bool:
-        """Replace the private directory by an empty one. Returns whether that was possible."""
-        remove_directory(self.private)
+    def empty(self, *, progress: bool = False) -> bool:
+        """Replace the private directory, or that for `progress`, by an empty one. Returns whether it could."""
+        directory = self._for_progress if progress else self.private
+        remove_directory(directory)
         try:
-            os.mkdir(self.private, 0o700)  # noqa: PTH102
-            if self._user:
-                self._user.give(self.private)
+            self._create(directory)
         except OSError:
             return False
         return True
 
+    def _create(self, directory: str) -> None:
+        os.mkdir(directory, 0o700)  # noqa: PTH102
+        if self._user:
+            self._user.give(directory)
+
     def remove(self) -> None:
         """Delete the directories."""
         self.return_files()
-        for directory in filter(None, (self.private, self._links)):
+        for directory in filter(None, (self.private, self._for_progress, self._links)):
             remove_directory(directory)

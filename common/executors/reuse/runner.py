@@ -10,6 +10,7 @@ from collections.abc import Hashable
 from dataclasses import dataclass, replace
 from functools import cache
 
+from common.executors.progress.files import exists
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, TerminationProof, exit_result, failure, stopped_result
 from common.domain.status import Status
@@ -107,6 +108,8 @@ class WorkerRunner:
         worker.calls += 1
         try:
             worker.places.borrow_files(task.paths.files)
+            self._context.progress.open(task, worker.places.progress, self._context.user)
+            worker.task = task
             if spec.secret_files:
                 worker.places.link(secret_files(spec))
             answer = worker.process.call(request, began + spec.timeout, call.cancelled, call.output)
@@ -149,7 +152,7 @@ class WorkerRunner:
         outcome = read_outcome(answer.report or "{}", answer.returned)
         # Only a failure has an exit code. Its limits must be read before another call gets the worker.
         failed = exit_result(1, enclosure.overrun()) if "code" in outcome or not outcome else None
-        why = self._why_not_kept(worker, call, answer)
+        why = self._why_not_kept(worker, call, answer, has_progress=self._close_progress(worker))
         proof = _proof(enclosure.means, certain=enclosure.rest())
         worker.places.return_files()
         if why or not self._pool.give_back(call.key, worker):
@@ -160,7 +163,7 @@ class WorkerRunner:
         result = Result(Status.SUCCESS, None, 0, proof=proof, returned_json=answer.returned)
         return explained(result, outcome) if answer.report else result
 
-    def _why_not_kept(self, worker: StartedWorker, call: _Call, answer: Answer) -> str:
+    def _why_not_kept(self, worker: StartedWorker, call: _Call, answer: Answer, *, has_progress: bool) -> str:
         if answer.state != READY:
             return answer.why
         if worker.calls >= self._context.reuse.calls:
@@ -168,7 +171,17 @@ class WorkerRunner:
         if call.cancelled.is_set():
             # Whoever cancelled it may be about to kill the process that had its mark.
             return "its call was cancelled"
+        if has_progress and not worker.places.empty(progress=True):
+            return "its progress can't be deleted"
         return "its directory can't be emptied" if answer.dirty and not worker.places.empty() else ""
+
+    def _close_progress(self, worker: StartedWorker) -> bool:
+        """Read the last progress of the worker's call. Returns whether its file exists."""
+        used = exists(worker.places.progress)
+        if worker.task:
+            self._context.progress.close(worker.task, used=used)
+            worker.task = None
+        return used
 
     def _retire(self, worker: StartedWorker, call: _Call, why: str) -> None:
         """End a worker that runs no call. Its exit handlers get `grace` seconds, unless this call is cancelled."""
@@ -189,6 +202,7 @@ class WorkerRunner:
         try:
             return worker.process.run_to_end(cancelled, output, waited, **changes)
         finally:
+            self._close_progress(worker)
             worker.places.remove()
             self._pool.remove()
 

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 VARIABLES: dict[bytes, bytes] = vars(os.environ)["_data"]
 """What os.environ shows. Its own methods would write to many more pages of memory."""
 _OF_AN_ATTEMPT = {b"TASK_ID", b"TASK_ATTEMPT", b"TASK_NAME", b"TASK_NEEDS", b"TRACEPARENT", b"DTS_AGENT"}
-_OF_AN_ATTEMPT |= {b"TASK_RUN", b"TASK_RUN_URL", b"TASK_AFTER_RUN", b"TASK_AFTER_RUN_URL"}
+_OF_AN_ATTEMPT |= {b"TASK_RUN", b"TASK_RUN_URL", b"TASK_AFTER_RUN", b"TASK_AFTER_RUN_URL", b"TASK_PROGRESS"}
 _ALL = b"="
 """Stands for all variables. No name contains this character."""
 _INSTALLED = ("site-packages", "dist-packages")

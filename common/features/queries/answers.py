@@ -37,6 +37,7 @@ class TaskDocument(OtherFields):
     outputBytes: int | None
     backgroundEnded: int | None
     returned: Any
+    progress: dict[str, Any] | None
     exception: dict[str, str] | None
     truncated: list[str]
     warnings: list[dict[str, str]]

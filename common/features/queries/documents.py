@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from pydantic.alias_generators import to_camel
 
+from dts_client.checkpoints import read_progress
 from common.clock import Clock
 from common.domain.errors import Unanswered
 from common.domain.result import Reason, Result
@@ -55,6 +56,7 @@ def task_document(task: Task) -> TaskDocument:
     return {
         "taskId": task.task_id,
         "status": task.status,
+        "progress": task.progress.document() if task.progress else None,
         "result": result.output if result else None,
         "error": result.error or None if result else None,
         **cast(OtherFields, hide_headers(task.spec.model_dump(by_alias=True))),
@@ -129,6 +131,7 @@ def task_from_document(document: Mapping[str, Any]) -> Task:
             wait_until=document.get("waitUntil") or "",
             unreachable_since=document.get("unreachableSince") or "",
             late_at=document.get("lateAt") or "",
+            progress=read_progress(document.get("progress")),
             late=bool(document.get("late")),
             warnings=warnings_of(document),
             job=JobRun.of(document["job"]) if document.get("job") else None,

@@ -9,8 +9,9 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any
 
+from dts_client.checkpoints import DROPPED
 from common.domain.task_limits import MOST_WARNINGS
-from common.text.phrases import id_of, phrase, values_of
+from common.text.phrases import Phrase, id_of, phrase, values_of
 from dts_client.status import RunWarning
 
 LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "restarted"
@@ -38,8 +39,11 @@ def decode_warnings(text: str | None) -> Warnings:
 
 
 def task_warnings(fields: Mapping[str, str]) -> Warnings:
-    """Return the warnings in a task's hash. They count once it has succeeded."""
-    return decode_warnings(fields.get("warnings")) if fields.get("status") == "SUCCESS" else ()
+    """Return the warnings in a task's hash. They count once it has succeeded, but one about progress at once."""
+    warnings = decode_warnings(fields.get("warnings"))
+    if fields.get("status") == "SUCCESS" or not warnings:
+        return warnings
+    return tuple(warning for warning in warnings if warning.kind == DROPPED)
 
 
 def upload_lost(agent: str) -> str:
@@ -87,6 +91,7 @@ def _message(record: Mapping[str, Any]) -> str:
     if "message" in record:
         message = str(record["message"])
         phrases = {
+            DROPPED: Phrase(message, f"progress-flaw.{record.get('flaw')}"),
             SECRET_IN_ARTIFACT: phrase("run-warning.secret", "{}", message),
             ARTIFACT_DROPPED: phrase("run-warning.artifact", "{}", message),
         }

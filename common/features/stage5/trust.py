@@ -12,7 +12,9 @@ RUN, REFUSE, SANDBOX = "run", "refuse", "sandbox"
 """What an agent does with untrusted tasks: the values of DTS_UNTRUSTED, and of `untrusted` in its lease."""
 NOT_TRUSTED, WITHHELD, SHARED = "untrusted", "withheld", "sharedValues"
 """The kinds of tasks that some agents can't take. The scheduler treats them like fields that an agent lacks."""
-KINDS = frozenset({NOT_TRUSTED, WITHHELD, SHARED})
+PROGRESS, USES_PROGRESS = "progress", "usesProgress"
+"""One more such kind, and the field of a hash that has `Trust.uses_progress`."""
+KINDS = frozenset({NOT_TRUSTED, WITHHELD, SHARED, PROGRESS})
 ROLLOUT = "inRollout"
 """The field of a hash that has `Trust.in_rollout`, and the kind of task that no borrowed machine takes."""
 ORIGIN = "jobOrigin"
@@ -49,6 +51,8 @@ class Trust:
     """For a descendant of a job's run: the text of its `Origin` (common.features.stage5.jobs.job_run)."""
     in_rollout: bool = False
     """Whether it is a task of `onEach`, or of a child run below such a step."""
+    uses_progress: bool = False
+    """Whether its command names $TASK_PROGRESS, or an attempt has written to that file."""
 
     def also_by(self, authors: Iterable[str]) -> "Trust":
         """Return it with more authors. Only those with a token or login count: others can't approve anyway."""
@@ -73,10 +77,10 @@ class Trust:
     def of(cls, fields: Mapping[str, str]) -> "Trust":
         """Read the hash of a task. One of an earlier release is not trusted."""
         trusted = fields.get("trusted") == "1"
-        if any(map(fields.get, ("input", "withheld", SHARED, "guest", ORIGIN, ROLLOUT))):
+        if any(map(fields.get, ("input", "withheld", SHARED, "guest", ORIGIN, ROLLOUT, USES_PROGRESS))):
             shared, guest, in_rollout = bool(fields.get(SHARED)), "guest" in fields, bool(fields.get(ROLLOUT))
             wanted, withheld, origin = fields.get("input", ANY), fields.get("withheld", ""), fields.get(ORIGIN, "")
-            return cls(trusted, wanted, withheld, shared=shared, guest=guest, origin=origin, in_rollout=in_rollout)
+            return cls(trusted, wanted, withheld, shared=shared, guest=guest, origin=origin, in_rollout=in_rollout, uses_progress=bool(fields.get(USES_PROGRESS)))
         return TRUSTED if trusted else UNTRUSTED
 
     @property
@@ -85,6 +89,7 @@ class Trust:
         kinds = frozenset() if self.trusted else _NOT_TRUSTED
         kinds = kinds | {SHARED} if self.shared else kinds
         kinds = kinds | {ROLLOUT} if self.in_rollout else kinds
+        kinds = kinds | {PROGRESS} if self.uses_progress else kinds
         return kinds | {WITHHELD} if self.withheld else kinds
 
 
@@ -110,9 +115,10 @@ def gives(wanted: str | None, trusted: bool) -> bool:
 def kinds_refused(lease: Mapping[str, str]) -> frozenset[str]:
     """Return the KINDS that the agent with this lease must not get."""
     refused = _NOT_TRUSTED if lease.get("untrusted") == REFUSE else frozenset()
+    known = set(lease.get("fields", "").split(","))
+    refused |= {PROGRESS} - known
     if "joined" in lease:
         return refused
-    known = set(lease.get("fields", "").split(","))
     if "secrets" in known:
         # Such an agent gets its tasks from a task-manager, which adds the shared values.
         known.add(SHARED)

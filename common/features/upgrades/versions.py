@@ -16,7 +16,7 @@ from pydantic.alias_generators import to_camel
 from common.domain.task import DEFAULTS, TaskSpec
 from common.domain.task_fields import FIRST
 from common.features.notifications.receivers import NotifyValue, needs_0_3, needs_0_5, needs_0_6, secrets_of_receivers
-from common.features.stage5.trust import SHARED, WITHHELD
+from common.features.stage5.trust import PROGRESS, SHARED, WITHHELD
 from common.features.task_hooks import DECLARED, STAGE_5_FIELDS, stage_5_fields_used
 
 USER, MAX_LOST = "user", "maxLost"
@@ -72,6 +72,7 @@ FIELDS = (
     *(name for name in map(to_camel, TaskSpec.model_fields) if name not in {*STAGE_5_FIELDS, *SERVER_FIELDS}),
     WITHHELD,
     SHARED,
+    PROGRESS,
 )
 """The fields of a task that all agents of this version understand."""
 LATER_FIELDS = {name: since for name, since in DECLARED.items() if since.stage == 1 and since.version != FIRST.version}

@@ -30,6 +30,7 @@ class StepDocument(TypedDict, total=False):
     silent: bool
     failureAllowed: bool
     held: bool
+    progress: dict[str, Any]
     # Only in a fan-out:
     counts: Mapping[str, int]
     tasks: list["StepDocument"]

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Literal
 
+from dts_client.checkpoints import TaskProgress
 from common.domain.status import Status
 from common.domain.task_limits import MOST_WARNINGS
 from common.features.stage5.run_warnings import Warnings, decode_warnings
@@ -52,6 +53,7 @@ class WorkflowTaskState:
     """The id of the workflow that it started, if it names a job that is one."""
     silent: bool = False
     """Whether it succeeded without output."""
+    progress: TaskProgress | None = field(default=None, kw_only=True)
 
     @property
     def skipped(self) -> bool:

@@ -291,6 +291,7 @@ def _task_document(workflow_id: str, task: WorkflowTaskState, title: str) -> Ste
         **({"failureAllowed": True} if task.failure_allowed else {}),
         **({"behind": task.behind} if task.behind else {}),
         **({"held": True} if task.held else {}),
+        **({"progress": task.progress.document()} if task.progress else {}),
         **({"child": task.child} if task.child else {}),
     }
 

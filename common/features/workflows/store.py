@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any, NamedTuple
 
+from common.store.progress import PROGRESS_FIELDS, stored_progress
 from common.domain.batches import batches
 from common.domain.errors import CorruptTask, InvalidWorkflow
 from common.domain.ids import name_of, task_id_of
@@ -52,7 +53,7 @@ from dts_client.status import Submitted
 MEMBER_FIELDS = (
     *("status", "attempt", "cause", "when", "needs", "agent", "startedAt", "finishedAt", "waitsFor"),
     *("error", "reason", "exitCode", "expiresAt", "approval", "warnings", "title", "held", "child", "outputBytes"),
-    *("errorIds", "behind"),
+    *("errorIds", "behind", *PROGRESS_FIELDS),
 )
 """The fields of its tasks that a workflow shows."""
 ALL_FIELDS = 256 * 1_048_576
@@ -414,6 +415,7 @@ def _task_state(
         task_warnings(known),
         title=known["title"],
         child=known["child"],
+        progress=stored_progress(known),
         silent=status is Status.SUCCESS and known["outputBytes"] == "0",
         held=status is Status.PENDING and bool(known["held"]) and not known["waitsFor"],
         behind=known["behind"] if status is Status.PENDING and not known["waitsFor"] else "",

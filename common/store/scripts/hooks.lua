@@ -450,6 +450,11 @@ function Hooks.reported.failure(task, result, after)
   return after
 end
 
+-- The agent has not kept a value of $TASK_PROGRESS.
+function Hooks.reported.dropped_progress(key, warning)
+  Warnings.add_warnings(key, warning)
+end
+
 -- If the log of the attempt has left Redis, returns the function that appends to it.
 function Hooks.reported.output(task, attempt)
   return task.outputLeft and Archived.log_has_moved(attempt, task.outputLeft) and Archived.append_later

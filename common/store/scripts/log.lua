@@ -1,21 +1,23 @@
 -- log: appends output of attempts. Repeated or overlapping parts are written once. Output can arrive after the end of
 -- its attempt. Output of the latest attempt is always stored. Output of an earlier attempt is stored only if no output
--- before it is missing.
+-- before it is missing. A part may have progress instead of output.
 -- Returns per task OK; STALE_ATTEMPT; FENCED: another boot runs this attempt; NOT_FOUND
 local Attempts = require 'lib.attempts'
 local Hooks = require 'hooks'
+local Progress = require 'lib.progress'
 local Status = require 'lib.status'
 local Watches = require 'lib.watches'
 
 local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'watches', 'sealedLogs', unpack(Hooks.fields.log) }
-local count = (#ARGV - 2) / 5
+local count = (#ARGV - 2) / 6
 local function request(n)
   local key, log = unpack(KEYS, 6 + 2 * n, 7 + 2 * n)
-  local attempt, agent, boot, byte_offset, text = unpack(ARGV, 5 * n - 2, 5 * n + 2)
-  return Status.read(string.sub(key, #space + #'task:' + 1), key, nil, FIELDS), log, attempt, agent, boot, byte_offset, text
+  local attempt, agent, boot, byte_offset, text, progress = unpack(ARGV, 6 * n - 3, 6 * n + 2)
+  local task = Status.read(string.sub(key, #space + #'task:' + 1), key, nil, FIELDS)
+  return task, log, attempt, agent, boot, byte_offset, text, progress
 end
 
-local function write(task, log, attempt, agent, boot, offset, text)
+local function write(task, log, attempt, agent, boot, offset, text, progress)
   local append_elsewhere = Hooks.reported.output(task, attempt)
   if not task.status then
     return 'NOT_FOUND'
@@ -28,6 +30,10 @@ local function write(task, log, attempt, agent, boot, offset, text)
     end
   elseif task.agent ~= agent or task.boot ~= boot then
     return 'FENCED'
+  end
+  if progress ~= '' then
+    Progress.store(task.key, attempt, progress)
+    return 'OK'
   end
   if append_elsewhere then
     append_elsewhere(task.key, attempt, offset, text)

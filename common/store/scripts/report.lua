@@ -11,6 +11,7 @@ local Attempts = require 'lib.attempts'
 local Ending = require 'lib.ending'
 local History = require 'lib.history'
 local Hooks = require 'hooks'
+local Progress = require 'lib.progress'
 local Queue = require 'lib.queue'
 local Retries = require 'lib.retries'
 local Status = require 'lib.status'
@@ -22,7 +23,7 @@ local pending, delayed, bell, dead, cancelling = unpack(KEYS, 8, 12)
 local most_lost, longest_wait = ARGV[3], ARGV[4]
 local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'reported', 'failures', 'lost', 'cancelRequested', 'createdAt',
   'dueAt', 'linked', 'watches', 'liveTail', 'startedAt' }
-local count = (#ARGV - 4) / 23
+local count = (#ARGV - 4) / 24
 local function request(n)
   -- `log` is the output of this attempt, and `held` the agent's list of tasks. A missing argument is ''.
   local key, history, log, held = unpack(KEYS, 9 + 4 * n, 12 + 4 * n)
@@ -34,13 +35,13 @@ local function request(n)
     began_ago, -- in ms, only from an agent that does not use the start gate
     background_ended, returned, uploads, warnings,
     ran, -- how many ms its command took, or 0
-    exception, gaps = unpack(ARGV, 23 * n - 18, 23 * n + 4)
+    exception, gaps, progress = unpack(ARGV, 24 * n - 19, 24 * n + 4)
   return Status.read(id, key, history, FIELDS), {
     log = log, held = held, attempt = attempt, agent = agent, boot = boot, status = status, reason = reason,
     exit_code = exit_code, error = error_text, output = output, output_bytes = output_bytes, budget = budget,
     jitter = jitter, log_offset = log_offset, log_text = log_text, proof = proof, began_ago = began_ago,
     background_ended = background_ended, returned = returned, uploads = uploads, warnings = warnings, ran = ran,
-    exception = exception, gaps = gaps,
+    exception = exception, gaps = gaps, progress = progress,
   }
 end
 
@@ -120,6 +121,9 @@ local function report(task, result)
   end
   if task.attempt ~= '1' then
     redis.call('HDEL', task.key, 'backgroundEnded', 'exception')
+  end
+  if result.progress ~= '' then
+    Progress.store(task.key, result.attempt, result.progress)
   end
   Hooks.reported.result(task, result)
 

@@ -1,4 +1,4 @@
--- retry: runs a FAILED or CANCELLED task again, with all its retries. Attempt numbers continue.
+-- retry: runs a FAILED or CANCELLED task again, with all its retries and without its progress. Attempt numbers continue.
 -- Its followers wait for their needs again: tasks that need it and were skipped, or have `when: always` or
 -- `when: failure`, and the followers of those. No other SUCCESS becomes PENDING, unless a hook adds it.
 -- The followers are found in the store, so the script builds their keys.
@@ -28,7 +28,7 @@ local call = {
   together = ARGV[count + 5] == 'together', -- retry all of them, or none
   round = ARGV[count + 6], -- only from a step that retries its child run, which has no bound
 }
-local FIELDS = { 'status', 'attempt', 'reason', 'exitCode', 'error', 'result', 'returned', 'needs', 'workflow',
+local FIELDS = { 'status', 'attempt', 'reason', 'exitCode', 'error', 'result', 'returned', 'needs', 'workflow', 'progress',
   unpack(Hooks.fields.retry) }
 local function request(n)
   local key, history, id = KEYS[10 + 2 * n], KEYS[11 + 2 * n], ARGV[4 + n]
@@ -134,6 +134,7 @@ end
 local function old_result(task)
   return ',"was":{"reason":' .. cjson.encode(task.reason or '') .. ',"exitCode":' .. cjson.encode(task.exitCode or '')
     .. ',"error":' .. cjson.encode(task.error or '') .. ',"result":' .. cjson.encode(task.result or '')
+    .. (task.progress and ',"progress":' .. cjson.encode(task.progress) or '')
     .. (task.returned and #task.returned <= 65536 and ',"returned":' .. cjson.encode(task.returned) or '') .. '}'
 end
 
@@ -149,7 +150,7 @@ local function reopen(id, follows)
   local detail = old_result(task) .. (follows and ',"follows":' .. cjson.encode(follows) or '') .. note
   Attempts.forget_result(task.key)
   redis.call('HDEL', task.key, 'cancelRequested', 'startedAt', 'finishedAt', 'waiting', 'waitingIds', 'limitedBy',
-    'warnings')
+    'warnings', 'progress', 'progressInfo')
   Status.move(id, task.key, task.status, 'PENDING', 'failures', 0, 'lost', 0)
   redis.call('RPUSH', task.history, History.entry('retry', task.status, 'PENDING', task.attempt, detail))
   Deadlines.set_deadline(expiring, task.key, id, true)

@@ -51,6 +51,7 @@ def _one_machine(_ctx: click.Context, _option: click.Parameter, machines: tuple[
 @click.pass_context
 def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options: Any) -> None:
     """Run again what failed or was cancelled, with all its retries. The history keeps the earlier results.
+    A task begins afresh, without the progress that it has reported.
 
     Steps that were skipped because of that continue. Those that need it with `when: always` or `when: failure` run
     again; while one of these is ready or running, the retry is refused. No other step that succeeded is repeated,
@@ -120,8 +121,9 @@ class _Retry:
         return (repeat if self._options["everything"] else retry_failed)(self._place, workflow_id)
 
     def _retry(self, place: "TaskConnection", task_ids: Sequence[str]) -> Sequence["Answer"]:
-        from dts_tools.cli.revision_notes import old_code_notes, retry_warnings, revision_notes
+        from dts_tools.cli.revision_notes import old_code_notes, progress_notes, retry_warnings, revision_notes
 
+        afresh = progress_notes(place, task_ids=task_ids)
         answers = place.tasks.retry(task_ids, BY)
         early = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer == "STALE_STATE"]
         self.reasons.update(_held_back(place, early, alone=len(task_ids) == 1))
@@ -130,6 +132,8 @@ class _Retry:
         old_code = [] if self._include else old_code_notes(place, task_ids=retried)
         for note in (*revision_notes(place, task_ids=retried), *retry_warnings(place, task_ids=retried), *old_code):
             print_note(note)
+        if retried and afresh:
+            print_note(*afresh)
         if len(task_ids) > 1 and "FULL" not in answers:
             refused = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if not answer.done]
             if harmless := _retried_otherwise(place, refused, set(task_ids)):

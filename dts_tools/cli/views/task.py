@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from dts_tools.cli.views.progress import progress_cell
 from common.domain.output import EXCERPT_HEAD, EXCERPT_TAIL
 from common.domain.task_limits import UNPLACEABLE
 from common.features.stage5.jobs.approval_reports import waits_for_approval
@@ -45,12 +46,21 @@ def task_row(task: AnyTask, now: float) -> Sequence[Cell | str]:
 
 
 def task_table(tasks: Sequence[AnyTask], now: float) -> tuple[Sequence[str], list[Sequence[Cell | str]]]:
-    """Return the columns and rows of a list. A terminal also gets the projects, if the tasks have different ones."""
+    """Return the columns and rows of a list. A terminal also gets different projects, and unfinished progress."""
     rows = [task_row(task, now) for task in tasks]
-    projects = [json_of(task).get("project", DEFAULT_PROJECT) for task in tasks] if on_terminal() else []
-    if len(set(projects)) < 2:
+    if not on_terminal():
         return ROW, rows
-    return (*ROW, "project"), [(*row, project) for row, project in zip(rows, projects, strict=True)]
+    more: dict[str, Sequence[Cell | str]] = {}
+    projects = [json_of(task).get("project", DEFAULT_PROJECT) for task in tasks]
+    if len(set(projects)) > 1:
+        more["project"] = projects
+    if any(bars := [_unfinished_progress(task, now) for task in tasks]):
+        more["progress"] = bars
+    return (*ROW, *more), [(*row, *cells) for row, *cells in zip(rows, *more.values(), strict=True)]
+
+
+def _unfinished_progress(task: AnyTask, now: float) -> Cell | str:
+    return progress_cell(task.progress, now, short=True) if task.progress and task.status != "SUCCESS" else ""
 
 
 def task_details(task: AnyTask, now: float) -> Iterator[tuple[str, Cell | str]]:
@@ -70,6 +80,8 @@ def task_details(task: AnyTask, now: float) -> Iterator[tuple[str, Cell | str]]:
         elif name == "status":
             yield name, state_cell(document)
             yield from (("warning", warning.message) for warning in task.warnings)
+        elif name == "progress" and task.progress:
+            yield name, progress_cell(task.progress, now)
         elif name == "job" and value:
             yield from job_details(value)
         elif filled and unusual.get(name, True):

@@ -2,6 +2,8 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from dts_tools.cli.views.progress import progress_cell
+from dts_client.checkpoints import read_progress
 from common.features.stage5.jobs.approval_reports import decision_text
 from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.steps import counts_text, first_failure, step_name, visible_tasks, with_steps
@@ -164,17 +166,24 @@ def _task_cells(task: StepDocument, now: float, machine: str = "") -> Sequence[C
         str(task["agent"] or ""),
         _took(task, now),
         " ".join(task["needs"]),
-        _message(task, machine),
+        _message(task, machine, now),
     )
 
 
-def _message(task: StepDocument, machine: str) -> str:
+def step_progress(task: StepDocument, now: float) -> str:
+    """Return the bar of a task that has reported progress and has not succeeded; otherwise ''. Internal."""
+    progress = read_progress(task.get("progress"))
+    return progress_cell(progress, now, short=True).text if progress and task["status"] != "SUCCESS" else ""
+
+
+def _message(task: StepDocument, machine: str, now: float) -> str:
     waits = f"needs {task['waitsFor']}" if task["waitsFor"] else "waits for its turn" if task.get("held") else ""
     waits = f"waits for {task['behind']}" if task.get("behind") else waits
     if task.get("approval") == "waiting":
         waits = f"waits for approval: dts approve {task['taskId']}"
     parts = (
         counts_text(task),
+        step_progress(task, now) if on_terminal() else "",
         f"for {machine}" if machine else "",
         f"run {task['child']}" if task.get("child") else "",
         str(task["error"] or waits).removeprefix("skipped: "),

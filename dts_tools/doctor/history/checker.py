@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 
 from redis import Redis
 
+from dts_tools.doctor.history.checkpoints import check_checkpoints
 from common.store.keys import Keys
 from dts_tools.doctor.history.approvals import ItemApprovals, check_approvals
 from dts_tools.doctor.history.approved_work import ApprovedWork
@@ -268,6 +269,7 @@ class HistoryChecker:
         yield from self._causes.note(life) if self._causes else ()
         yield from check_step(life, terms.read_tasks, terms.now - terms.retention) if terms.read_tasks else ()
         yield from check_refusals(life, terms.agents.refusing)
+        yield from check_checkpoints(life, terms.clock_jumped)
         yield from check_lateness(life, now=terms.now, quiet=terms.quiet)
         yield from self._deliveries.note(life)
         yield from check_revocations(life, terms.revocations, terms.quiet)

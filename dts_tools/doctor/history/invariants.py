@@ -1,4 +1,4 @@
-"""The invariants I1 to I48, and violations of them."""
+"""The invariants I1 to I49, and violations of them."""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -82,12 +82,13 @@ I45 = Invariant("I45", "the runs of a job with oneAtATime never overlap, and beg
 I46 = Invariant("I46", "a run that works on a machine after a newer run of its job has a warning")
 I47 = Invariant("I47", "after a manual retry, a step behind an approved one begins only with a new approval")
 I48 = Invariant("I48", "after an approval, a child run has the revisions that its step has recorded")
+I49 = Invariant("I49", "only a running attempt stores progress; later ones get it, until a manual retry", more=RecordKind.JOURNAL)
 
 INVARIANTS = (
     *(I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12),
     *(I13, I14, I15, I16, I17, I18, I19, I20, I21, I22, I23, I24),
     *(I25, I26, I27, I28, I29, I30, I31, I32, I33, I34, I35, I36, I37, I38, I39, I40, I41, I42, I43, I44),
-    *(I45, I46, I47, I48),
+    *(I45, I46, I47, I48, I49),
 )
 """All invariants, in the order of the report."""
 

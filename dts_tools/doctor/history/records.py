@@ -174,11 +174,13 @@ class StoredTask:
     """With `oneAtATime`: the run that it waits for."""
     undoes_since: str = field(default="", kw_only=True)
     """For a rollback: when it has followed a retry."""
+    progress_info: str = field(default="", kw_only=True)
+    """Which attempt has stored its progress, and when, as JSON."""
 
 
 @dataclass(frozen=True, slots=True)
 class JournalLine:
-    """A line of a journal: "start", "end", "overlap" or "daemon"."""
+    """A line of a journal: "start", "end", "overlap", "daemon", "checkpoint" or "afresh"."""
 
     what: str
     task_id: str

@@ -13,7 +13,7 @@ from common.executors.needs import with_warning
 from common.features.admission.mistake import COMMENT
 from common.features.stage5.run_warnings import ARTIFACT_DROPPED
 from stage5_ops.agents.artifacts.collector import Collector
-from stage5_ops.agents.artifacts.directories import ArtifactDirectories, Directory
+from common.executors.directory_pool import DirectoryPool, Directory
 from stage5_ops.agents.artifacts.server import KnownLimits
 from stage5_ops.agents.artifacts.spool import ArtifactSpool
 from stage5_ops.agents.secrets.files import Owner
@@ -45,7 +45,7 @@ class ArtifactsExecutor:
 
     executor: Executor
     owner_of: Callable[[Task], Owner | None]
-    directories: ArtifactDirectories
+    directories: DirectoryPool
     spool: ArtifactSpool
     limits: KnownLimits
 

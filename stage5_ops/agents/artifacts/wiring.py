@@ -4,7 +4,7 @@ from functools import partial
 
 from common.process.service import Service
 from stage1_mvp.agent.process import AgentProcess
-from stage5_ops.agents.artifacts.directories import ArtifactDirectories
+from common.executors.directory_pool import DirectoryPool
 from stage5_ops.agents.artifacts.executor import ArtifactsExecutor
 from stage5_ops.agents.artifacts.needs import NeededArtifacts
 from stage5_ops.agents.artifacts.server import KnownLimits, Server
@@ -24,7 +24,8 @@ def support_artifacts(process: AgentProcess, users: AgentUsers, transfers: Serve
     settings, clock = resources.settings, resources.clock
     folder = settings.home / "artifacts" / resources.member
     spool = resources.opened(ArtifactSpool(folder, resources.boot, settings.artifacts_spool))
-    limits, directories = KnownLimits(questions, settings, clock), ArtifactDirectories(process.workplace.path)
+    limits = KnownLimits(questions, settings, clock)
+    directories = DirectoryPool(process.workplace.path, "artifacts")
     owner = partial(owner_of, users)
     process.executors = {
         type_: ArtifactsExecutor(one, owner, directories, spool, limits) for type_, one in process.executors.items()

@@ -31,8 +31,8 @@ class OutputPacer:
         due_at = min(self._since.values(), default=now) + self._jitter * self._every()
         if now < due_at and not self._watched() and sum(map(characters, chunks)) < MUCH:
             return False
-        # The next part of a live tail has the same offset, and has to wait again.
+        # The next progress, or part of a live tail, has the same offset, and has to wait again.
         for place, chunk in zip(places, chunks, strict=True):
-            if chunk.tail:
+            if chunk.tail or chunk.progress:
                 self._since.pop(place, None)
         return True

@@ -79,7 +79,7 @@ class GatewayReport:
             chunk_to_wire(piece)
             for chunk in chunks
             for piece in chunk.pieces(largest // WIDEST)
-            if piece.end > done.get((piece.task.task_id, piece.task.attempt), 0)
+            if piece.progress or piece.end > done.get((piece.task.task_id, piece.task.attempt), 0)
         )
         try:
             for batch in _batches(pieces, largest):
@@ -173,6 +173,9 @@ def _merged(chunks: Iterable[LogChunk]) -> list[LogChunk]:
     last: dict[tuple[str, int], list[LogChunk]] = {}
     for chunk in chunks:
         key = chunk.task.task_id, chunk.task.attempt
+        if chunk.progress:
+            runs.append([chunk])
+            continue
         if key not in last or last[key][-1].end != chunk.offset:
             last[key] = []
             runs.append(last[key])

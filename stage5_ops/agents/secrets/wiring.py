@@ -2,6 +2,8 @@
 
 from functools import partial
 
+from stage5_ops.access.secrets.forms import printed_forms
+from stage5_ops.agents.secrets.results import ResultMasker
 from common.domain.task import Task
 from common.features.upgrades.versions import SECRET_FILES, SECRETS
 from stage1_mvp.agent.process import AgentProcess
@@ -16,6 +18,11 @@ def support_secrets(process: AgentProcess, users: AgentUsers) -> None:
     owner, work_dir = partial(owner_of, users), process.workplace.path
     process.executors = {type_: SecretsExecutor(one, owner, work_dir) for type_, one in process.executors.items()}
     process.fields += [SECRETS, SECRET_FILES]
+    process.progress.has_secret = _has_secret
+
+
+def _has_secret(task: Task, text: str) -> bool:
+    return bool(task.secret_values) and ResultMasker(printed_forms(task.secret_values.values())).text(text) != text
 
 
 def owner_of(users: AgentUsers, task: Task) -> Owner | None:

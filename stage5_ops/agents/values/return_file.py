@@ -1,14 +1,12 @@
 """Internal. Reads the file $TASK_RETURN. No error quotes it, because it may have a part of a secret."""
 
-import errno
 import json
 import math
-import os
-import stat
 from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Any
 
+from common.executors.written_file import NotOwnFile, read_written
 from common.domain.result import LARGEST_RETURN
 from common.features.stage5.jobs.parameter_values import lines_of
 from dts_client.outcomes import DEEPEST, returned_json
@@ -38,17 +36,14 @@ def read_return(path: Path, returns: str, uid: int, secrets: Collection[str] = (
 
 
 def _read(path: Path, uid: int) -> bytes:
-    """The agent may be root, so it follows no link to a file that the task can't read, and waits for no pipe."""
     try:
-        with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NOFOLLOW | os.O_NONBLOCK)) as file:
-            found = os.fstat(file.fileno())
-            if not stat.S_ISREG(found.st_mode) or found.st_uid != uid:
-                raise ValueError(_NOT_A_FILE)
-            return file.read(LARGEST_RETURN + 1)
+        return read_written(path, uid, LARGEST_RETURN + 1)
+    except NotOwnFile:
+        raise ValueError(_NOT_A_FILE) from None
     except FileNotFoundError:
         raise ValueError('was not written. Write the value to it, like `./build > "$TASK_RETURN"`') from None
     except OSError as error:
-        raise ValueError(_NOT_A_FILE if error.errno == errno.ELOOP else f"can't be read: {error.strerror}") from None
+        raise ValueError(f"can't be read: {error.strerror}") from None
 
 
 def _json(text: str) -> Any:

@@ -11,6 +11,9 @@ from typing import Any
 
 from pydantic.alias_generators import to_camel
 
+from common.domain.progress import ProgressUpdate
+from dts_client.checkpoints import TaskProgress
+from stage5_ops.base.agent_api.protocol import ReportedProgress
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk, encode_log
 from common.domain.messages import Heartbeat
 from stage5_ops.base.agent_api.protocol import TailChunk
@@ -63,6 +66,7 @@ def task_to_wire(task: Task) -> dict[str, Any]:
         **{alias: value for alias, name in _STATE.items() if (value := getattr(task, name)) != ""},
         "trusted": task.trust.trusted,
         **({"guest": task.project, "trusted": False, "sandbox": True} if task.trust.guest else {}),
+        **({"progress": task.progress.text} if task.progress else {}),
         **({GRANTED_VARIABLES: task.run_variables} if task.run_variables else {}),
     }
 
@@ -73,6 +77,8 @@ def task_from_wire(document: Mapping[str, Any], agent: str, boot: str) -> Task:
     state = {name: document[alias] for alias, name in _STATE.items() if alias in document}
     state["run_variables"] = document.get(GRANTED_VARIABLES, {})
     state["trust"] = TRUSTED if document.get("trusted") is True else UNTRUSTED
+    if "progress" in document:
+        state["progress"] = TaskProgress(document["progress"])
     if guest := document.get("guest"):
         state |= {"project": guest, "trust": Trust(guest=True)}
     task = Task(document["taskId"], TaskSpec.trusted(spec), Status.RUNNING, document["attempt"], agent, boot, **state)
@@ -106,7 +112,7 @@ def chunk_to_wire(chunk: LogChunk) -> Chunk:
     """Convert a part of a log. Split it first: a character can take six bytes of a request."""
     task = chunk.task
     return Chunk(
-        task_id=task.task_id, attempt=task.attempt, boot=task.boot, offset=chunk.offset, **log_to_wire(chunk.text)
+        task_id=task.task_id, attempt=task.attempt, boot=task.boot, offset=chunk.offset, **log_to_wire(chunk.text), progress=progress_to_wire(chunk.progress)
     )
 
 
@@ -125,6 +131,16 @@ def tail_from_wire(tail: TailChunk, agent: str) -> LogChunk:
     """Raises ValueError for invalid Base64."""
     chunk = chunk_from_wire(tail, agent)
     return LogChunk(chunk.task, chunk.offset, "", tail=TailPart(tail.position, chunk.text))
+
+
+def progress_to_wire(update: ProgressUpdate | None) -> ReportedProgress | None:
+    """Convert the progress of a chunk or a result."""
+    return ReportedProgress(**asdict(update)) if update else None
+
+
+def progress_from_wire(progress: ReportedProgress | None) -> ProgressUpdate | None:
+    """The reverse of `progress_to_wire`."""
+    return ProgressUpdate(**dict(progress)) if progress else None
 
 
 def gap_filler(size: int) -> str:
@@ -179,6 +195,7 @@ def end_to_wire(end: FinishedAttempt) -> End:
         background_ended=result.background_ended,
         proof=proof_to_wire(result.proof) if result.proof else None,
         seconds=round(max(0.0, end.seconds), 3),
+        progress=progress_to_wire(end.progress),
     )
 
 
@@ -193,7 +210,7 @@ def end_from_wire(end: End, agent: str) -> FinishedAttempt:
         has_artifacts=end.has_artifacts, warnings=tuple(RunWarning(one.kind, one.message) for one in end.warnings),
         gaps_json=end.gaps_json,
     )  # fmt: skip
-    return FinishedAttempt(log.task, result, log, end.seconds)
+    return FinishedAttempt(log.task, result, log, end.seconds, progress_from_wire(end.progress))
 
 
 def beat_to_wire(beat: Heartbeat) -> Beat:

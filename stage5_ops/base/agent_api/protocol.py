@@ -11,6 +11,8 @@ from typing import Annotated, Any, Generic, Literal, Self, TypeVar
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, StringConstraints, model_validator
 from pydantic.alias_generators import to_camel
 
+from common.domain.progress import LONGEST_ESTIMATE
+from dts_client.checkpoints import LONGEST
 from common.domain.output import LAST_POSITION
 from common.domain.parsing.names import TaskId, TypeName
 from common.domain.result import LARGEST_VALUE, Reason
@@ -250,12 +252,22 @@ class Log(Model):
     log_base64: str | None = None
 
 
+class ReportedProgress(Model):
+    """See common.domain.progress.ProgressUpdate."""
+
+    number: int = Field(ge=1, lt=2**31)
+    text: str = Field(default="", max_length=LONGEST, pattern=r"^[^\n\x00]*$")
+    seconds_left: int | None = Field(default=None, ge=0, le=LONGEST_ESTIMATE)
+    flaw: str = Field(default="", max_length=64)
+
+
 class Chunk(AttemptId, Log):
     """A part of an attempt's log, from byte `offset` on."""
 
     boot: Boot
     """The boot that ran the attempt; it can be an earlier one."""
     offset: Offset = 0
+    progress: ReportedProgress | None = None
 
 
 class TailChunk(Chunk):

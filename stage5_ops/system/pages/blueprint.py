@@ -13,6 +13,7 @@ from flask import Blueprint, Response, g, request
 from jinja2 import ChainableUndefined, ChoiceLoader, Environment, FileSystemLoader, PackageLoader, select_autoescape
 from werkzeug.exceptions import HTTPException
 
+from dts_client.checkpoints import read_progress
 from common.domain.errors import DtsError
 from common.features.schedules.documents import command_of
 from common.process.plugins import plugin_modules
@@ -210,6 +211,7 @@ def _templates() -> Environment:
         "exact": escape_form_value,
         "moment": format_relative_time,
         "number": format_number,
+        "read_progress": read_progress,
         "run_ref": RunRef.find,
         "run_title": lambda document: Run.of(document).title,
         "shown_state": shown_state,

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import fields, replace
 from typing import Any, Literal, TypeVar, cast
 
+from dts_client.checkpoints import DROPPED
 from common.domain.result import Reason, Result, exit_result, stopped_result
 from common.domain.status import Status
 from common.domain.task import UNPLACEABLE, Task, TaskSpec
@@ -46,7 +47,7 @@ _APPROVAL = ("state", "role", "within", "scope", "askedAt", "until", "decidedBy"
 _TASK = frozenset({
     "task_id", "status", "attempt", "agent", "failures", "lost", "cancel_requested", "created_at", "updated_at",
     "due_at", "expires_at", "started_at", "finished_at", "wait_until", "unreachable_since", "late_at", "late",
-    "project",
+    "project", "progress",
 })  # fmt: skip
 _HISTORY = ("at", "verb", "from", "to", "attempt", "by", "agent", "reason", "exitCode")
 _DECISION = ("chosen", "at", "until", "expires", "unreachableSince", "lateAt", "lateSince", "comment", "approver")
@@ -57,6 +58,7 @@ _WORKFLOW = (
 _WORKFLOW_TASK = (
     "name", "taskId", "status", "needs", "when", "attempt", "agent", "startedAt", "finishedAt", "skipped", "waitsFor",
     "approval", "warnings", "title", "held", "behind", "silent", "failureAllowed", "value", "counts", "page", "pages",
+    "progress",
 )  # fmt: skip
 _JOB = frozenset({
     "jobId", "kind", "description", "params", "hasParams", "revision", "createdAt", "updatedAt", "next", "paused",
@@ -92,6 +94,7 @@ _WARNINGS = {
     LEFT_OUT: phrase("runner.left-out", "a machine was left out; an operator can see which one"),
     ARTIFACT_DROPPED: phrase("runner.artifact", "an artifact was not kept; an operator can see the details"),
     OTHER_MACHINE: phrase("runner.other-machine", "a step for one machine runs on another one"),
+    DROPPED: phrase("runner.progress", "a progress value was dropped; an operator can see why"),
     GUEST: phrase("runner.guest", "it ran on a borrowed machine"),
     RESTARTED: phrase("runner.restarted", "a command was started again after its agent was lost or stopped"),
 }

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from pydantic_core import from_json
 
+from stage5_ops.base.agent_api.conversion import progress_from_wire
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.output import MARK_WITHIN, as_bytes, as_text
 from common.domain.result import LARGEST_VALUE
@@ -59,9 +60,11 @@ class JoinedAttempts:
         chunks = []
         for number, chunk in enumerate(request.chunks):
             try:
-                chunks.append(OutputChunk(chunk.task_id, chunk.attempt, chunk.boot, chunk.offset, log_bytes(chunk)))
+                data = log_bytes(chunk)
             except ValueError:
                 raise Refused("INVALID_BODY", f"chunks.{number}.logBase64: is not Base64") from None
+            progress = progress_from_wire(chunk.progress)
+            chunks.append(OutputChunk(chunk.task_id, chunk.attempt, chunk.boot, chunk.offset, data, progress))
         try:
             tails = [tail_from_wire(tail, who.agent) for tail in request.tails]
         except ValueError:

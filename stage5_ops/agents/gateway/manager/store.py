@@ -3,6 +3,8 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from common.store.progress import progress_argument
+from common.domain.progress import ProgressUpdate
 from common.domain.attempt import Attempt
 from common.domain.output import MARK_WITHIN
 from common.domain.status import Answer
@@ -29,6 +31,7 @@ class OutputChunk(NamedTuple):
     boot: str
     offset: int
     data: bytes
+    progress: ProgressUpdate | None = None
 
 
 class LogSize(NamedTuple):
@@ -93,7 +96,7 @@ class GatewayStore:
         args: list[str | int | bytes] = [MARK_WITHIN]
         for chunk in chunks:
             keys += [self._keys.task(chunk.task_id), self._keys.log(chunk.task_id, chunk.attempt)]
-            args += [chunk.attempt, chunk.boot, chunk.offset, chunk.data]
+            args += [chunk.attempt, chunk.boot, chunk.offset, chunk.data, progress_argument(chunk.progress)]
         answers = yield ScriptCall(self._scripts, "append_output", agent, keys, args)
         return list(answers)
 

@@ -3,13 +3,15 @@
 --         OK; GAP: it begins after the end of the log; FULL: only what fits was stored; FENCED: the attempt does not
 --         run in this boot of this agent
 local Attempts = require 'lib.attempts'
+local Progress = require 'lib.progress'
 local Watches = require 'lib.watches'
 
 -- A log may exceed its task's limit by `extra_bytes`. A chunk's `offset` is in bytes, too.
-local extra_bytes, count = ARGV[3], (#ARGV - 3) / 4
+local extra_bytes, count = ARGV[3], (#ARGV - 3) / 5
 local function request(n)
-  local attempt, boot, offset, text = unpack(ARGV, 4 * n, 4 * n + 3)
-  return { task = KEYS[6 + 2 * n], log = KEYS[7 + 2 * n], attempt = attempt, boot = boot }, tonumber(offset), text
+  local attempt, boot, offset, text, progress = unpack(ARGV, 5 * n - 1, 5 * n + 3)
+  local chunk = { task = KEYS[6 + 2 * n], log = KEYS[7 + 2 * n], attempt = attempt, boot = boot, progress = progress }
+  return chunk, tonumber(offset), text
 end
 
 local function write(chunk, offset, text)
@@ -18,13 +20,16 @@ local function write(chunk, offset, text)
   if status ~= 'RUNNING' or attempt ~= chunk.attempt or agent ~= by or boot ~= chunk.boot then
     return { 'FENCED', 0 }
   end
+  if chunk.progress ~= '' then
+    Progress.store(chunk.task, attempt, chunk.progress)
+  end
   local have, most = redis.call('STRLEN', chunk.log), (tonumber(limit) or 0) + extra_bytes
   if offset > have then
     return { have < most and 'GAP' or 'FULL', have }
   end
   local fitting = string.sub(text, 1, math.max(0, most - offset))
   have = math.max(have, (Attempts.append(chunk.log, offset, fitting)))
-  if watches then
+  if watches and text ~= '' then
     Watches.wake(string.sub(chunk.task, #space + 6), chunk.task, watches)
   end
   return { #fitting < #text and 'FULL' or 'OK', have }

@@ -3,13 +3,15 @@
 from contextlib import suppress
 from itertools import takewhile
 
+from common.features.workflows.retry_progress import AFRESH, drops_progress
+from common.features.workflows.steps import listed_tasks
 from common.domain.errors import DtsError
 from common.domain.status import Status
 from common.features.queries.answers import TaskDocument
 from common.features.stage5.jobs.answers import JobRunDocument
 from common.features.stage5.jobs.revisions import older_revision_notes, retried_runs
 from common.features.stage5.run_warnings import newer_run
-from common.features.workflows.answers import WorkflowDocument
+from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.console.lookup import jobs_of
 from stage5_ops.base.runs import Run
@@ -17,15 +19,20 @@ from stage5_ops.console.page_request import PageRequest
 
 
 def retry_notes(visit: PageRequest, run: TaskDocument | WorkflowDocument) -> list[str]:
-    """Return the notes about older revisions and newer rollouts for a retry of this task or workflow."""
+    """Return the notes about older revisions, progress and newer rollouts for a retry of this task or workflow."""
     service = visit.context.service
 
     def read_task(task_id: str) -> dict[str, JobRunDocument] | None:
         return {"job": task.job.document()} if (task := service.get(task_id)) and task.job else None
 
+    def tasks_of(run_id: str) -> list[StepDocument]:
+        return listed_tasks(child["steps"]) if (child := service.workflow_steps(run_id)) else []
+
     with suppress(DtsError):
         parts = list(retried_runs(run, read_task, service.workflow_steps))
         notes = older_revision_notes(parts, jobs_of(visit).job)
+        if run.get("progress") or ("steps" in run and drops_progress(listed_tasks(run["steps"]), tasks_of)):
+            notes.append(AFRESH)
         is_rollout = run.get("job") and not run.get("parent") and any(part.get("each") for part in parts)
         return notes + (_newer_success(visit, Run.of(run)) if is_rollout else [])
     return []

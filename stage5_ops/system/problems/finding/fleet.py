@@ -8,7 +8,7 @@ from functools import cached_property
 from common.contracts import Candidate
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.teams.projects import Ownership
-from common.features.stage5.trust import kinds_refused
+from common.features.stage5.trust import PROGRESS, kinds_refused
 from common.features.upgrades.agents import fields_lacking, takes_guests
 from common.store.tasks import TaskStore
 from common.strategies.pool import Requirements, fits
@@ -182,7 +182,7 @@ def _agent(name: str, lease: str, seen: str, expected: str) -> Agent:
         labels=labels | {AGENT_LABEL: name},
         types=stored.types,
         users=frozenset(stored.users.split(",")),
-        lacks=kinds_refused(fields) | (fields_lacking(fields) if lease else frozenset()),
+        lacks=kinds_refused(fields) | fields_lacking(fields) if lease else kinds_refused(fields) - {PROGRESS},
         takes_guests=takes_guests(fields) or not lease,
     )
     return Agent(

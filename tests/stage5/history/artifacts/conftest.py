@@ -25,7 +25,7 @@ from dts_client import Client
 from dts_client.status import warning_documents
 from stage4_api.api.app import create_app
 from stage4_api.api.server import ApiServer
-from stage5_ops.agents.artifacts.directories import ArtifactDirectories
+from common.executors.directory_pool import DirectoryPool
 from stage5_ops.agents.artifacts.executor import ArtifactsExecutor
 from stage5_ops.agents.artifacts.needs import NeededArtifacts
 from stage5_ops.agents.artifacts.server import KnownLimits
@@ -105,7 +105,7 @@ class Machine:
         self.away, self.sent, self.owner = False, list[str](), None
         self.before_call: Callable[[str], object] = lambda _: None
         self.limits = KnownLimits(self, system.settings, CLOCK)
-        self.directories = ArtifactDirectories(self.home / "work")
+        self.directories = DirectoryPool(self.home / "work", "artifacts")
         self.given: list[str | None] = []
         self._never = system.stack.enter_context(os.fdopen(os.eventfd(0), "rb"))
         self.start("first")

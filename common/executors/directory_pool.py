@@ -1,4 +1,4 @@
-"""Internal. ArtifactDirectories: an empty $TASK_ARTIFACTS for each attempt."""
+"""Internal. DirectoryPool: an empty directory for each attempt, for files that few attempts write."""
 
 import os
 import tempfile
@@ -8,7 +8,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from common.executors.directory import FREE, remove_directory
-from stage5_ops.agents.secrets.files import Owner
+
+Owner = tuple[int, int]
+"""The ids of a user and a group."""
 
 
 class Directory(NamedTuple):
@@ -30,13 +32,14 @@ class Directory(NamedTuple):
             remove_directory(self.path)
 
 
-class ArtifactDirectories:
+class DirectoryPool:
     """Most tasks leave no files. Their directory goes to the next task of the same user, which costs two `lstat`.
 
     Thread-safe.
     """
 
-    def __init__(self, work_dir: Path) -> None:
+    def __init__(self, work_dir: Path, name: str) -> None:
+        self._prefix = f"{FREE}{name}."
         self._work_dir = work_dir.absolute()
         self._free: defaultdict[Owner | None, list[Directory]] = defaultdict(list)
 
@@ -57,7 +60,7 @@ class ArtifactDirectories:
 
     def _make(self, owner: Owner | None) -> Directory:
         self._work_dir.mkdir(0o700, parents=True, exist_ok=True)
-        path = tempfile.mkdtemp(prefix=f"{FREE}artifacts.", dir=self._work_dir)
+        path = tempfile.mkdtemp(prefix=self._prefix, dir=self._work_dir)
         # The clock of file systems is coarse. With an earlier time, even an immediate change is visible.
         earlier = time.time_ns() - 10**10
         os.utime(path, ns=(earlier, earlier))

@@ -1,0 +1,33 @@
+"""ProgressUpdate: what an agent reports about the file $TASK_PROGRESS, with output and with results. Internal."""
+
+from dataclasses import asdict, dataclass
+from typing import Any
+
+LONGEST_ESTIMATE = 10**9
+"""In seconds."""
+
+
+@dataclass(frozen=True, slots=True)
+class ProgressUpdate:
+    """All that is known about an attempt's progress, so a newer update replaces those that were lost."""
+
+    number: int
+    """It rises within an attempt, so that the store recognizes a late update."""
+    text: str = ""
+    """The attempt's last valid value; '' if it has written none."""
+    seconds_left: int | None = None
+    flaw: str = ""
+    """Why a value was dropped: a key of dts_client.checkpoints.FLAWS, or ''."""
+
+
+def encode_progress(update: ProgressUpdate | None) -> dict[str, Any]:
+    """Return the field of a message that has the update; no field for None."""
+    return {"progress": asdict(update)} if update else {}
+
+
+def decode_progress(found: object) -> ProgressUpdate | None:
+    """Read that field. An invalid one is ignored, so that the output or result beside it is still stored."""
+    match found:
+        case {"number": int(number), "text": str(text), "seconds_left": int() | None as left, "flaw": str(flaw)}:
+            return ProgressUpdate(number, text, left, flaw)
+    return None

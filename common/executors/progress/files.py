@@ -1,0 +1,134 @@
+"""ProgressFiles: the files $TASK_PROGRESS of an agent's attempts. Internal.
+
+An executor calls `open` before its command, and `close` after it. The reporter calls `poll` in between, and `finish`
+for the result. The file exists only if there is a value, so most attempts cause no read and no write.
+"""
+
+import os
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from common.domain.progress import ProgressUpdate
+from common.domain.task import Task
+from common.executors.progress.tracker import ProgressTracker
+from common.executors.user import TaskUser
+from common.executors.written_file import NotOwnFile, read_written
+from dts_client.checkpoints import READ_BYTES, BadProgress, parse_value
+
+FILE = "progress"
+"""The file's name. It has a directory of its own, because commands like `git clone` expect an empty one to work in."""
+READ_EVERY = 1.0
+"""Seconds between two reads of a file. So an attempt causes at most one write to the store in that time."""
+UNFINISHED_READS = 100
+"""After so many reads in a row that find no whole line, the task is not just in the middle of a write."""
+
+
+@dataclass(slots=True)
+class _OpenFile:
+    task: Task
+    path: str
+    user: TaskUser | None
+    opened_at: float
+    next_read: float = 0.0
+    unfinished_reads: int = 0
+
+    def read(self) -> str | None:
+        """Return the value; '' if the file is empty, and None if it is missing. Raises BadProgress."""
+        try:
+            return parse_value(read_written(self.path, self.user.uid if self.user else os.geteuid(), READ_BYTES))
+        except (NotOwnFile, IsADirectoryError, PermissionError):
+            raise BadProgress("not-a-file") from None
+        except OSError:
+            return None
+
+
+class ProgressFiles:
+    """Thread-safe."""
+
+    def __init__(self, now: Callable[[], float] = time.monotonic) -> None:
+        self.has_secret: Callable[[Task, str], bool] = lambda *_: False
+        """Returns whether a text would be masked in the task's output. Stage 5 sets it."""
+        self._now = now
+        self._lock = threading.Lock()
+        self._open: dict[tuple[str, int], _OpenFile] = {}
+        self._trackers: dict[tuple[str, int], ProgressTracker] = {}
+
+    def open(self, task: Task, path: str, user: TaskUser | None) -> None:
+        """Write the task's last value, if it has one, to a new file, and begin to watch that. Raises OSError."""
+        key = task.task_id, task.attempt
+        # A custom executor may run several commands.
+        if last := self._trackers.get(key) or task.progress:
+            # With "x", no link is followed.
+            with open(path, "xb") as file:  # noqa: PTH123
+                file.write(f"{last.text}\n".encode(errors="replace"))
+                if user:
+                    os.fchown(file.fileno(), user.uid, user.gid)
+        self._open[key] = _OpenFile(task, path, user, self._now())
+
+    def close(self, task: Task, *, used: bool) -> None:
+        """Stop watching the file, and read it once more if it may exist. Another attempt can then have its path."""
+        with self._lock:
+            file = self._open.pop((task.task_id, task.attempt), None)
+            if file and used:
+                self._read(file, last=True)
+
+    def poll(self, task: Task) -> ProgressUpdate | None:
+        """Read the file of a running attempt if that is due. Returns an update if there is news."""
+        key = task.task_id, task.attempt
+        file = self._open.get(key)
+        if file is None or (now := self._now()) < file.next_read:
+            return None
+        file.next_read = now + READ_EVERY
+        if not exists(file.path):
+            return None
+        with self._lock:
+            return self._read(file, last=False) if self._open.get(key) is file else None
+
+    def finish(self, task: Task) -> ProgressUpdate | None:
+        """Forget an attempt that has ended. Returns its last update, if it has any."""
+        tracker = self._trackers.pop((task.task_id, task.attempt), None)
+        return tracker.update if tracker and tracker.update.number else None
+
+    def _read(self, file: _OpenFile, *, last: bool) -> ProgressUpdate | None:
+        task = file.task
+        first = ProgressTracker(str(task.progress or ""), file.opened_at)
+        tracker = self._trackers.setdefault((task.task_id, task.attempt), first)
+        before = tracker.update
+        try:
+            text = file.read() if last else _read_while_written(file)
+        except BadProgress as error:
+            tracker.drop(str(error))
+        else:
+            if text and text != tracker.text:
+                self._take(task, text, tracker)
+        return None if tracker.update is before else tracker.update
+
+    def _take(self, task: Task, text: str, tracker: ProgressTracker) -> None:
+        if self.has_secret(task, text):
+            tracker.drop("secret")
+        else:
+            tracker.keep(text, self._now())
+
+
+def exists(path: str) -> bool:
+    """Like os.path.lexists, but several times as fast for a missing file."""
+    return os.access(path, os.F_OK, follow_symlinks=False)
+
+
+def _read_while_written(file: _OpenFile) -> str | None:
+    """Like `file.read`, but try again at the next poll if the task is writing. A fast loop does so most of the time."""
+    is_patient = file.unfinished_reads < UNFINISHED_READS
+    try:
+        text = file.read()
+    except BadProgress as error:
+        if str(error) != "unfinished" or not is_patient:
+            raise
+        text = ""
+    if text != "":
+        file.unfinished_reads = 0
+    elif is_patient:
+        file.unfinished_reads += 1
+        file.next_read = 0.0
+    return text

@@ -1,0 +1,39 @@
+"""Converts a task's progress to and from the store (scripts/lib/progress.lua). Internal."""
+
+import json
+import re
+from collections.abc import Mapping
+
+from common.domain.progress import ProgressUpdate
+from common.domain.task import TaskSpec
+from common.text.formatting import json_object
+from dts_client.checkpoints import DROPPED, FLAWS, VARIABLE, TaskProgress
+
+PROGRESS_FIELDS = ("progress", "progressInfo")
+_RELIES = re.compile(r"""\$TASK_PROGRESS\b|\$\{TASK_PROGRESS\}|environ\[\\?["']TASK_PROGRESS\b""")
+
+
+def relies_on_progress(spec: TaskSpec) -> bool:
+    """Return whether the command would go wrong on an agent that does not set $TASK_PROGRESS."""
+    content = str(spec.content)
+    return VARIABLE in content and VARIABLE not in spec.env and bool(_RELIES.search(content))
+
+
+def progress_argument(update: ProgressUpdate | None) -> str:
+    """Return an update as scripts take it; '' for None."""
+    if update is None:
+        return ""
+    fields = {"number": update.number, "text": update.text, "left": update.seconds_left or 0}
+    if message := FLAWS.get(update.flaw):
+        fields["warning"] = json.dumps({"kind": DROPPED, "flaw": update.flaw, "message": message}) + "\n"
+    return json.dumps(fields, ensure_ascii=False)
+
+
+def stored_progress(fields: Mapping[str, str]) -> TaskProgress | None:
+    """Return the progress in a task's hash."""
+    if not (text := fields.get("progress")):
+        return None
+    info = json_object(fields.get("progressInfo") or "{}")
+    attempt = info.get("attempt", 0)
+    is_running = fields["status"] == "RUNNING" and fields["attempt"] == str(attempt)
+    return TaskProgress(text, attempt, info.get("at", ""), info.get("secondsLeft") if is_running else None)
