@@ -209,7 +209,7 @@ class StoreTaskOperations(Operations):
 
     @reads(Role.VIEWER, project=From.TASK, fresh=1.0, rpc="standings", first="tasks", result=many(codecs.PROGRESS))
     def progress(self, task_ids: Sequence[str]) -> list[Progress | None]:
-        """Return the progress of each task; None if it does not exist. Cheap enough for polling."""
+        """Return the status and attempt of each task; None if it does not exist. Cheap enough for polling."""
         return self._store.progress(task_ids)
 
     @reads(Role.VIEWER, project=From.SERVER, result=codecs.PROGRESS)

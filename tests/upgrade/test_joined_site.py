@@ -67,3 +67,5 @@ def test_a_server_and_an_agent_of_0_6_0_each_work_with_a_newer_one(source_of: So
             assert [run.status for run in client.job_runs("count")] == ["SUCCESS"] * 2
             waiting = client.submit('echo 1 >"$TASK_RETURN"', returns="json", labels=WEB1).task_id
             until(lambda: "too old for returns" in site.server.succeeds("get", waiting, "--explain"), within=60)
+            waiting = client.submit('echo 1 >"$TASK_PROGRESS"', labels=WEB1).task_id
+            until(lambda: "too old for progress" in site.server.succeeds("get", waiting, "--explain"), within=60)

@@ -37,7 +37,7 @@ SEEN_WITHIN = 25
 
 
 class Progress(NamedTuple):
-    """The fields of a task that show whether it has changed."""
+    """The fields of a task that show whether it has changed. What a task reports itself is a TaskProgress."""
 
     status: Status
     updated_at: str
@@ -102,7 +102,7 @@ class TaskReader(AgentReader):
         return self.find(Query((status,) if status else ()), limit, cursor)
 
     def progress(self, task_ids: Sequence[str]) -> list[Progress | None]:
-        """Return the progress of each task; None if it does not exist.
+        """Return the status and attempt of each task; None if it does not exist.
 
         It does not read the content, so it is cheap enough for polling. Raises CorruptTask.
         """
