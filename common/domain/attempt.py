@@ -6,9 +6,9 @@ from dataclasses import asdict, dataclass, replace
 from operator import attrgetter
 from typing import Any, NamedTuple, Self
 
-from common.domain.progress import ProgressUpdate, decode_progress, encode_progress
 from common.domain.errors import BadMessage, CorruptTask
 from common.domain.output import TailPart, as_bytes, as_text
+from common.domain.progress import ProgressUpdate, decode_progress, encode_progress
 from common.domain.result import Reason, Result, TerminationProof, failure
 from common.domain.status import FINAL, STATUSES
 from common.domain.task import Task

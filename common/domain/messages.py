@@ -12,7 +12,6 @@ from typing import Any, ClassVar, Self, TypeVar
 
 from pydantic_core import from_json, to_json
 
-from common.domain.progress import decode_progress, encode_progress
 from common.domain.attempt import (
     Attempt,
     FinishedAttempt,
@@ -26,6 +25,7 @@ from common.domain.attempt import (
 )
 from common.domain.errors import BadMessage
 from common.domain.output import LAST_POSITION, TailPart
+from common.domain.progress import decode_progress, encode_progress
 from common.domain.task import Task
 
 SCHEMA = 1

@@ -11,7 +11,6 @@ from pydantic import ConfigDict, ValidationError, field_validator
 from pydantic.alias_generators import to_camel
 from pydantic_core import ErrorDetails
 
-from dts_client.checkpoints import TaskProgress
 from common.domain.errors import BadText, InvalidTask
 from common.domain.parsing.coercion import coerce, first_valid, parse_json
 from common.domain.parsing.names import ONLY_JOBS, WORKFLOW_FIELDS, RequestId, TaskId, error_message
@@ -32,6 +31,7 @@ from common.domain.task_limits import CALL, LARGEST_OUTPUT, MAX_CONTENT, OUTPUT_
 from common.features.task_hooks import DECLARED, AllFields, JobRun, RequestFields, Stage5State
 from common.text.decoding import json_document
 from common.text.syntax.values import BadSyntax, DuplicateKey
+from dts_client.checkpoints import TaskProgress
 
 __all__ = [
     "CALL", "LARGEST_OUTPUT", "MAX_ARGUMENTS", "MAX_CHARACTER_BYTES", "MAX_CONTENT", "MAX_ERROR_LENGTH", "MAX_NEEDS",

@@ -8,19 +8,19 @@ from dataclasses import replace
 from pathlib import Path
 from types import MappingProxyType
 
-from common.executors.progress.files import FILE
-from dts_client.checkpoints import VARIABLE as PROGRESS
-from common.executors.directory_pool import Directory, DirectoryPool
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, failure
 from common.domain.task import Task
 from common.executors.containment.enclosure import NO_LIMITS, TaskLimits
 from common.executors.context import ExecutorContext
 from common.executors.directory import AttemptDirectories, remove_directory
+from common.executors.directory_pool import Directory, DirectoryPool
 from common.executors.failures import machine_failure
 from common.executors.needs import NeedsWriter, with_warning
 from common.executors.process import run_process
+from common.executors.progress.files import FILE
 from common.executors.spawn import Command, Start
+from dts_client.checkpoints import VARIABLE as PROGRESS
 
 _LONGEST_NAME = 255
 """The longest file name, in bytes."""
@@ -122,8 +122,7 @@ class CommandRunner:
             self._context.progress.open(task, progress_file, self._context.user)
             directory = self._directories.create(task, files)
         except OSError as error:
-            if progress:
-                self._close_progress(task, progress, reusable=False)
+            self._close_progress(task, progress, reusable=False)
             if needs:
                 remove_directory(needs)
             return machine_failure(error)
@@ -150,7 +149,9 @@ class CommandRunner:
             if needs:
                 remove_directory(needs)
 
-    def _close_progress(self, task: Task, directory: Directory, *, reusable: bool) -> None:
+    def _close_progress(self, task: Task, directory: Directory | None, *, reusable: bool) -> None:
+        if directory is None:
+            return
         used = not directory.untouched()
         self._context.progress.close(task, used=used)
         if reusable and not used:

@@ -6,13 +6,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from common.executors.progress.files import ProgressFiles
 from common.contracts import Cancellation
 from common.domain.needed import NeededResult
 from common.domain.task import Task
 from common.executors.containment.enclosure import Enclosures
 from common.executors.containment.process_trees import ProcessTrees
 from common.executors.needs import granted_results
+from common.executors.progress.files import ProgressFiles
 from common.executors.spawn import Sandbox
 from common.executors.user import TaskUser
 

@@ -9,7 +9,6 @@ from typing import Any
 from pydantic.alias_generators import to_camel
 from pydantic_core import from_json
 
-from common.store.progress import relies_on_progress, stored_progress
 from common.domain.errors import CorruptTask
 from common.domain.output import as_bytes, is_complete
 from common.domain.result import Reason, Result
@@ -18,6 +17,7 @@ from common.domain.task import DEFAULTS, OUTPUT_LIMIT, Submission, Task, TaskSpe
 from common.domain.tracing import caller, remember_trace, trace_id_of
 from common.features import store_hooks
 from common.store.dependencies import ENDED, decode_dependency_results, limit_text, needs_text
+from common.store.progress import relies_on_progress, stored_progress
 from common.store.stored_types import stored_type
 from common.text.formatting import compact_json
 from common.text.phrases import decode_phrases, with_phrases

@@ -5,7 +5,6 @@ from typing import Any
 
 from pydantic_core import to_json
 
-from common.store.progress import progress_argument
 from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.output import TailPart, as_bytes
 from common.domain.result import Result
@@ -14,6 +13,7 @@ from common.domain.task_fields import MAX_TIMEOUT
 from common.features import store_hooks
 from common.store.base import BaseWriter, decode_answers, milliseconds
 from common.store.pipelining import Pipelined
+from common.store.progress import progress_argument
 from common.store.scripts import ScriptCall
 from common.transports.redis.client import redis_errors
 from dts_client.status import warning_documents

@@ -4,11 +4,11 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import cache, partial
 
-from common.features.workflows.retry_progress import AFRESH, drops_progress
 from common.domain.errors import DtsError
 from common.features.stage5.jobs.revisions import older_revision_notes, retried_runs
 from common.features.stage5.run_warnings import NEWER_RUN, ROLLED_BACK
 from common.features.workflows.answers import StepDocument, WorkflowDocument
+from common.features.workflows.retry_progress import AFRESH, drops_progress
 from common.features.workflows.steps import with_steps
 from dts_client.jobs import PATH
 from dts_client.json_types import Document

@@ -4,7 +4,6 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from dts_tools.cli.views.progress import progress_cell
 from common.clock import Clock
 from common.domain.output import as_bytes
 from common.domain.result import Reason
@@ -16,6 +15,7 @@ from dts_client.status import Submitted
 from dts_tools.cli.api_task import AnyTask, json_of
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.views.output import TaskOutput
+from dts_tools.cli.views.progress import progress_cell
 from dts_tools.cli.views.times import format_duration
 from dts_tools.cli.watcher import LogPosition, TaskWatcher, follow
 from dts_tools.output.console import Cell, print_json, print_note, status_cell, waiting
@@ -153,7 +153,9 @@ def watch_task(
                 print_json({**json_of(task), "answer": submitted.answer})
                 # The output itself is not shown here, but whether all of it was kept.
                 reached = (
-                    watcher.read(task.attempt, LogPosition(0), lambda _: None, over=True) if _is_truncated(task) else LogPosition(0)
+                    watcher.read(task.attempt, LogPosition(0), lambda _: None, over=True)
+                    if _is_truncated(task)
+                    else LogPosition(0)
                 )
             else:
                 reached = print_result(watcher, task, output)

@@ -4,9 +4,9 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
-from common.executors.progress.files import ProgressFiles
 from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.result import Result
+from common.executors.progress.files import ProgressFiles
 from stage1_mvp.agent.running_tasks import RunningTask
 
 BATCH_CHARACTERS = 4_194_304

@@ -4,11 +4,10 @@ from typing import Annotated, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from stage4_api.api.models import TaskProgress
 from common.domain.parsing.names import TaskId
 from common.domain.status import Status
 from common.features.workflows.workflow import WorkflowId
-from stage4_api.api.models import ApprovalState, JobRun, RunDecision, RunWarning
+from stage4_api.api.models import ApprovalState, JobRun, RunDecision, RunWarning, TaskProgress
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel
 

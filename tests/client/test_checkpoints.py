@@ -16,7 +16,10 @@ from tests.support.doc_pages import ROOT
     ("text", "fraction"),
     [
         *((text, 0.15) for text in ("30/200 orders", "15%", " 15.0 % done", "30 / 200", "3,000/20,000, ok", "3/20行")),
-        *((text, None) for text in ("order 30/200", "30", "0/0", "3/2", "-5%", "10/12/2026", "2026/10", "9" * 999 + "%")),
+        *(
+            (text, None)
+            for text in ("order 30/200", "30", "0/0", "3/2", "-5%", "10/12/2026", "2026/10", "9" * 999 + "%")
+        ),
     ],
     ids=range(14),
 )
@@ -34,7 +37,7 @@ def test_the_example_of_the_manual_resumes_in_the_test_mode(monkeypatch: pytest.
     shop = ModuleType("resuming_shop")
     monkeypatch.setitem(sys.modules, shop.__name__, shop)
     import_order = vars(shop)["import_order"] = Mock(side_effect=[None, OSError, OSError, None, None])
-    exec((ROOT / "docs/progress.md").read_text().split("```python")[1].split("```")[0], vars(shop))  # noqa: S102
+    exec((ROOT / "docs/progress.md").read_text().split("```python")[1].split("```")[0], vars(shop))
     with LocalTasks() as tasks:
         tasks.hold()
         call = shop.import_orders.submit(3)

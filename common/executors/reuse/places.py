@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from common.executors.progress.files import FILE
 from common.executors.directory import FREE, remove_directory
+from common.executors.progress.files import FILE
 from common.executors.user import TaskUser
 
 _PASS_THROUGH = 0o711

@@ -10,7 +10,6 @@ from collections.abc import Hashable
 from dataclasses import dataclass, replace
 from functools import cache
 
-from common.executors.progress.files import exists
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, TerminationProof, exit_result, failure, stopped_result
 from common.domain.status import Status
@@ -21,6 +20,7 @@ from common.executors.directory import remove_directory
 from common.executors.failures import machine_failure
 from common.executors.needs import with_warning
 from common.executors.outcomes import explained, read_outcome
+from common.executors.progress.files import exists
 from common.executors.reuse.pool import WorkerPool
 from common.executors.reuse.starter import StartedWorker, WorkerStarter, call_variables, secret_files, sharing_key
 from common.executors.reuse.worker import NEVER, NO_ANSWER, Answer, NotBegun

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any, cast
 
 from pydantic.alias_generators import to_camel
 
-from dts_client.checkpoints import read_progress
 from common.clock import Clock
 from common.domain.errors import Unanswered
 from common.domain.result import Reason, Result
@@ -33,6 +32,7 @@ from common.features.upgrades.versions import SANDBOX
 from common.text.formatting import json_object
 from common.text.phrases import id_of, phrase, values_of, with_phrases
 from common.text.timestamps import to_seconds_or_none
+from dts_client.checkpoints import read_progress
 from dts_client.status import exception_of, warning_documents, warnings_of
 
 if TYPE_CHECKING:

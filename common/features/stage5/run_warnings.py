@@ -9,9 +9,9 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any
 
-from dts_client.checkpoints import DROPPED
 from common.domain.task_limits import MOST_WARNINGS
 from common.text.phrases import Phrase, id_of, phrase, values_of
+from dts_client.checkpoints import DROPPED
 from dts_client.status import RunWarning
 
 LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "restarted"

@@ -80,7 +80,16 @@ class Trust:
         if any(map(fields.get, ("input", "withheld", SHARED, "guest", ORIGIN, ROLLOUT, USES_PROGRESS))):
             shared, guest, in_rollout = bool(fields.get(SHARED)), "guest" in fields, bool(fields.get(ROLLOUT))
             wanted, withheld, origin = fields.get("input", ANY), fields.get("withheld", ""), fields.get(ORIGIN, "")
-            return cls(trusted, wanted, withheld, shared=shared, guest=guest, origin=origin, in_rollout=in_rollout, uses_progress=bool(fields.get(USES_PROGRESS)))
+            return cls(
+                trusted,
+                wanted,
+                withheld,
+                shared=shared,
+                guest=guest,
+                origin=origin,
+                in_rollout=in_rollout,
+                uses_progress=bool(fields.get(USES_PROGRESS)),
+            )
         return TRUSTED if trusted else UNTRUSTED
 
     @property

@@ -7,11 +7,11 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Literal
 
-from dts_client.checkpoints import TaskProgress
 from common.domain.status import Status
 from common.domain.task_limits import MOST_WARNINGS
 from common.features.stage5.run_warnings import Warnings, decode_warnings
 from common.text.phrases import phrase
+from dts_client.checkpoints import TaskProgress
 from dts_client.status import RunWarning
 
 How = Literal["ok", "failure", "cancel", "gone"]

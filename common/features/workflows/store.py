@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any, NamedTuple
 
-from common.store.progress import PROGRESS_FIELDS, stored_progress
 from common.domain.batches import batches
 from common.domain.errors import CorruptTask, InvalidWorkflow
 from common.domain.ids import name_of, task_id_of
@@ -43,6 +42,7 @@ from common.features.workflows.rollouts import NOT_REACHED, OTHER_SKIPS
 from common.features.workflows.workflow import Workflow
 from common.store.base import decode_answers
 from common.store.codec import decode_error, encode_submission
+from common.store.progress import PROGRESS_FIELDS, stored_progress
 from common.store.reasons import quota_reason
 from common.text.formatting import json_object
 from common.text.phrases import Phrase, phrase

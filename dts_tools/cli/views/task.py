@@ -4,7 +4,6 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from dts_tools.cli.views.progress import progress_cell
 from common.domain.output import EXCERPT_HEAD, EXCERPT_TAIL
 from common.domain.task_limits import UNPLACEABLE
 from common.features.stage5.jobs.approval_reports import waits_for_approval
@@ -13,8 +12,10 @@ from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.text.formatting import shorten_value
 from common.text.terminal import render_plain
 from common.text.timestamps import seconds_between, to_seconds_or_none
+from dts_client.checkpoints import read_progress
 from dts_client.encoding import readable
 from dts_tools.cli.api_task import AnyTask, json_of
+from dts_tools.cli.views.progress import progress_cell
 from dts_tools.cli.views.times import ago, format_duration
 from dts_tools.output.console import Cell, on_terminal, status_cell
 
@@ -80,8 +81,6 @@ def task_details(task: AnyTask, now: float) -> Iterator[tuple[str, Cell | str]]:
         elif name == "status":
             yield name, state_cell(document)
             yield from (("warning", warning.message) for warning in task.warnings)
-        elif name == "progress" and task.progress:
-            yield name, progress_cell(task.progress, now)
         elif name == "job" and value:
             yield from job_details(value)
         elif filled and unusual.get(name, True):
@@ -138,6 +137,8 @@ def _detail(name: str, value: Any, now: float) -> Cell | str:
         first = [*value["tasks"], *(f"workflow {workflow_id}" for workflow_id in value["workflows"])]
         more = value["count"] - len(first)
         return ", ".join(first) + (f" and {more:,} more" if more else "")
+    if name == "progress" and (progress := read_progress(value)):
+        return progress_cell(progress, now)
     if name == "result":
         return Cell(render_plain(_brief(value)), plain=_brief(value))
     return _text(value)

@@ -2,13 +2,13 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from dts_tools.cli.views.progress import progress_cell
-from dts_client.checkpoints import read_progress
 from common.features.stage5.jobs.approval_reports import decision_text
 from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.steps import counts_text, first_failure, step_name, visible_tasks, with_steps
 from common.text.timestamps import seconds_between, to_seconds_or_none
+from dts_client.checkpoints import read_progress
 from dts_client.run_names import RunName
+from dts_tools.cli.views.progress import progress_cell
 from dts_tools.cli.views.task import job_details, state_cell
 from dts_tools.cli.views.times import ago, format_duration
 from dts_tools.output.console import Cell, on_terminal, print_note, print_table, status_cell

@@ -6,13 +6,13 @@ from dataclasses import dataclass, field, replace
 
 from redis import Redis
 
-from dts_tools.doctor.history.checkpoints import check_checkpoints
 from common.store.keys import Keys
 from dts_tools.doctor.history.approvals import ItemApprovals, check_approvals
 from dts_tools.doctor.history.approved_work import ApprovedWork
 from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.cancellations import check_cancellations
 from dts_tools.doctor.history.caused_runs import CausedRuns
+from dts_tools.doctor.history.checkpoints import check_checkpoints
 from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.doctor.history.concurrency_limits import ConcurrencyLimitCheck
 from dts_tools.doctor.history.cross_task import AgentConcurrency, Assignments, Requests, TaskIds

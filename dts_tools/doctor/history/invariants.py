@@ -82,7 +82,9 @@ I45 = Invariant("I45", "the runs of a job with oneAtATime never overlap, and beg
 I46 = Invariant("I46", "a run that works on a machine after a newer run of its job has a warning")
 I47 = Invariant("I47", "after a manual retry, a step behind an approved one begins only with a new approval")
 I48 = Invariant("I48", "after an approval, a child run has the revisions that its step has recorded")
-I49 = Invariant("I49", "only a running attempt stores progress; later ones get it, until a manual retry", more=RecordKind.JOURNAL)
+I49 = Invariant(
+    "I49", "only a running attempt stores progress; later ones get it, until a manual retry", more=RecordKind.JOURNAL
+)
 
 INVARIANTS = (
     *(I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12),

@@ -8,12 +8,12 @@ from dataclasses import dataclass, replace
 from common.contracts import Cancellation, Executor, Output
 from common.domain.result import Result
 from common.domain.task import Task
+from common.executors.directory_pool import Directory, DirectoryPool
 from common.executors.failures import machine_failure
 from common.executors.needs import with_warning
 from common.features.admission.mistake import COMMENT
 from common.features.stage5.run_warnings import ARTIFACT_DROPPED
 from stage5_ops.agents.artifacts.collector import Collector
-from common.executors.directory_pool import DirectoryPool, Directory
 from stage5_ops.agents.artifacts.server import KnownLimits
 from stage5_ops.agents.artifacts.spool import ArtifactSpool
 from stage5_ops.agents.secrets.files import Owner

@@ -2,9 +2,9 @@
 
 from functools import partial
 
+from common.executors.directory_pool import DirectoryPool
 from common.process.service import Service
 from stage1_mvp.agent.process import AgentProcess
-from common.executors.directory_pool import DirectoryPool
 from stage5_ops.agents.artifacts.executor import ArtifactsExecutor
 from stage5_ops.agents.artifacts.needs import NeededArtifacts
 from stage5_ops.agents.artifacts.server import KnownLimits, Server

@@ -14,7 +14,14 @@ from common.domain.task import Task
 from common.process.logs import log_by_outcome, task_fields
 from stage5_ops.agents.joined.client import GatewayClient, Revoked
 from stage5_ops.base.agent_api import protocol
-from stage5_ops.base.agent_api.conversion import attempt_ids, chunk_from_wire, chunk_to_wire, end_to_wire, gap_filler, tail_to_wire
+from stage5_ops.base.agent_api.conversion import (
+    attempt_ids,
+    chunk_from_wire,
+    chunk_to_wire,
+    end_to_wire,
+    gap_filler,
+    tail_to_wire,
+)
 from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.protocol import MAX_BATCH, Chunk, End, Stored
 

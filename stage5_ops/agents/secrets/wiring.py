@@ -2,13 +2,13 @@
 
 from functools import partial
 
-from stage5_ops.access.secrets.forms import printed_forms
-from stage5_ops.agents.secrets.results import ResultMasker
 from common.domain.task import Task
 from common.features.upgrades.versions import SECRET_FILES, SECRETS
 from stage1_mvp.agent.process import AgentProcess
+from stage5_ops.access.secrets.forms import printed_forms
 from stage5_ops.agents.secrets.executor import SecretsExecutor
 from stage5_ops.agents.secrets.files import Owner, remove_abandoned_files
+from stage5_ops.agents.secrets.results import ResultMasker
 from stage5_ops.agents.users.task_users import AgentUsers
 
 

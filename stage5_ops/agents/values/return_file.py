@@ -6,8 +6,8 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Any
 
-from common.executors.written_file import NotOwnFile, read_written
 from common.domain.result import LARGEST_RETURN
+from common.executors.written_file import NotOwnFile, read_written
 from common.features.stage5.jobs.parameter_values import lines_of
 from dts_client.outcomes import DEEPEST, returned_json
 from stage5_ops.access.secrets.forms import printed_forms

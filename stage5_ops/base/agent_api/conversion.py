@@ -11,13 +11,10 @@ from typing import Any
 
 from pydantic.alias_generators import to_camel
 
-from common.domain.progress import ProgressUpdate
-from dts_client.checkpoints import TaskProgress
-from stage5_ops.base.agent_api.protocol import ReportedProgress
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk, encode_log
 from common.domain.messages import Heartbeat
-from stage5_ops.base.agent_api.protocol import TailChunk
 from common.domain.output import TailPart, as_text
+from common.domain.progress import ProgressUpdate
 from common.domain.result import Reason, Result, TerminationProof
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
@@ -26,6 +23,7 @@ from common.domain.tracing import remember_trace, trace_id_of
 from common.features.stage5.jobs.job_run import GRANTED_VARIABLES
 from common.features.stage5.trust import TRUSTED, UNTRUSTED, Trust
 from common.text.decoding import UNSAFE
+from dts_client.checkpoints import TaskProgress
 from dts_client.status import Raised, RunWarning
 from stage5_ops.base.agent_api.protocol import (
     MAX_DISK,
@@ -41,6 +39,8 @@ from stage5_ops.base.agent_api.protocol import (
     EndWarning,
     Log,
     Proof,
+    ReportedProgress,
+    TailChunk,
 )
 
 FOR_THE_SERVER = frozenset({
@@ -112,7 +112,12 @@ def chunk_to_wire(chunk: LogChunk) -> Chunk:
     """Convert a part of a log. Split it first: a character can take six bytes of a request."""
     task = chunk.task
     return Chunk(
-        task_id=task.task_id, attempt=task.attempt, boot=task.boot, offset=chunk.offset, **log_to_wire(chunk.text), progress=progress_to_wire(chunk.progress)
+        task_id=task.task_id,
+        attempt=task.attempt,
+        boot=task.boot,
+        offset=chunk.offset,
+        **log_to_wire(chunk.text),
+        progress=progress_to_wire(chunk.progress),
     )
 
 

@@ -11,16 +11,16 @@ from typing import Annotated, Any, Generic, Literal, Self, TypeVar
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, StringConstraints, model_validator
 from pydantic.alias_generators import to_camel
 
-from common.domain.progress import LONGEST_ESTIMATE
-from dts_client.checkpoints import LONGEST
 from common.domain.output import LAST_POSITION
 from common.domain.parsing.names import TaskId, TypeName
+from common.domain.progress import LONGEST_ESTIMATE
 from common.domain.result import LARGEST_VALUE, Reason
 from common.domain.status import Status
 from common.domain.task import LARGEST_OUTPUT
 from common.domain.task_limits import LONGEST_WARNING, MOST_WARNINGS
 from common.features.stage5.trust import RUN
 from common.text.decoding import UNSAFE
+from dts_client.checkpoints import LONGEST
 from stage5_ops.base.failing_services import FailingService
 from stage5_ops.base.gaps import LONGEST_REPORT
 

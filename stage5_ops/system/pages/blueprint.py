@@ -13,7 +13,6 @@ from flask import Blueprint, Response, g, request
 from jinja2 import ChainableUndefined, ChoiceLoader, Environment, FileSystemLoader, PackageLoader, select_autoescape
 from werkzeug.exceptions import HTTPException
 
-from dts_client.checkpoints import read_progress
 from common.domain.errors import DtsError
 from common.features.schedules.documents import command_of
 from common.process.plugins import plugin_modules
@@ -22,6 +21,7 @@ from common.service.tasks import TaskService
 from common.text.formatting import shorten_value
 from common.text.phrases import phrase
 from common.text.timestamps import seconds_between
+from dts_client.checkpoints import read_progress
 from dts_client.encoding import readable
 from stage4_api.api.app import Api
 from stage4_api.api.problems import (

@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import fields, replace
 from typing import Any, Literal, TypeVar, cast
 
-from dts_client.checkpoints import DROPPED
 from common.domain.result import Reason, Result, exit_result, stopped_result
 from common.domain.status import Status
 from common.domain.task import UNPLACEABLE, Task, TaskSpec
@@ -30,6 +29,7 @@ from common.features.stage5.run_warnings import (
 )
 from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.text.phrases import Phrase, id_of, phrase
+from dts_client.checkpoints import DROPPED
 from dts_client.status import RunWarning, warning_documents, warnings_of
 from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Started, started_document
 from stage5_ops.base.runs import RunRef

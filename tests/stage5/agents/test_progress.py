@@ -15,7 +15,7 @@ COUNTS = 'last=$(cut -d/ -f1 "$TASK_PROGRESS"); echo "$((last + 1))/4 <b>" > "$T
 
 def test_a_silent_task_shows_its_progress_and_goes_on_after_its_machine_is_lost(own_site: Site) -> None:
     example = (ROOT / "docs/progress.md").read_text().split("```sh\n")[1].split("```")[0]
-    work = 'if [ $DTS_AGENT = second ]; then echo $order; elif [ $order = 31 ]; then sleep 600; fi'
+    work = "if [ $DTS_AGENT = second ]; then echo $order; elif [ $order = 31 ]; then sleep 600; fi"
     first = own_site.join("first")
     with own_site.client() as client:
         task = client.submit(example.replace('import-order "$order"', work))

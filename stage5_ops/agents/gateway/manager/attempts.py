@@ -10,7 +10,6 @@ from dataclasses import replace
 
 from pydantic_core import from_json
 
-from stage5_ops.base.agent_api.conversion import progress_from_wire
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.output import MARK_WITHIN, as_bytes, as_text
 from common.domain.result import LARGEST_VALUE
@@ -25,7 +24,14 @@ from stage5_ops.agents.enrollment.identity_store import Identity
 from stage5_ops.agents.gateway.manager.store import GatewayStore, OutputChunk
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.artifact_protocol import UPLOADED
-from stage5_ops.base.agent_api.conversion import end_from_wire, gap_note, log_bytes, tail_from_wire, task_to_wire
+from stage5_ops.base.agent_api.conversion import (
+    end_from_wire,
+    gap_note,
+    log_bytes,
+    progress_from_wire,
+    tail_from_wire,
+    task_to_wire,
+)
 from stage5_ops.base.agent_api.errors import Refused
 
 log = logging.getLogger("dts.manager")

@@ -3,14 +3,14 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from common.store.progress import progress_argument
-from common.domain.progress import ProgressUpdate
 from common.domain.attempt import Attempt
 from common.domain.output import MARK_WITHIN
+from common.domain.progress import ProgressUpdate
 from common.domain.status import Answer
 from common.domain.task import Task
 from common.store.base import milliseconds
 from common.store.pipelining import Pipelined
+from common.store.progress import progress_argument
 from common.store.scripts import ScriptCall, Scripts
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object

@@ -3,8 +3,6 @@
 from contextlib import suppress
 from itertools import takewhile
 
-from common.features.workflows.retry_progress import AFRESH, drops_progress
-from common.features.workflows.steps import listed_tasks
 from common.domain.errors import DtsError
 from common.domain.status import Status
 from common.features.queries.answers import TaskDocument
@@ -12,6 +10,8 @@ from common.features.stage5.jobs.answers import JobRunDocument
 from common.features.stage5.jobs.revisions import older_revision_notes, retried_runs
 from common.features.stage5.run_warnings import newer_run
 from common.features.workflows.answers import StepDocument, WorkflowDocument
+from common.features.workflows.retry_progress import AFRESH, drops_progress
+from common.features.workflows.steps import listed_tasks
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.console.lookup import jobs_of
 from stage5_ops.base.runs import Run

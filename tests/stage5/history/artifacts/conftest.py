@@ -17,6 +17,7 @@ from common.contracts import Cancellation, Output
 from common.domain.errors import Unavailable
 from common.domain.result import Result, TerminationProof, success
 from common.domain.task import Submission, Task
+from common.executors.directory_pool import DirectoryPool
 from common.features.stage5.secret_values import SecretValues
 from common.process.service import ServiceHost
 from common.process.settings import Settings
@@ -25,7 +26,6 @@ from dts_client import Client
 from dts_client.status import warning_documents
 from stage4_api.api.app import create_app
 from stage4_api.api.server import ApiServer
-from common.executors.directory_pool import DirectoryPool
 from stage5_ops.agents.artifacts.executor import ArtifactsExecutor
 from stage5_ops.agents.artifacts.needs import NeededArtifacts
 from stage5_ops.agents.artifacts.server import KnownLimits
