@@ -7,7 +7,7 @@ from redis import Redis
 
 from common.domain.attempt import LogChunk
 from common.domain.errors import Unavailable
-from common.domain.output import as_text
+from common.domain.output import TailPart, as_text
 from common.domain.result import Reason, failure
 from common.domain.status import Status
 from common.store.leases import Leases
@@ -102,6 +102,14 @@ def test_repeated_output_and_results_are_stored_once(agent: Agent) -> None:
     assert stored
     assert (stored.status, stored.exit_code, stored.error) == (Status.FAILED, 3, "it failed")
     assert agent.log("a") == b"one two three"
+
+
+def test_a_long_live_tail_arrives_whole(agent: Agent) -> None:
+    task = agent.running("a", output_limit=600_000)
+    data = bytes(range(256)) * 1000 + b"end"
+    tail = LogChunk(task, 300_000, "", tail=TailPart(300_000, as_text(data)))
+    agent.report.logs([LogChunk(task, 0, "x" * 300_000), tail])
+    assert agent.store.read_tail("a", 1, 300_000, 300_000).data == data
 
 
 def test_long_binary_output_arrives_whole(agent: Agent) -> None:

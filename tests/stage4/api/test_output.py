@@ -17,6 +17,7 @@ from common.service.store_service import StoreService
 from dts_client import Client
 from dts_tools.lab.until import until
 from stage4_api.api import app
+from tests.support.loud_attempt import LoudAttempt
 from tests.stage4.api.conftest import ApiBackend, ApiClient, MakeApi
 
 TASKS = "/api/v1/tasks"
@@ -261,3 +262,42 @@ def test_output_is_returned_as_bytes_or_in_an_encoding(api: ApiClient, backend: 
     assert (piece["text"], b64decode(piece["base64"]), piece["complete"]) == ("任务\n", data, True)
     assert api("GET", f"{path}/raw").body == data
     assert api("GET", f"{path}?encoding=hex").code == "BAD_QUERY"
+
+
+@pytest.fixture
+def loud(api: ApiClient, backend: ApiBackend) -> LoudAttempt:
+    backend.run(api.submit(taskId="t", outputLimit=1024))
+    attempt = LoudAttempt(backend.store, "t")
+    attempt.counts(500)
+    return attempt
+
+
+def test_each_way_of_reading_has_the_newest_output(api: ApiClient, loud: LoudAttempt) -> None:
+    head = api("GET", f"{TASKS}/t/log").json
+    assert (head["nextOffset"], head["tail"]) == (510, 5000)
+    tail = api("GET", f"{TASKS}/t/log/tail?offset=510").json
+    assert (tail["offset"], tail["text"].encode()) == (4490, loud.printed[4490:])
+    assert api("GET", f"{TASKS}/t?logs=10").json["logs"]["newest"] == "行000500\n"
+    raw = api("GET", f"{TASKS}/t/log/raw")
+    assert (loud.gaps_in(raw.body), raw.headers["Dts-Lost-Bytes"]) == (1, "3980")
+    with Client(api.server.url, "") as client:
+        assert client.log("t").encode() == raw.body
+        output = client.follow("t")
+        shown = next(output) + next(output)
+        loud.counts(10)
+        loud.succeeds()
+        assert loud.gaps_in((shown + "".join(output)).encode()) == 1
+
+
+def test_a_stream_continues_in_the_tail_and_an_older_client_gets_the_stored_log(
+    api: ApiClient, loud: LoudAttempt
+) -> None:
+    path = f"{TASKS}/t/log/stream"
+    older = Stream(api, path)
+    head = older.next().data["text"]
+    event = Stream(api, f"{path}?position=510").next()
+    assert (event.name, event.data["skipped"]) == ("tail", 3980)
+    loud.counts(1)
+    loud.succeeds()
+    assert [event.data.get("text") for event in Stream(api, path, event.id).rest()] == ["行000501\n", None]
+    assert head + older.text() == api("GET", f"{TASKS}/t/log").json["text"]

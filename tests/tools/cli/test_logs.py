@@ -8,6 +8,7 @@ import pytest
 
 from dts_tools.cli.views.output import TaskOutput
 from dts_tools.output.exit_codes import ExitCode
+from tests.support.loud_attempt import LoudAttempt
 from tests.tools.cli.conftest import Dts
 from tests.tools.cli.fake_agent import FakeAgent
 
@@ -137,3 +138,46 @@ def test_the_encoding_can_be_selected(dts: Dts, agent: FakeAgent) -> None:
     assert dts("logs", "t1", "--encoding", "gbk").stdout == "任务\n"
     assert json.loads(dts("logs", "t1", "--encoding", "gbk", "--json").stdout)["log"] == "任务\n"
     assert dts("logs", "t1", "--encoding", "hex").exit_code == ExitCode.USAGE
+
+
+@pytest.fixture
+def loud(dts: Dts, agent: FakeAgent) -> LoudAttempt:
+    dts("submit", "x", "--task-id", "t1", "--output-limit", "1024")
+    agent.takes()
+    return LoudAttempt(dts.place.store, "t1")
+
+
+def test_the_newest_lines_are_printed_while_it_runs_and_after_its_agent_is_lost(dts: Dts, loud: LoudAttempt) -> None:
+    loud.counts(500)
+    running = dts("logs", "t1")
+    loud.is_lost()
+    for result in (running, dts("logs", "t1")):
+        assert (loud.gaps_in(result.stdout_bytes), result.exit_code) == (1, ExitCode.INCOMPLETE)
+        assert "--output-limit 5000" in result.stderr
+
+
+@pytest.mark.parametrize(("lines", "gaps", "code"), [(40, 0, ExitCode.OK), (400, 3, ExitCode.INCOMPLETE)])
+def test_a_follower_crosses_the_cut(dts: Dts, loud: LoudAttempt, lines: int, gaps: int, code: ExitCode) -> None:
+    dts.clock.acts.extend([*[lambda: loud.counts(lines)] * 3, loud.succeeds])
+    result = dts("logs", "-f", "t1")
+    assert (loud.gaps_in(result.stdout_bytes), result.exit_code) == (gaps, code)
+
+
+def test_the_full_head_of_an_older_agent_is_explained(dts: Dts, agent: FakeAgent, loud: LoudAttempt) -> None:
+    agent.prints("x" * 512)
+    assert "older release" in dts("logs", loud.task.task_id).stderr
+    dts.clock.acts.extend([lambda: setattr(dts.clock, "now", 60), lambda: None, lambda: agent.succeeds("rest")])
+    result = dts("logs", "-f", "t1")
+    assert (result.stdout, result.stderr.count("older release")) == ("x" * 512 + "rest", 1)
+
+
+@pytest.mark.parametrize("dts", ["store"], indirect=True)
+def test_a_follower_outlasts_a_long_restart_of_the_server(dts: Dts, loud: LoudAttempt) -> None:
+    loud.counts(60)
+    dts.clock.acts.append(lambda: setattr(dts.server, "connected", False))
+    dts.clock.acts.append(lambda: setattr(dts.clock, "now", 500))
+    dts.clock.acts.append(lambda: setattr(dts.server, "connected", True))
+    dts.clock.acts.extend([lambda: loud.counts(10), loud.succeeds])
+    result = dts("logs", "-f", "t1")
+    assert (result.stdout_bytes, result.exit_code) == (loud.printed, ExitCode.OK)
+    assert result.stderr.count("Waiting up to an hour") == 1

@@ -14,17 +14,21 @@ local function from_line_start(data)
   return string.sub(data, (line_end or #string.match(string.sub(data, 1, 3), '^[\128-\191]*')) + 1)
 end
 
--- Returns the position that a log has reached. The agent may have been lost while it sent the rest after the head.
+-- Returns the position that a log has reached, and the length of its mark. The agent may have been lost while it sent
+-- the rest after the head.
 local function position_of_end(log, length, head)
   local after_head = redis.call('GETRANGE', log, head, head + MARK_WITHIN)
   local mark, digits = string.match(after_head, '^(\n%.%.%. (%d[%d,]*) bytes cut by dts %.%.%.\n)')
-  return mark and length - #mark + tonumber((string.gsub(digits, ',', ''))) or length
+  if not mark then
+    return length, 0
+  end
+  return length - #mark + tonumber((string.gsub(digits, ',', ''))), #mark
 end
 
 -- Appends the live tail to the log. Returns how many bytes follow a cut that it has marked.
 local function append_tail(log, length, tail, encoding)
-  local reached = position_of_end(log, length, tail.head)
-  local room = tail.head + tail.size - length
+  local reached, mark_length = position_of_end(log, length, tail.head)
+  local room = tail.head + tail.size - length + mark_length
   local start, data = LiveTail.read_ring(tail, math.max(reached, tail.stop - room), room)
   if data == '' or start == reached then
     redis.call('APPEND', log, data)

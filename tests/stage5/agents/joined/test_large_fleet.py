@@ -102,6 +102,17 @@ def test_much_output_goes_at_once_and_the_rest_with_the_result(agent: Member) ->
     assert (agent.paths(), agent.log("a")) == ([OUTPUT.path, REPORT.path], b"x" * MUCH + b"rest")
 
 
+def test_each_part_of_a_live_tail_waits_like_other_output(agent: Member) -> None:
+    head = agent.a.task.spec.output_limit // 2
+    agent.prints(agent.a, b"x" * head + b"1")
+    for stored in ("1", "123"):
+        agent.clock.ahead += 7
+        agent.prints(agent.a, b"2")
+        assert agent.store.read_tail("a", 1, head).text == stored
+        agent.clock.ahead += 7
+        agent.prints(agent.a, b"3")
+
+
 def test_output_does_not_wait_with_an_older_server(agent: Member) -> None:
     agent.proxy = lambda _path, _body: Response(200, b'{"seconds": 60, "renewEvery": 20}')
     assert agent.leases.renew(AGENT, BOOT, 0)

@@ -78,6 +78,7 @@ class Reader:
             yield from (f"tasks/{task}{part}" for part in ("", "/history", "/attempts", "/explain", "/approval"))
         for task in WITH_OUTPUT if self._thorough else WITH_OUTPUT[:2]:
             yield from (f"tasks/{task}/log?{part}" for part in LOG_PARTS)
+            yield f"tasks/{task}/log/tail?offset=10000"
             yield from (f"tasks/{task}?logs=50", f"tasks/{task}/log/raw", f"tasks/{task}/log/stream")
         yield from (f"workflows/{one}{part}" for one in self._workflows for part in ("", "/steps?values=true"))
         yield from ("counts", "workflows?limit=4", "schedules", "schedules/nightly", "schedules/flow", "jobs")
