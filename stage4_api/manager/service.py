@@ -10,7 +10,7 @@ from typing import Any
 
 from common.clock import Clock
 from common.contracts import Registry
-from common.domain.errors import BadSetting
+from common.domain.errors import BadSetting, UnknownMethod, Unready
 from common.features.operations.codecs import LOG, Codec
 from common.features.operations.declarations import CallSpec, Operation, Parameters
 from common.process.failpoints import failpoint
@@ -90,6 +90,12 @@ class RemoteService(ServiceProxy):
             if call.result is LOG:
                 payload |= {EXACT: True, WITH_TAIL: True}
             private = {"private": True} if call.private and call.private(payload) else {}
-            return call.result.read(self._caller.call(call.name, payload, again=again, **private))
+            try:
+                return call.result.read(self._caller.call(call.name, payload, again=again, **private))
+            except UnknownMethod as error:
+                if call.result is not LOG:
+                    raise
+                # Followers must outlast an upgrade, during which only some task-managers are new.
+                raise Unready("an older task-manager can't read the newest output; try again, or upgrade it") from error
 
         return ask

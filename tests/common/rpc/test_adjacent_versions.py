@@ -42,7 +42,7 @@ CALLS: list[tuple[Callable[[TaskService], Any], str, dict[str, Any], bool, Any, 
     ),
     (
         lambda service: service.read_log("t", 1, 5, 10),
-        *("log", {"task": "t", "attempt": 1, "offset": 5, "limit": 10, "exact": True}, True),
+        *("log", {"task": "t", "attempt": 1, "offset": 5, "limit": 10, "exact": True, "withTail": True}, True),
         *(["text", 5, 9], LogPage("text", 5, 9)),
     ),
     (

@@ -42,6 +42,15 @@ def test_nothing_of_a_task_is_left_after_its_retention(status: Status, redis: Re
     assert driver.task(submitted.task_id).attempt == 0
 
 
+def test_a_live_tail_that_an_older_release_has_left_is_deleted_too(redis: Redis, driver: TaskDriver) -> None:
+    task_id = driver.reach(Status.SUCCESS)
+    redis.hset(f"task:{task_id}", "liveTail", "1 512 512 512 513")
+    redis.set(f"task:{task_id}:tail", "x")
+    age(redis, Status.SUCCESS, task_id)
+    driver.store.purge("scan")
+    assert not redis.keys("task:*")
+
+
 def test_the_logs_of_all_attempts_are_deleted_too(redis: Redis, driver: TaskDriver) -> None:
     task_id = driver.running()
     for _ in range(3):
