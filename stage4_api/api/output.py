@@ -217,7 +217,9 @@ def _as_text(at: Position, page: LogPage) -> tuple[Position, Mapping[str, Any]]:
 
 
 class _Stream:
-    def __init__(self, context: Context, task_id: str, position: Position, query: requests.StreamLog, form: "Form") -> None:
+    def __init__(
+        self, context: Context, task_id: str, position: Position, query: requests.StreamLog, form: "Form"
+    ) -> None:
         self._context, self._task_id, self._position = context, task_id, position
         self._encoding, self._form = query.encoding, form
         self._wants_tail = query.tail or position.in_tail
@@ -317,14 +319,20 @@ def _attempt(progress: Progress, wanted: int) -> int:
 
 
 ROUTES = [
-    *(route_for(
-        operation,
-        handler,
-        query=query,
-        headers={"Prefer": "wait=N: wait up to N seconds (at most 60) for output"},
-        answers={200: ResponseSpec("The part.", models.LogPart)},
-        problems=(NOT_FOUND, CORRUPT_TASK),
-    ) for operation, handler, query in ((StoreService.read_log, read_log, requests.ReadLog), (StoreService.read_tail, read_tail, requests.ReadTail),)),
+    *(
+        route_for(
+            operation,
+            handler,
+            query=query,
+            headers={"Prefer": "wait=N: wait up to N seconds (at most 60) for output"},
+            answers={200: ResponseSpec("The part.", models.LogPart)},
+            problems=(NOT_FOUND, CORRUPT_TASK),
+        )
+        for operation, handler, query in (
+            (StoreService.read_log, read_log, requests.ReadLog),
+            (StoreService.read_tail, read_tail, requests.ReadTail),
+        )
+    ),
     Route(
         method="GET",
         path="/api/v1/tasks/{taskId}/log/raw",

@@ -16,8 +16,8 @@ from pydantic_core import ErrorDetails
 from werkzeug.datastructures import MultiDict
 from werkzeug.exceptions import ClientDisconnected, RequestEntityTooLarge
 
-from common.domain.output import LAST_POSITION
 from common.domain.errors import BadText, InvalidCalendar, InvalidJob, InvalidSchedule, InvalidTask, InvalidWorkflow
+from common.domain.output import LAST_POSITION
 from common.domain.parsing.coercion import EXTENSION, parse_json, validate_json
 from common.domain.parsing.field_types import Instant, text_encoding
 from common.domain.parsing.names import TagAsked, TaskId, error_message

@@ -1,7 +1,6 @@
 """An attempt that prints what a test says, with the agent's own classes and without real time."""
 
 import re
-from contextlib import suppress
 
 from common.clock import SystemClock
 from common.domain.attempt import FinishedAttempt, LogChunk

@@ -7,7 +7,17 @@ from typing import NamedTuple, Protocol
 
 from redis import Redis
 
-from common.domain.output import LINE_WITHIN, MARK_WITHIN, Cut, as_bytes, decoded_part, find_cut, from_line_start, marker_offset, shortest_head
+from common.domain.output import (
+    LINE_WITHIN,
+    MARK_WITHIN,
+    Cut,
+    as_bytes,
+    decoded_part,
+    find_cut,
+    from_line_start,
+    marker_offset,
+    shortest_head,
+)
 from common.domain.responses import LARGEST_RESULT, LogPage
 from common.domain.status import IN_PROGRESS, Status
 from common.store.keys import Keys

@@ -18,8 +18,8 @@ from dts_client import Client
 from dts_tools.lab.until import until
 from stage4_api.api import app
 from stage4_api.manager.service import methods
-from tests.support.loud_attempt import LoudAttempt
 from tests.stage4.api.conftest import ApiBackend, ApiClient, MakeApi
+from tests.support.loud_attempt import LoudAttempt
 
 TASKS = "/api/v1/tasks"
 

@@ -30,4 +30,4 @@ def test_the_last_lines_of_a_dead_machine_are_masked_restored_and_found(tmp_path
         assert site.request("GET", "/api/v1/tasks/t").json()["result"].endswith(last)
         printed = site.dts("logs", "t")
         assert (printed.stdout.endswith(last), printed.returncode) == (True, 6)
-        until(lambda: b'"taskId":"t"' in site.request("GET", "/api/v1/tasks:search?text=disk+full").data)
+        until(lambda: b'"taskId":"t"' in site.request("GET", "/api/v1/tasks:search?grep=disk+full").data)
