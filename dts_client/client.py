@@ -5,7 +5,7 @@ import os
 import threading
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar
 
@@ -218,10 +218,9 @@ class Tasks(Api[T]):
         """
         place, gone_since = "", None
         patience = PATIENCE
-        query = "?tail=true"
         while True:
             try:
-                with self._http.stream(f"{path_of(task_id)}/log/stream{query}", _after(place)) as lines:
+                with self._log_stream(task_id, place) as lines:
                     patience = FOLLOWER_PATIENCE
                     gone_since = None
                     for event, event_id, data in _events(lines):
@@ -233,11 +232,6 @@ class Tasks(Api[T]):
                         if event in ("log", "tail"):
                             piece = json.loads(data)
                             yield _gap_marker(piece.get("skipped", 0)) + piece["text"]
-            except Refused as refused:
-                if not query or refused.status not in (400, 422):
-                    raise
-                # An older API has no live tail.
-                query = ""
             except Unavailable:
                 now = self._http.clock.monotonic()
                 gone_since = gone_since or now
@@ -245,6 +239,19 @@ class Tasks(Api[T]):
                     raise
             # The connection broke or the API is stopping. Another API may continue.
             self._http.clock.wait(threading.Event(), 0.2)
+
+    @contextmanager
+    def _log_stream(self, task_id: TaskOrId, place: str) -> Iterator[Iterator[bytes]]:
+        path = f"{path_of(task_id)}/log/stream"
+        with ExitStack() as opened:
+            try:
+                lines = opened.enter_context(self._http.stream(f"{path}?tail=true", _after(place)))
+            except Refused as refused:
+                if refused.status not in (400, 422):
+                    raise
+                # An older API has no live tail.
+                lines = opened.enter_context(self._http.stream(path, _after(place)))
+            yield lines
 
     def log(self, task_id: TaskOrId, attempt: int = 0) -> str:
         """Return the whole stored output of the latest attempt, or of `attempt`. A line marks what is left out."""

@@ -6,6 +6,7 @@ from base64 import b64encode
 from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from flask import Response
@@ -126,22 +127,22 @@ def raw_log(context: Context, request: Request) -> Response:
             yield page.data
             offset = page.next_offset
 
-    def with_tail(newest: LogPage, stop: int) -> Iterator[bytes]:
-        position = 0
-        while position < stop:
-            page = newest
-            if position != end.next_offset:
-                page = context.service.read_tail(task_id, attempt, position, PIECE * 8)
-            if page.next_offset <= position:
-                return
-            yield gap_marker(position, page.offset, page.encoding) + page.data
-            position = page.next_offset
-
-    body = with_tail(newest, end.tail) if newest and end.tail else pieces()
+    body = _with_tail(partial(context.service.read_tail, task_id, attempt), end, newest) if newest else pieces()
     response = Response(body, content_type=f"text/plain; charset={end.encoding or 'utf-8'}")
     if lost:
         response.headers["Dts-Lost-Bytes"] = str(lost)
     return response
+
+
+def _with_tail(read: Callable[[int, int], LogPage], head_end: LogPage, newest: LogPage) -> Iterator[bytes]:
+    """Yield the output of a running attempt with a mark for each gap. `newest` is the page after its head."""
+    position = 0
+    while position < (head_end.tail or 0):
+        page = newest if position == head_end.next_offset else read(position, PIECE * 8)
+        if page.next_offset <= position:
+            return
+        yield gap_marker(position, page.offset, page.encoding) + page.data
+        position = page.next_offset
 
 
 def stream_log(context: Context, request: Request, form: "Form | None" = None) -> Response:
