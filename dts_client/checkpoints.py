@@ -2,14 +2,16 @@
 
 import os
 import re
-import threading
+import sys
 import warnings
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime
-from pathlib import Path
 from typing import Any
+
+if sys.platform != "win32":
+    import fcntl
 
 VARIABLE = "TASK_PROGRESS"
 LONGEST = 1024
@@ -78,18 +80,40 @@ def progress(value: str | int) -> None:
     """
     line = str(value).rstrip("\r\n")
     if (path := _file()) and line.strip():
-        # A process that is killed meanwhile leaves the old value.
-        new = Path(f"{path}.{threading.get_native_id()}")
-        new.write_bytes(f"{line}\n".encode(errors="surrogatepass"))
-        new.replace(path)
+        _overwrite(path, f"{line}\n".encode(errors="surrogatepass"))
 
 
 def last_progress() -> str | None:
     """Return the last value of this task, which at first is that of an earlier attempt; None if there is none."""
     if path := _file():
-        with suppress(FileNotFoundError, BadProgress), Path(path).open("rb") as file:
-            return parse_value(file.read(READ_BYTES)) or None
+        with suppress(FileNotFoundError, BadProgress), _locked(path, os.O_RDONLY) as file:
+            return parse_value(os.read(file, READ_BYTES)) or None
     return None
+
+
+def _overwrite(path: str, data: bytes) -> None:
+    """Emptying or replacing the file would make ext4 write to the disk each time."""
+    with _locked(path, os.O_RDWR | os.O_CREAT) as file:
+        size = os.fstat(file).st_size
+        # With this padding, the value is valid even if the process is killed before the next line.
+        os.write(file, data.ljust(size, b"\n"))
+        if size > len(data):
+            os.ftruncate(file, len(data))
+
+
+@contextmanager
+def _locked(path: str, flags: int) -> Iterator[int]:
+    """Open and lock the file, so that nobody reads a mix of two values. Windows runs only the test mode."""
+    file = os.open(path, flags | getattr(os, "O_BINARY", 0), 0o666)
+    try:
+        if sys.platform != "win32":
+            fcntl.flock(file, fcntl.LOCK_EX)
+        yield file
+    finally:
+        if sys.platform != "win32":
+            # A child that another thread has just forked would keep the lock.
+            fcntl.flock(file, fcntl.LOCK_UN)
+        os.close(file)
 
 
 def _file() -> str:

@@ -8,7 +8,7 @@ import pytest
 
 from common.domain.task import TaskSpec
 from common.features.queries.documents import agent_documents
-from common.features.stage5.trust import SHARED, WITHHELD
+from common.features.stage5.trust import PROGRESS, SHARED, WITHHELD
 from common.features.task_hooks import STAGE_5_FIELDS
 from common.features.upgrades.agents import STORED_BY_AGENT, fields_lacking, fields_used
 from common.features.upgrades.versions import FIELDS
@@ -39,7 +39,14 @@ def why(harness: LeaderHarness, task_id: str) -> dict[str, Any]:
 
 def test_each_field_that_was_added_is_checked() -> None:
     # `kwargs` comes only with the type CALL, and `when` only with `needs`. `kinds_refused` checks WITHHELD.
-    assert fields_lacking({}) == {*FIELDS, *STAGE_5_FIELDS} - {*FIELDS_OF_0_1, "kwargs", "when", WITHHELD, SHARED}
+    assert fields_lacking({}) == {*FIELDS, *STAGE_5_FIELDS} - {
+        *FIELDS_OF_0_1,
+        "kwargs",
+        "when",
+        WITHHELD,
+        SHARED,
+        PROGRESS,
+    }
     assert fields_used(TaskSpec(content="true")) == set()
 
 
@@ -78,7 +85,17 @@ def test_an_agent_that_reports_to_a_manager_needs_no_fields_that_only_the_store_
     harness.live = LiveAgents(harness.registry, harness.store.leases, harness.clock, STORED_BY_AGENT)
     arrive(harness, "0.1.0")
     lacks = harness.live.agents()[0].lacks
-    assert lacks == {"cwd", "scriptEncoding", "outputEncoding", "needs", WITHHELD, SHARED, *SINCE_0_5, *STAGE_5_FIELDS}
+    assert lacks == {
+        "cwd",
+        "scriptEncoding",
+        "outputEncoding",
+        "needs",
+        WITHHELD,
+        SHARED,
+        PROGRESS,
+        *SINCE_0_5,
+        *STAGE_5_FIELDS,
+    }
 
 
 @pytest.mark.long

@@ -34,10 +34,13 @@ class _OpenFile:
     next_read: float = 0.0
     unfinished_reads: int = 0
 
-    def read(self) -> str | None:
-        """Return the value; '' if the file is empty, and None if it is missing. Raises BadProgress."""
+    def read(self, *, lock: bool = False) -> str | None:
+        """Return the value; '' if the file is empty or locked, and None if it is missing. Raises BadProgress."""
+        uid = self.user.uid if self.user else os.geteuid()
         try:
-            return parse_value(read_written(self.path, self.user.uid if self.user else os.geteuid(), READ_BYTES))
+            return parse_value(read_written(self.path, uid, READ_BYTES, lock=lock))
+        except BlockingIOError:
+            return ""
         except (NotOwnFile, IsADirectoryError, PermissionError):
             raise BadProgress("not-a-file") from None
         except OSError:
@@ -121,7 +124,7 @@ def _read_while_written(file: _OpenFile) -> str | None:
     """Like `file.read`, but try again at the next poll if the task is writing. A fast loop does so most of the time."""
     is_patient = file.unfinished_reads < UNFINISHED_READS
     try:
-        text = file.read()
+        text = file.read(lock=True)
     except BadProgress as error:
         if str(error) != "unfinished" or not is_patient:
             raise

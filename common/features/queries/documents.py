@@ -56,9 +56,9 @@ def task_document(task: Task) -> TaskDocument:
     return {
         "taskId": task.task_id,
         "status": task.status,
-        "progress": task.progress.document() if task.progress else None,
         "result": result.output if result else None,
         "error": result.error or None if result else None,
+        "progress": task.progress.document() if task.progress else None,
         **cast(OtherFields, hide_headers(task.spec.model_dump(by_alias=True))),
         "attempt": task.attempt,
         "agent": task.agent or None,

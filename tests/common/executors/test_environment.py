@@ -38,6 +38,7 @@ def test_an_empty_environment_is_completed(start: Start) -> None:
         "TASK_ATTEMPT",
         "TASK_ID",
         "TASK_NAME",
+        "TASK_PROGRESS",
         "TMPDIR",
         "USER",
     ]

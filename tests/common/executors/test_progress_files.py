@@ -1,5 +1,6 @@
 """What an agent reads from $TASK_PROGRESS, and what the next attempt finds there."""
 
+import fcntl
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
@@ -14,7 +15,7 @@ from common.executors.context import ExecutorContext
 from common.executors.progress.files import READ_EVERY, UNFINISHED_READS, ProgressFiles
 from common.executors.progress.tracker import ProgressTracker
 from common.executors.shell import ShellExecutor
-from dts_client import TaskProgress
+from dts_client import TaskProgress, progress
 from tests.common.executors.conftest import Attempt, Start, directories_in, task_of
 
 FILE = '"$TASK_PROGRESS"'
@@ -78,8 +79,8 @@ def test_an_attempt_finds_its_last_value_and_an_empty_directory_and_another_task
     context: ExecutorContext,
 ) -> None:
     executor = ShellExecutor(context)
-    for progress, expected in ((TaskProgress("3/9"), "3/9\n"), (None, "")):
-        attempt = Attempt(executor, replace(task_of(f"ls -A; cat {FILE} 2>/dev/null"), progress=progress))
+    for last, expected in ((TaskProgress("3/9"), "3/9\n"), (None, "")):
+        attempt = Attempt(executor, replace(task_of(f"ls -A; cat {FILE} 2>/dev/null"), progress=last))
         attempt.result()
         assert attempt.log == expected
         assert context.progress.finish(attempt.task) is None
@@ -120,6 +121,19 @@ def test_an_empty_half_written_or_masked_value_replaces_nothing(watched: Watched
     assert [watched.write(text) for text in ("a\n", "", " \n", "b")] == [None] * 4
     assert watched.write("bc\n", after=0) == ProgressUpdate(2, "bc")
     assert watched.write("hunter2\n") == ProgressUpdate(3, "bc", flaw="secret")
+
+
+def test_python_overwrites_a_longer_value_and_is_not_read_meanwhile(
+    watched: Watched, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("TASK_PROGRESS", str(watched.path))
+    for value in ("a long value", "short", ""):
+        progress(value)
+    with watched.path.open() as file:
+        assert file.read() == "short\n"
+        fcntl.flock(file, fcntl.LOCK_EX)
+        assert watched.files.poll(watched.task) is None
+    assert watched.files.poll(watched.task) == ProgressUpdate(1, "short")
 
 
 def test_a_task_that_never_ends_its_line_is_warned_while_it_runs(watched: Watched) -> None:

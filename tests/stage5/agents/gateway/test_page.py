@@ -41,4 +41,4 @@ def test_the_tables_have_every_error_limit_and_feature() -> None:
     cells = re.findall(r"^\| (`.*?`) \|", PAGE.partition("## Versions")[2], re.MULTILINE)
     assert set(re.findall(r"`(.+?)`", " ".join(cells))) == fields_lacking(
         {"fields": "", "joined": "1"}
-    ) - STORED_BY_AGENT | {GUESTS}
+    ) - STORED_BY_AGENT | {GUESTS, "progress"}

@@ -240,7 +240,7 @@ def test_the_scheduler_knows_which_kinds_of_tasks_a_joined_agent_must_not_get(le
         assert leader.presence.renew(agent, "b", LEASE)
     leader.step()
     refused = {agent.agent: agent.lacks & KINDS for agent in leader.live.agents()}
-    assert refused == {"db1": set(), "old": set(), "refusing": {"untrusted"}}
+    assert refused == {"db1": set(), "old": {"progress"}, "refusing": {"untrusted", "progress"}}
 
 
 def test_running_tasks_are_read_again_only_when_a_heartbeat_differs(
