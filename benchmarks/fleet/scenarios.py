@@ -5,11 +5,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import pairwise
 from statistics import median
+from typing import NamedTuple
 
 from benchmarks.fleet.agent import SLOTS
 from benchmarks.fleet.fleet import ANSWER_WITHIN, Fleet
 from benchmarks.fleet.ledger import ENDLESS, Work
 from benchmarks.fleet.meter import Meter, show
+from benchmarks.fleet.speed_probe import SpeedProbe
 
 WITHIN = 90.0
 """The time limit for starting or ending a task on each agent, in seconds."""
@@ -19,6 +21,13 @@ LEAST_SHARE = 0.7
 WINDOW = 20.0
 """Over how many seconds finished work is averaged."""
 NORMAL_AFTER = 30.0
+
+
+class Window(NamedTuple):
+    start: float
+    end: float
+    rate: float
+    """How many tasks have ended a second."""
 
 
 def idle(fleet: Fleet, seconds: float = 30) -> Iterator[str]:
@@ -62,14 +71,10 @@ def restart(fleet: Fleet, seconds: float = 30) -> Iterator[str]:
 def overload(fleet: Fleet, seconds: float = 120) -> Iterator[str]:
     capacity = _capacity(fleet)
     show("capacity", f"{capacity:.0f} tasks a second")
-    with Meter(fleet) as meter:
-        rates = _offer(fleet, OFFERED * capacity, seconds)
-    peak = max([capacity, *rates])
-    share = min(rates, default=peak) / peak
-    show(f"finished a second, each {WINDOW:g} s", " ".join(f"{rate:.0f}" for rate in rates))
-    show("the least, of the peak", f"{share:.0%}")
-    if share < LEAST_SHARE:
-        yield f"finished work fell to {share:.0%} of its peak"
+    with Meter(fleet) as meter, SpeedProbe() as probe:
+        windows = _offer(fleet, OFFERED * capacity, seconds)
+    if windows:
+        yield from _slowed_down(windows, capacity, probe)
     if capacity * SHORT.seconds > fleet.plan.agents * SLOTS / 2:
         show("note", "the slots were the limit, not the server; use more agents")
     elif not any("overload" in kind for kind in meter.problems):
@@ -139,7 +144,7 @@ def _keep_unfinished(fleet: Fleet, tasks: int, seconds: float) -> float:
     return (fleet.ledger.all_finished() - before) / (time.monotonic() - began)
 
 
-def _offer(fleet: Fleet, rate: float, seconds: float) -> list[float]:
+def _offer(fleet: Fleet, rate: float, seconds: float) -> list[Window]:
     """Submit `rate` tasks a second, then wait for their end. Returns how many have ended a second, in each WINDOW."""
     began = time.monotonic()
     marks = [(began, fleet.ledger.all_finished())]
@@ -163,7 +168,20 @@ def _offer(fleet: Fleet, rate: float, seconds: float) -> list[float]:
     least_rate = LEAST_SHARE * rate / OFFERED
     took = fleet.wait(step, 30 + (fleet.unfinished() + total) / least_rate, "the backlog has ended")
     show("the backlog had ended after", f"{took:.0f} s")
-    return [(after - before) / (end - start) for (start, before), (end, after) in pairwise(marks)]
+    return [Window(start, end, (after - before) / (end - start)) for (start, before), (end, after) in pairwise(marks)]
+
+
+def _slowed_down(windows: list[Window], capacity: float, probe: SpeedProbe) -> Iterator[str]:
+    """Compare the slowest window with the peak. The machine's own speed is shown beside it, to explain a drop."""
+    rates = [window.rate for window in windows]
+    speeds = [probe.speed(window.start, window.end) for window in windows]
+    corrected = [rate / speed for rate, speed in zip(rates, speeds, strict=True)]
+    share = min(rates) / max(capacity, *rates)
+    show(f"finished a second, each {WINDOW:g} s", " ".join(f"{rate:3.0f}" for rate in rates))
+    show("the machine's speed, in %", " ".join(f"{100 * speed / max(speeds):3.0f}" for speed in speeds))
+    show("the least, of the peak", f"{share:.0%}; at equal speed {min(corrected) / max(corrected):.0%}")
+    if share < LEAST_SHARE:
+        yield f"finished work fell to {share:.0%} of its peak, the machine's speed to {min(speeds) / max(speeds):.0%}"
 
 
 def _unanswered(meter: Meter) -> Iterator[str]:
