@@ -8,9 +8,10 @@ from common.domain.status import Status
 from common.features.queries.overview import AGENT_LABEL
 from common.store.assign import Assignment
 from common.strategies import pool
-from stage2_zk.scheduler import placement
+from stage2_zk.scheduler import explanations
 from stage2_zk.scheduler.batching import READ_EVERY
-from stage2_zk.scheduler.placement import Placement, PrefetchCredits
+from stage2_zk.scheduler.placement import Placement
+from stage2_zk.scheduler.prefetch import PrefetchCredits
 from tests.stage2.conftest import EPOCH, LeaderHarness
 
 
@@ -120,7 +121,7 @@ def test_a_task_of_a_rollout_is_not_compared_with_each_agent(harness: LeaderHarn
     harness.look()
     with (
         patch.object(pool, "fits", wraps=pool.fits) as fits,
-        patch.object(placement, "rejection_reason", wraps=placement.rejection_reason) as explained,
+        patch.object(explanations, "rejection_reason", wraps=explanations.rejection_reason) as explained,
     ):
         harness.assigner.step()
     assert [harness.task(name).agent for name in names] == [*names[:-1], ""]

@@ -1,9 +1,7 @@
-"""TaskReader: finds and counts tasks, and reads their logs and why they wait."""
+"""TaskReader: finds and counts tasks, and reads their logs."""
 
-import json
 import time
-from collections.abc import Iterator, Sequence
-from itertools import chain
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from redis import Redis
@@ -13,27 +11,19 @@ from common.domain.errors import CorruptTask
 from common.domain.query import Query
 from common.domain.responses import LogPage, Page
 from common.domain.status import Status
-from common.domain.task import UNPLACEABLE, Task
+from common.domain.task import Task
 from common.features.outputs.attempt_logs import LogReader
-from common.features.queries.agents import AgentReader, scored_members
+from common.features.queries.agents import scored_members
 from common.features.queries.search import TaskFinder, matches_query
-from common.features.stage5.flows.phases import OPEN, UNRESOLVED, VALUES, step_text
-from common.features.stage5.teams.indexes import ProjectIndexes, Projects, RunScope, with_scope
+from common.features.queries.waiting import WaitingReader, seconds_or_never
+from common.features.stage5.teams.indexes import Projects, RunScope, with_scope
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import read_projects
 from common.store.base import decode_valid_tasks
-from common.store.codec import BRIEF, decode_brief
-from common.store.dependencies import limit_text, needs_text
 from common.store.keys import Keys
-from common.store.reasons import decode_line_reason
-from common.store.scripts import STAGE5_SCRIPTS, Scripts
-from common.text.phrases import Phrase, decode_phrases, phrase
-from common.text.timestamps import from_ms, to_seconds_or_none
 from common.transports.redis.client import redis_errors
 
 __all__ = ["LogPage", "Page", "Progress", "TaskReader", "decode_valid_tasks"]
-SEEN_WITHIN = 25
-"""Within how many seconds the leading scheduler checks a task again that it has set aside."""
 
 
 class Progress(NamedTuple):
@@ -44,31 +34,12 @@ class Progress(NamedTuple):
     attempt: int
 
 
-class Line(NamedTuple):
-    """The parked tasks that wait for the same agents. Internal."""
-
-    name: str
-    size: int
-    why: str
-    """Why no agent fits, as JSON; '' if the tasks only wait for slots."""
-    first: Task
-    """Its first task, without content."""
-    since: str
-    """Since when that task is due; '' if it does not wait in this line any more."""
-
-    @property
-    def is_unplaceable(self) -> bool:
-        return UNPLACEABLE in self.why
-
-
-class TaskReader(AgentReader):
+class TaskReader(WaitingReader):
     """All that can be read about tasks and agents. Thread-safe; raises Unavailable and CorruptTask."""
 
     def __init__(self, redis: Redis, keys: Keys | None = None) -> None:
         super().__init__(redis, keys)
-        self._stage5_scripts = Scripts(redis, self.keys, STAGE5_SCRIPTS)
         self._finder = TaskFinder(redis, self.keys)
-        self._by_project = ProjectIndexes(redis, self.keys)
         self._log_reader = LogReader(redis, self.keys)
 
     def find(self, query: Query, limit: int = 50, cursor: str = "", finder: TaskFinder | None = None) -> Page:
@@ -133,114 +104,10 @@ class TaskReader(AgentReader):
                 pipe.zcard(self.keys.index(status))
             return dict(zip(Status, pipe.execute(), strict=True))
 
-    def ready_ids(self, project: str) -> list[str]:
-        """Return the ids of all ready tasks of a project in the order of the queue. Internal."""
-        first, last = "0", "+inf"
-        with redis_errors():
-            if project != DEFAULT_PROJECT:
-                # Each project has eight lanes below 0 (scripts/stage5/lanes.lua).
-                number, width = int(self._redis.hget(self.keys.project_lanes, project) or 0), 8 * 10**13
-                first, last = str(-number * width), f"({(1 - number) * width}"
-            return list(map(str, self._redis.zrangebyscore(self.keys.pending, first, last)))
-
     def any_in(self, statuses: Sequence[Status]) -> bool:
         """Return whether any task is in one of these statuses."""
         with redis_errors():
             return bool(self._redis.exists(*(self.keys.index(status) for status in statuses)))
-
-    def next_waits(self) -> float:
-        """Return for how many seconds the next task in the queue has been ready; 0 if the queue is empty.
-
-        Each project has a next task, unless it is at its quota. The longest of their waits counts.
-        """
-        with redis_errors():
-            ids = self._redis.zrange(self.keys.pending, 0, 0)
-            if ids and (projects := self._redis.hkeys(self.keys.projects)):
-                keys = [self.keys.pending, self.keys.task_prefix]
-                ids = [task_id for task_id, *_ in self._scripts.call("ready", "", keys, [len(projects) + 1, "status"])]
-            return max((self._ready_for(str(task_id)) for task_id in ids), default=0.0)
-
-    def _ready_for(self, task_id: str) -> float:
-        with self._redis.pipeline(transaction=False) as pipe:
-            pipe.zscore(self.keys.pending, task_id)
-            pipe.hget(self.keys.task(task_id), "priority")
-            pipe.time()
-            turn, priority, (seconds, micros) = pipe.execute()
-        if turn is None:
-            return 0.0
-        # The task's score is the time since which it is ready, minus a minute per level of priority above 4 (see
-        # `ready` in lib/queue.lua). A project or a large run adds a multiple of 10**13 (stage5/lanes.lua).
-        since = turn % 10**13 / 1000 + (int(priority or 4) - 4) * 60
-        return max(0.0, float(seconds + micros / 1_000_000 - since))
-
-    def lines(self, after: str = "", limit: int = 1000) -> list[Line]:
-        """Return up to `limit` lines of tasks that wait for an agent, whose names come after `after`. Internal."""
-        rows = self._scripts.call("lines", "", [self.keys.agent_lines, self.keys.task_prefix], [after, limit, *BRIEF])
-        lines = []
-        for name, size, reason, task_id, since, *values in rows:
-            task = decode_brief(task_id, [value or "" for value in values] or [""] * len(BRIEF))
-            lines.append(Line(name, size, decode_line_reason(reason).get("waiting", ""), task, since))
-        return lines
-
-    def _all_lines(self) -> Iterator[Line]:
-        after = ""
-        while lines := self.lines(after):
-            yield from lines
-            after = lines[-1].name
-
-    def parked_with(self, task_id: str, limit: int) -> list[str]:
-        """Return this id, and those of up to `limit` tasks that are parked in the same line. Internal."""
-        with redis_errors():
-            line, limited_by = self._redis.hmget(self.keys.task(task_id), ["parkedIn", "limitedBy"])
-            others = self._redis.zrange(self.keys.parked(str(line)), 0, limit - 1) if line and not limited_by else []
-        return list(dict.fromkeys([task_id, *map(str, others)]))
-
-    def unplaceable(self, limit: int = 1000, *, per_project: int = 0, per_line: int = 1000) -> list[Task]:
-        """Return up to `limit` waiting tasks that no agent can run, oldest first.
-
-        The cause may be a task's type or labels, or a drained agent. If there are more, the oldest `per_project`
-        waiting tasks of each project are checked too, so that one project does not hide those of another.
-        Of the tasks that are parked together, it returns at most `per_line`.
-        """
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            lines = self._redis.zrange(self.keys.agent_lines, 0, limit - 1)
-            for line in lines:
-                pipe.zrange(self.keys.parked(str(line)), 0, min(per_line, limit // len(lines)) - 1)
-            ids = [*self._set_aside(limit), *chain(*pipe.execute())][:limit]
-            for project in read_projects(self._redis, self.keys) if per_project and len(ids) == limit else ():
-                ids += self._unplaceable_in(project, per_project)
-        return self._unplaceable_among(ids)
-
-    def _set_aside(self, limit: int) -> list[str]:
-        seconds, _ = self._redis.time()
-        since = (seconds - SEEN_WITHIN) * 1000
-        ids = self._redis.zrange(self.keys.unplaceable, since, "+inf", byscore=True, offset=0, num=limit)
-        return list(map(str, ids))
-
-    def _unplaceable_among(self, ids: Sequence[str]) -> list[Task]:
-        found = decode_valid_tasks(self._hashes(list(dict.fromkeys(ids)))) if ids else []
-        return sorted((one for one in found if one.waiting.startswith(UNPLACEABLE)), key=lambda one: one.created_at)
-
-    def _unplaceable_in(self, project: str, size: int) -> list[str]:
-        pending = [self.keys.index(Status.PENDING)]
-        (oldest,) = self._by_project.slices([project], pending, ("-inf", "+inf"), size, rising=True)
-        with self._redis.pipeline(transaction=False) as pipe:
-            for _, task_id in oldest:
-                pipe.hmget(self.keys.task(task_id), "parkedIn", "waiting")
-            marks = zip(oldest, pipe.execute(raise_on_error=False), strict=True)
-        return [task_id for (_, task_id), fields in marks if isinstance(fields, list) and any(fields)]
-
-    def unplaceable_waits(self) -> tuple[int, float]:
-        """Return how many tasks no agent can run, and the age of the oldest in seconds."""
-        with redis_errors():
-            if not self._redis.exists(self.keys.agent_lines, self.keys.unplaceable):
-                return 0, 0.0
-            aside = self._unplaceable_among(self._set_aside(1000))
-            now, _ = self._redis.time()
-        lines = [line for line in self._all_lines() if line.is_unplaceable]
-        times = [task.due_at or task.created_at for task in aside] + [line.since for line in lines]
-        oldest = min(map(_seconds, times), default=now)
-        return len(aside) + sum(line.size for line in lines), max(0.0, now - oldest)
 
     def given_up(self) -> int:
         """Return how many tasks failed because too many agents were lost while running them."""
@@ -285,65 +152,6 @@ class TaskReader(AgentReader):
         found = decode_valid_tasks(self._hashes([str(task_id) for task_id in ids])) if ids else []
         return [task for task in found if task.status is Status.RUNNING and task.cancel_requested]
 
-    def waiting(self, task_id: str) -> str:
-        """Return why this task waits, as JSON; '' if that is unknown.
-
-        The JSON has the reason in `because` and, for a delayed task, the time in `until`. The result is a Phrase, whose
-        values are the messages in the JSON.
-        """
-        with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
-            pipe.hmget(
-                self.keys.task(task_id), "waiting", "waitingIds", "startedAt", "waitsFor", "workflow", "limitedBy"
-            )
-            pipe.zscore(self.keys.delayed, task_id)
-            pipe.exists(self.keys.hold)
-            pipe.hmget(self.keys.task(task_id), UNRESOLVED, "project", "behind", "parkedIn")
-            pipe.zscore(self.keys.pending, task_id)
-            pipe.exists(self.keys.projects)
-            (own, ids, started_at, need, workflow, key), due, held, more, turn, projects = pipe.execute()
-        phase, project, behind, line = more
-        word = Phrase(str(own), "", *decode_phrases(ids)) if own else self._reason_of(line)
-        is_ready = turn is not None or (line and not (word or key))
-        if held and (hold := self.hold()):
-            return _decision({"because": hold.reason, "hold": hold.since})
-        if need:
-            return _decision({"because": needs_text(str(need), str(workflow or "")), "needs": need})
-        if projects and is_ready and (quota := self.running_quota(project or DEFAULT_PROJECT)):
-            return _decision({"because": quota})
-        if need == "":
-            return _decision({"because": needs_text("", "", behind=behind or "")})
-        if key:
-            return _decision(self._limited_by(str(key)))
-        if phase in (VALUES, OPEN) and not word:
-            return _decision({"because": step_text(phase)})
-        if word or due is None:
-            return word
-        because = (
-            phrase("next-attempt", "it waits for its next attempt")
-            if started_at
-            else phrase("delayed", "it waits for its time")
-        )
-        until = from_ms(due)
-        return _decision({"because": because, "until": until})
-
-    def _reason_of(self, line: str | None) -> str:
-        with redis_errors():
-            reason = decode_line_reason(line and self._redis.hget(self.keys.line_reasons, line))
-        return Phrase(reason.get("waiting", ""), "", *decode_phrases(reason.get("waitingIds")))
-
-    def running_quota(self, project: str) -> str:
-        """Return why the ready tasks of a project wait, if it has reached its quota maxRunning; else ''. Internal."""
-        most = self._stage5_scripts.call("at_quota", "", [], [project])
-        english = "the project {} is at its quota (maxRunning: {}); an admin of the server can raise it"
-        return phrase("quota.running", english, project, most) if most else ""
-
-    def _limited_by(self, key: str) -> dict[str, Any]:
-        """Return the reason for a task that waits under this limit, with the tasks that hold the limit's places."""
-        with redis_errors():
-            held = sorted(map(str, self._redis.smembers(self.keys.limit(key))))
-        others = f" and {len(held) - 10} more" if len(held) > 10 else ""
-        return {"because": limit_text(key), "heldBy": ", ".join(held[:10]) + others}
-
     def overdue(self, margin: float, first: int = 0, limit: int = 200) -> tuple[list[Task], int]:
         """Return RUNNING tasks that exceed their time limit by more than `margin` seconds, and how many were checked.
 
@@ -387,8 +195,8 @@ class TaskReader(AgentReader):
 
 def overdue_at(task: Task, margin: float) -> float:
     """Return when a running task exceeds its time limit by `margin` seconds, and nobody waits for it. Internal."""
-    limit = _seconds(task.started_at) + task.spec.timeout + margin
-    return max(limit, _seconds(task.wait_until)) if task.wait_until else limit
+    limit = seconds_or_never(task.started_at) + task.spec.timeout + margin
+    return max(limit, seconds_or_never(task.wait_until)) if task.wait_until else limit
 
 
 def decode_progress(task_id: str, status: str | None, updated: str | None, attempt: str | None) -> Progress | None:
@@ -399,12 +207,3 @@ def decode_progress(task_id: str, status: str | None, updated: str | None, attem
         return Progress(Status(status or ""), updated or "", int(attempt or ""))
     except ValueError as error:
         raise CorruptTask(f"task {task_id!r} can't be read back: {error}") from error
-
-
-def _decision(decision: dict[str, Any]) -> str:
-    return Phrase(json.dumps(decision), "", decision["because"])
-
-
-def _seconds(stamp: str) -> float:
-    """Convert a timestamp to seconds since 1970. An invalid one becomes infinity, so that it is never reached."""
-    return float("inf") if (seconds := to_seconds_or_none(stamp)) is None else seconds

@@ -7,7 +7,7 @@ from common.clock import Clock
 from common.contracts import Candidate
 from common.domain.task import Task
 from common.domain.term import Term
-from common.features.queries.reader import Line
+from common.features.queries.waiting import Line
 from common.process.service import Service
 from common.store import BATCH
 from common.store.assign import Wake

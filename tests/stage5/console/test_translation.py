@@ -24,7 +24,7 @@ from common.store.assign import Deferral
 from common.strategies.lookup import load_strategies
 from common.text.phrases import Phrase, phrase, values_of
 from common.transports.redis.errors import redis_errors
-from stage2_zk.scheduler.placement import explain_choice, explain_no_agent
+from stage2_zk.scheduler.explanations import explain_choice, explain_no_agent
 from stage5_ops.console.alarms import outage
 from stage5_ops.console.catalogue import load_catalogue
 from stage5_ops.console.translation import load_messages, translated

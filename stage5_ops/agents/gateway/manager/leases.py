@@ -106,9 +106,13 @@ class JoinedLeases:
         if state is None:
             raise _lost()
         assigned, cancel, drained, watched = state
-        digest = blake2b(repr((assigned, cancel)).encode(), digest_size=8).hexdigest()
+        version = blake2b(repr((assigned, cancel)).encode(), digest_size=8).hexdigest()
+        if drained:
+            version = protocol.DRAINED + version
+        if watched:
+            version += protocol.WATCHED
         return protocol.PollAnswer(
-            version=f"{protocol.DRAINED if drained else ''}{digest}{protocol.WATCHED if watched else ''}",
+            version=version,
             assigned=attempt_ids(assigned),
             cancel=attempt_ids(cancel),
             drain=drained,

@@ -10,7 +10,7 @@ from common.features.stage5.teams.advice import open_offer
 from common.features.stage5.teams.projects import Ownership
 from common.strategies.pool import Requirements, fits, fits_if_accepted
 from common.text.phrases import phrase
-from stage2_zk.scheduler.placement import rejection_reason
+from stage2_zk.scheduler.explanations import rejection_reason
 from stage5_ops.agents.presence.store import STALLED
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 from redis.exceptions import ResponseError
 
 from common.features.queries.agents import scored_members
-from common.features.queries.reader import SEEN_WITHIN
+from common.features.queries.waiting import SEEN_WITHIN
 from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, guest_limit
 from common.store.scripts import Scripts

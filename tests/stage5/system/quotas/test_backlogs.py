@@ -10,7 +10,7 @@ from common.domain.task import Task
 from common.domain.term import Term
 from stage2_zk.scheduler.batching import ReadyBatches
 from stage2_zk.scheduler.overtaking import Overtaking
-from stage2_zk.scheduler.placement import PrefetchCredits
+from stage2_zk.scheduler.prefetch import PrefetchCredits
 from tests.stage5.agents.ownership import conftest
 from tests.stage5.agents.ownership.conftest import Teams
 

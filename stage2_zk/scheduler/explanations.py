@@ -1,0 +1,190 @@
+"""Explains why a task got its agent, or why it waits. An explanation is JSON, which is stored with the task."""
+
+import json
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import islice
+from typing import Any
+
+from pydantic_core import to_json
+
+from common.contracts import Candidate
+from common.domain.task import UNPLACEABLE, Task
+from common.features.queries.overview import AGENT_LABEL
+from common.features.stage5.teams.advice import no_machine, open_offer
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.features.stage5.trust import NOT_TRUSTED
+from common.features.upgrades.agents import fields_used, lacks_only_uv
+from common.features.upgrades.versions import SANDBOX
+from common.store.reasons import load_phrase
+from common.strategies.guard import StrategyFailed, placeholders
+from common.strategies.pool import (
+    awaited_machine,
+    fits_if_accepted,
+    requirements_of,
+)
+from common.text.phrases import Phrase, id_of, phrase, phrases_in, values_of
+from stage2_zk.scheduler.live_agents import UNREADY
+
+FULL = phrase("agents.full", "are full")
+_SINGULAR = {"are": "is", "have": "has", "run": "runs", "don't": "doesn't"}
+SHOWN = 5
+"""How many agents an explanation lists. Further agents are only counted."""
+
+
+def explain_choice(
+    strategy: str, because: str, candidate: Candidate, fitting: Sequence[Candidate], *, missing: str = ""
+) -> str:
+    """Explain why the strategy chose this agent, and list the load of the agents that fit the task.
+
+    If the task asks for a strategy that does not exist, `missing` is the name of that strategy.
+    """
+    beside = {one.agent: _load(one) for one in islice(fitting, SHOWN)}
+    fields = placeholders(candidate)
+    reason = Phrase(because.format_map(fields), id_of(because), *[fields[name] for name in values_of(because)])
+    if missing:
+        reason = phrase("no-strategy", "there is no strategy {}; {}", missing, reason)
+    decision: dict[str, Any] = {
+        "strategy": strategy,
+        "because": reason,
+        "candidates": {candidate.agent: beside.get(candidate.agent) or _load(candidate)} | beside,
+    }
+    if len(fitting) > SHOWN:
+        decision["others"] = len(fitting) - SHOWN
+    return Phrase(_json(decision), "", reason)
+
+
+def explain_failure(strategy: str, error: StrategyFailed) -> str:
+    """Explain that the task waits because its strategy has raised an error."""
+    english = "the strategy {} failed: {}. Correct it, and restart the schedulers"
+    failure = phrase("strategy-failed", english, strategy, str(error).encode(errors="replace").decode())
+    reason = Phrase(UNPLACEABLE + failure, "unplaceable", failure)
+    return Phrase(_json({"because": reason}), "", reason)
+
+
+def explain_no_agent(
+    task: Task, agents: Iterable[Candidate], *, placeable: bool = True, note: str = "", untested: int = 0
+) -> str:
+    """Explain why no agent can run the task now, with a reason for each of the first agents.
+
+    `placeable` says that the task only waits for a free slot. If it is False, no agent meets the task's requirements.
+    If the task names its agent, `untested` counts further agents, which have other names.
+    """
+    agents, asked = list(agents), requirements_of(task)
+    offers = [open_offer(one.agent, task.project) for one in agents if fits_if_accepted(one, one.ownership, asked)]
+    verdicts = [(one.agent, rejection_reason(task, one)) for one in agents if one.ownership.serves(task.project)]
+    counted = Counter(kind for _, (kind, _) in verdicts)
+    if untested:
+        counted[_have_no(AGENT_LABEL, task.spec.labels[AGENT_LABEL])] += untested
+    decision: dict[str, Any] = {"because": _summary(counted, placeable=placeable)}
+    if not verdicts and task.project != DEFAULT_PROJECT:
+        decision["because"] = no_machine(task.project)
+    for remark in filter(None, (note, *offers[:1])):
+        decision["because"] = phrase("noted", "{}; {}", decision["because"], remark)
+    if verdicts:
+        decision["candidates"] = {agent: words for agent, (_, words) in verdicts[:SHOWN]}
+    if counted.total() > SHOWN:
+        decision["others"] = counted.total() - SHOWN
+    return Phrase(_json(decision), "", *phrases_in(decision))
+
+
+def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
+    """Return why this agent can't run the task: a short reason, by which agents are counted, and a full reason."""
+    kind = task.spec.type
+    if one.types and kind not in one.types:
+        return phrase("agents.type", "run no {}", kind), phrase("agent.type", "runs no {}", kind)
+    for name, value in task.spec.labels.items():
+        if one.labels.get(name) != value:
+            short = _have_no(name, value)
+            if name in one.labels:
+                return short, phrase("agent.other-label", "has {}={}", name, one.labels[name])
+            return short, phrase("agent.no-label", "has no label {}", name)
+    if task.project != one.ownership.owner and (refusal := _why_no_guest(one, task)):
+        return refusal
+    if lacks := one.lacks & (fields_used(task.spec) | task.trust.kinds):
+        return _why_lacking(lacks)
+    if (user := task.spec.user) and user not in one.users:
+        short = phrase("agents.user", "don't allow the user {}", user)
+        return short, phrase("agent.user", "does not list {} in DTS_USERS", user)
+    return _why_no_room(one, task.project)
+
+
+def _have_no(label: str, value: str) -> str:
+    return phrase("agents.label", "have no {}={}", label, value)
+
+
+def _why_no_guest(lent: Candidate, task: Task) -> tuple[str, str] | None:
+    if task.spec.submits:
+        english = "is borrowed, and a task with `submits` needs a machine of its own project"
+        short = phrase("agents.guest-submits", "are borrowed, and so run no task with `submits`")
+        return short, phrase("agent.guest-submits", english)
+    if not lent.takes_guests:
+        english = (
+            "takes no guests; its owner must install bubblewrap and the newest dts, and not refuse untrusted tasks"
+        )
+        return phrase("agents.guests", "don't take guests"), phrase("agent.guests", english)
+    if task.spec.user:
+        english = "is borrowed, and a guest can't choose its user; leave `user` out"
+        return phrase("agents.guest-user", "don't let guests choose a user"), phrase("agent.guest-user", english)
+    if task.trust.in_rollout:
+        short = phrase("agents.guest-rollout", "are borrowed, which rules out the steps of a rollout")
+        return short, phrase("agent.guest-rollout", "is borrowed, and a rollout needs machines of its own project")
+    if own := awaited_machine(lent, requirements_of(task)):
+        short = phrase("agents.guest-own", "are borrowed, and the task waits for its project's own machine {}", own)
+        english = "is borrowed, and the project's own machine {} fits; only with `sandbox: true` may the task use both"
+        return short, phrase("agent.guest-own", english, own)
+    return None
+
+
+def _why_lacking(lacks: frozenset[str]) -> tuple[str, str]:
+    if NOT_TRUSTED in lacks:
+        english = "refuses untrusted tasks; an admin can submit this one, or store its job or schedule"
+        return phrase("agents.untrusted", "refuse untrusted tasks"), phrase("agent.untrusted", english)
+    if lacks_only_uv(lacks):
+        english = "has no uv; install 'dts-scheduler[uv]>=0.5' there, and restart it"
+        return phrase("agents.uv", "have no uv"), phrase("agent.uv", english)
+    if lacks == {SANDBOX}:
+        english = "has no sandbox; install bubblewrap and the newest dts there, and restart it"
+        return phrase("agents.sandbox", "have no sandbox"), phrase("agent.sandbox", english)
+    names = " and ".join(sorted(lacks))
+    return phrase("agents.old", "are too old for {}", names), phrase("agent.old", "too old for {}; upgrade it", names)
+
+
+def _why_no_room(one: Candidate, project: str) -> tuple[str, str]:
+    if one.shut == UNREADY:
+        return phrase("agents.unready", "are unready"), phrase("agent.unready", "unready: {}", one.unready)
+    if one.shut:
+        return Phrase(f"are {one.shut}", f"agents.{one.shut}"), Phrase(one.shut, f"agent.{one.shut}")
+    if project != one.ownership.owner and one.held < one.slots:
+        return FULL, phrase("machine.last-slot", "keeps its last free slot for its owner")
+    return FULL, phrase("agent.full", "full, {}", load_phrase(_load(one)))
+
+
+def _json(decision: Mapping[str, Any]) -> str:
+    try:
+        return to_json(decision).decode()
+    except ValueError:
+        # A task's hash can have bytes that are not UTF-8. `to_json` is faster, but refuses them.
+        return json.dumps(decision, ensure_ascii=False, separators=(",", ":"))
+
+
+def _summary(counted: Counter[str], *, placeable: bool) -> str:
+    if not counted:
+        return phrase("no-agent", "no agent is there")
+    parts = [_counted(count, kind) for kind, count in counted.most_common()]
+    listed = Phrase(", ".join(parts), "list", *parts)
+    if placeable:
+        return phrase("not-now", "no agent can take it now: {}", listed)
+    return Phrase(UNPLACEABLE + listed, "unplaceable", listed)
+
+
+def _counted(count: int, kind: str) -> str:
+    """Return a text like "2 agents are full" or "1 agent is full"."""
+    verb, _, rest = kind.partition(" ")
+    english = f"1 agent {_SINGULAR.get(verb, verb)} {rest}" if count == 1 else f"{count} agents {kind}"
+    return Phrase(english, "agents.count", count, kind)
+
+
+def _load(one: Candidate) -> str:
+    window = f"+{one.window}" if one.window else ""
+    return f"{one.held}/{one.slots}{window}" + (f" busy {one.busy:.0%}" if one.busy else "")
