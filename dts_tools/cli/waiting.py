@@ -86,11 +86,10 @@ def exit_for(reached: LogPosition) -> ExitCode:
     """Print a warning if output is missing, and return the exit code for it."""
     if reached.lost:
         size = reached.printed
-        kept = size - reached.lost
         more = f"--output-limit {size}" if size <= LARGEST_OUTPUT else "a file that the task writes itself"
         print_note(
             Cell("Warning:", "bold yellow"),
-            f"{reached.lost:,} bytes are missing in the middle of this output: {kept:,} of {size:,} were kept. "
+            f"{reached.lost:,} bytes are missing in the middle of this output, which had {size:,}. "
             f"To keep all of it, submit the task with {more}.",
         )
     if not reached.complete:

@@ -67,18 +67,8 @@ def test_every_operation_is_refused_or_checks_the_token_again(office: Office) ->
         checking.update([name] if str(refusal.value) != ONLY_DESCENDANTS else [])
 
     assert checking == {
-        *(
-            "submit_all",
-            "submit_workflow",
-            "get",
-            "document",
-            "progress",
-            "read_log",
-            "read_tail",
-            "history",
-            "explain",
-        ),
-        *("workflow", "workflow_steps", "artifacts", "artifact", "artifact_data"),
+        *("submit_all", "submit_workflow", "get", "document", "progress", "read_log", "read_tail", "history"),
+        *("explain", "workflow", "workflow_steps", "artifacts", "artifact", "artifact_data"),
     }
 
 

@@ -15,9 +15,9 @@ def test_the_last_lines_of_a_dead_machine_are_masked_restored_and_found(tmp_path
     with Site(tmp_path / "old") as old, Site(tmp_path / "new") as site:
         machine = old.start().join("db1")
         with old.client() as client:
-            client.put_secret("KEY", "very-secret-value")
+            client.put_secret("key", "very-secret-value", any_task=True)
             script = "seq 30000; echo disk full $KEY; sleep 600"
-            client.submit(script, task_id="t", output_limit=65_536, on_agent_lost="fail", secrets=["KEY"])
+            client.submit(script, task_id="t", output_limit=65_536, on_agent_lost="fail", secrets={"KEY": "key"})
             until(lambda: client.log("t").endswith(last), within=60)
         machine.kill()
         assert old.dts("backup", tmp_path / "backup", "--data", old.server.data).returncode == 0
