@@ -9,6 +9,7 @@ import pytest
 from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.errors import BadSetting
 from common.domain.messages import LogUpdate, StatusUpdate
+from common.domain.progress import ProgressUpdate
 from common.domain.result import success
 from common.domain.status import Status
 from common.process.settings import Settings
@@ -43,6 +44,15 @@ def test_it_prints_what_it_restored_and_which_tasks_were_unfinished(backup: Path
         assert part in printed
     found = dts_json("restore", backup, "--redis-url", target.url, namespace="again:")["unfinished"]
     assert [(one["taskId"], one["status"]) for one in found] == [("runs", "RUNNING"), ("waits", "PENDING")]
+
+
+def test_a_running_task_keeps_its_checkpoint(source: RedisProcess, target: RedisProcess, file: Path) -> None:
+    driver = driver_on(source.client())
+    task = driver.task(driver.running())
+    driver.store.log([LogChunk(task, 0, "", progress=ProgressUpdate(1, "3/9"))], task.agent)
+    dts("backup", file, "--redis-url", source.url)
+    dts("restore", file, "--redis-url", target.url)
+    assert [str(found.progress) for found in TaskStore(target.client()).summaries([task.task_id])] == ["3/9"]
 
 
 def test_parked_tasks_keep_their_reason_and_order(source: RedisProcess, target: RedisProcess, file: Path) -> None:

@@ -5,7 +5,10 @@ from functools import partial
 
 import pytest
 
+from common.domain.attempt import LogChunk
 from common.domain.errors import Unavailable
+from common.domain.progress import ProgressUpdate
+from common.domain.result import exit_result
 from common.domain.status import Answer, Status
 from common.features.upgrades.versions import STAGE_5_FEATURES
 from common.service.store_service import StoreService
@@ -202,3 +205,15 @@ def test_a_bulk_retry_from_the_archive_leaves_room_and_splits_no_workflow(world:
     world.settle(timing)
     set_limits(world.store, pending=4)
     assert world.store.retry(["v.a", "w.a", "w.b", "v.b"], "ann") == ["OK", "FULL", "FULL", "OK"]
+
+
+def test_an_archived_task_has_its_progress_until_a_retry(world: World) -> None:
+    task = world.driver.task(world.driver.running(task_id="a"))
+    world.store.log([LogChunk(task, 0, "", progress=ProgressUpdate(1, "3/9"))], task.agent)
+    world.driver.report("a", exit_result(1))
+    world.settle(HASH_LEAVES)
+    archived = world.store.get("a")
+    assert archived
+    assert str(archived.progress) == "3/9"
+    assert world.store.retry(["a"], "ann") == [Answer.OK]
+    assert world.driver.task("a").progress is None
