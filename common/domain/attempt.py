@@ -2,7 +2,7 @@
 
 from base64 import b64decode, b64encode
 from collections.abc import Iterator, Mapping
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from operator import attrgetter
 from typing import Any, NamedTuple, Self
 
@@ -52,9 +52,9 @@ class LogChunk:
     task: Task | Attempt
     offset: int
     text: str
-    tail: TailPart | None = None
+    tail: TailPart | None = field(default=None, kw_only=True)
     """Output for the live tail. `offset` is then the length of the head, and `text` is empty."""
-    progress: ProgressUpdate | None = None
+    progress: ProgressUpdate | None = field(default=None, kw_only=True)
     """Internal. It has a chunk of its own, without text and at offset 0, which older versions store as nothing."""
 
     @property
@@ -85,7 +85,7 @@ class FinishedAttempt:
     log: LogChunk
     seconds: float = 0.0
     """How long it ran, in seconds of its agent's clock."""
-    progress: ProgressUpdate | None = None
+    progress: ProgressUpdate | None = field(default=None, kw_only=True)
     """Internal. Its last progress, even if that was sent before."""
 
     def without_log(self) -> "FinishedAttempt":
@@ -157,7 +157,7 @@ def decode_finished(record: Mapping[str, Any]) -> FinishedAttempt:
         )
         log = LogChunk(task, _whole(record["offset"]), decode_log(record))
         progress = decode_progress(record.get("progress"))
-        return FinishedAttempt(task, read, log, float(record.get("seconds") or 0.0), progress)
+        return FinishedAttempt(task, read, log, float(record.get("seconds") or 0.0), progress=progress)
     except (ValueError, TypeError, KeyError, AttributeError) as error:
         raise BadMessage(f"not the end of an attempt: {error!r}") from error
 

@@ -197,7 +197,8 @@ class LogUpdate:
         if type(offset) is not int or offset < 0:
             raise BadMessage("a piece of a log has an offset and a log")
         progress = decode_progress(message.get("progress"))
-        return cls(LogChunk(decode_attempt(message.get("of")), offset, text, _tail(message.get("tail")), progress))
+        tail = _tail(message.get("tail"))
+        return cls(LogChunk(decode_attempt(message.get("of")), offset, text, tail=tail, progress=progress))
 
 
 def _tail(members: Any) -> TailPart | None:

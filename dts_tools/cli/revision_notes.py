@@ -74,11 +74,13 @@ def progress_notes(place: TaskConnection, *, task_ids: Sequence[str] = (), workf
 
     with suppress(DtsError):
         steps = list(tasks_of(workflow_id))
-        for task in filter(None, map(place.tasks.get, task_ids[:CHECKED])):
+        for task_id in task_ids[:CHECKED]:
+            if not (task := place.tasks.get(task_id)):
+                continue
             if task.progress:
                 return [AFRESH]
             # A step is retried with its items, or with its child run.
-            steps += [step for step in tasks_of(task.workflow) if f"{step['taskId']}.".startswith(f"{task.task_id}.")]
+            steps += [step for step in tasks_of(task.workflow) if f"{step['taskId']}.".startswith(f"{task_id}.")]
         if drops_progress(steps, tasks_of):
             return [AFRESH]
     return []

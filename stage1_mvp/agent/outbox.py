@@ -75,7 +75,7 @@ class Outbox:
             output = run.output.excerpt(run.task.spec.output_encoding)
             result = result.with_output(output, run.output.total)
         progress = self._progress_files.finish(run.task)
-        return FinishedAttempt(run.task, result, LogChunk(run.task, offset, text), run.seconds, progress)
+        return FinishedAttempt(run.task, result, LogChunk(run.task, offset, text), run.seconds, progress=progress)
 
     def add(self, ends: Mapping[RunningTask, FinishedAttempt]) -> None:
         """Add results that are ready to be reported."""

@@ -30,7 +30,7 @@ class StepDocument(TypedDict, total=False):
     silent: bool
     failureAllowed: bool
     held: bool
-    progress: dict[str, Any]
+    progress: Mapping[str, object]
     # Only in a fan-out:
     counts: Mapping[str, int]
     tasks: list["StepDocument"]

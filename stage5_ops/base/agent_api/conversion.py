@@ -215,7 +215,7 @@ def end_from_wire(end: End, agent: str) -> FinishedAttempt:
         has_artifacts=end.has_artifacts, warnings=tuple(RunWarning(one.kind, one.message) for one in end.warnings),
         gaps_json=end.gaps_json,
     )  # fmt: skip
-    return FinishedAttempt(log.task, result, log, end.seconds, progress_from_wire(end.progress))
+    return FinishedAttempt(log.task, result, log, end.seconds, progress=progress_from_wire(end.progress))
 
 
 def beat_to_wire(beat: Heartbeat) -> Beat:

@@ -24,6 +24,7 @@ from common.store.assign import Deferral
 from common.strategies.lookup import load_strategies
 from common.text.phrases import Phrase, phrase, values_of
 from common.transports.redis.errors import redis_errors
+from dts_client.checkpoints import FLAWS
 from stage2_zk.scheduler.explanations import explain_choice, explain_no_agent
 from stage5_ops.console.alarms import outage
 from stage5_ops.console.catalogue import load_catalogue
@@ -96,7 +97,7 @@ def _placeholders(text: str) -> set[int]:
 
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_each_id_has_a_text_that_shows_all_its_values(language: str) -> None:
-    used = {*_ids_in_the_code(), *MADE.items()}
+    used = {*_ids_in_the_code(), *MADE.items(), *((f"progress-flaw.{flaw}", 0) for flaw in FLAWS)}
     texts = load_messages(language)
     assert texts.keys() <= {name for name, _ in used}
     # Most English texts are in the code.
