@@ -47,7 +47,7 @@ class TaskOutput:
     returned, publish `finish()`. Together, these parts are the log.
     """
 
-    def __init__(self, limit: int, encoding: str = "") -> None:
+    def __init__(self, limit: int, *, encoding: str = "") -> None:
         self._lock = threading.Lock()
         self._limit = limit
         self._encoding = encoding

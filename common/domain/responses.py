@@ -2,7 +2,7 @@
 
 from base64 import b64decode
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from common.domain.output import decoded_part
@@ -44,7 +44,7 @@ class LogPage:
     """In the last part: how many bytes were not kept, because the output exceeded its limit."""
     encoding: str = ""
     """The task's `output_encoding`."""
-    tail: int | None = None
+    tail: int | None = field(default=None, kw_only=True)
     """Set at the end of a running attempt's full head, and in its live tail: the position after its newest byte.
 
     Go on with `read_tail(task_id, attempt, next_offset)`, and keep to it until a page is `complete`; it also works

@@ -123,7 +123,9 @@ class RunningTasks:
 
     def add(self, tasks: Iterable[Task]) -> list[RunningTask]:
         """Add attempts that start now. After `end_all` they are cancelled at once."""
-        runs = [RunningTask(task, TaskOutput(task.spec.output_limit, task.spec.output_encoding)) for task in tasks]
+        runs = [
+            RunningTask(task, TaskOutput(task.spec.output_limit, encoding=task.spec.output_encoding)) for task in tasks
+        ]
         with self._lock:
             if runs and not self._held:
                 self._added_at = runs[0].began

@@ -29,7 +29,7 @@ class LoudAttempt:
         self.task = task
         self.printed = b""
         self._store = store
-        self._run = RunningTask(task, TaskOutput(task.spec.output_limit, task.spec.output_encoding))
+        self._run = RunningTask(task, TaskOutput(task.spec.output_limit, encoding=task.spec.output_encoding))
         self._clock = _Clock()
         self._outbox = Outbox()
         self._tails = LiveTails(self._clock)

@@ -64,7 +64,8 @@ def _log(page: LogPage) -> list[Any]:
 
 def _log_of(payload: list[Any]) -> LogPage:
     text, offset, next_offset, raw, *rest = [*payload, None] if len(payload) == 3 else payload
-    return LogPage(text, offset, next_offset, None if raw is None else b64decode(raw), *rest)
+    tail = rest.pop() if len(payload) == 8 else None
+    return LogPage(text, offset, next_offset, None if raw is None else b64decode(raw), *rest, tail=tail)
 
 
 VALUE = Codec()
