@@ -5,7 +5,7 @@ import re
 from base64 import b64encode
 from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
@@ -145,7 +145,9 @@ def _with_tail(read: Callable[[int, int], LogPage], head_end: LogPage, newest: L
         position = page.next_offset
 
 
-def stream_log(context: Context, request: Request, form: "Form | None" = None) -> Response:
+def stream_log(
+    context: Context, request: Request, form: "Form | None" = None, *, by_position: bool = False
+) -> Response:
     """Follow a task's output, through all further attempts, as server-sent events: `log` with `{"attempt", "offset",
     "text"}` and, when the task has ended, `end` with `{"taskId", "status", "attempt"}`. To continue after a lost
     connection, send the id of the last event as Last-Event-ID. With `tail=true`, output beyond the first half of
@@ -160,7 +162,7 @@ def stream_log(context: Context, request: Request, form: "Form | None" = None) -
         context.service.read_log(task_id, position.attempt, position.offset, 4)
     if not context.streams.acquire(blocking=False):
         raise Problem(TOO_MANY_STREAMS, "read the log in parts, or try again later")
-    events = _Stream(context, task_id, position, request.query, form or _as_text).events()
+    events = _Stream(context, task_id, position, request.query, form or _as_text).events(by_position=by_position)
     response = Response(events, content_type="text/event-stream")
     response.headers.update({"Cache-Control": "no-store", "X-Accel-Buffering": "no"})
     response.call_on_close(context.streams.release)
@@ -228,12 +230,14 @@ class _Stream:
         """Whether the attempt's output was complete at the last read, and for how many seconds its rest is overdue."""
         self._rest, self._silent, self._hinted = FIRST_REST, 0.0, False
 
-    def events(self) -> Generator[bytes, None, None]:
+    def events(self, *, by_position: bool) -> Generator[bytes, None, None]:
+        """With `by_position`, each attempt is read with `read_tail` from its beginning, so no page has a mark."""
+        self._position = replace(self._position, in_tail=self._position.in_tail or by_position)
         yield b": output follows\n\n"
         with self._context.follower.following(self._task_id) as watch:
-            yield from self._events(watch)
+            yield from self._events(watch, by_position=by_position)
 
-    def _events(self, watch: OutputWatch) -> Iterator[bytes]:
+    def _events(self, watch: OutputWatch, *, by_position: bool) -> Iterator[bytes]:
         while not self._context.stopping.is_set():
             self._hinted = watch.renew()
             try:
@@ -258,7 +262,7 @@ class _Stream:
                 self._late = 0.0 if news else self._late + FIRST_REST
                 self._context.clock.wait(self._context.stopping, FIRST_REST)
             elif progress.attempt > self._position.attempt:
-                self._position, self._late = Position(self._position.attempt + 1, 0), 0.0
+                self._position, self._late = Position(self._position.attempt + 1, 0, by_position), 0.0
             elif progress.status.final:
                 yield _event("end", self._position, {"taskId": self._task_id, **_end(progress)})
                 return

@@ -13,6 +13,12 @@ KINDS: Mapping[str, str] = {
     "console.js": "text/javascript; charset=utf-8",
     "editor.js": "text/javascript; charset=utf-8",
     "icon.svg": "image/svg+xml",
+    "log-blocks.js": "text/javascript; charset=utf-8",
+    "log-panel.js": "text/javascript; charset=utf-8",
+    "log-reader.js": "text/javascript; charset=utf-8",
+    "log-search.js": "text/javascript; charset=utf-8",
+    "log-terminal.js": "text/javascript; charset=utf-8",
+    "log-view.js": "text/javascript; charset=utf-8",
     "login-link.js": "text/javascript; charset=utf-8",
 }
 

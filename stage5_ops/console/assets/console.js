@@ -4,7 +4,6 @@
 
 // In milliseconds: the shortest time between two requests, the same after an error, and how long the server may be silent.
 const [EVERY, SLOW, SILENT] = [700, 3000, 8000];
-const KEPT = 400000;
 // Change `old` to match `fresh`, but keep existing nodes, so that focus, checkboxes and selections are not lost.
 const morph = (old, fresh) => {
   if (old.nodeType !== fresh.nodeType || old.nodeName !== fresh.nodeName) {
@@ -84,8 +83,17 @@ const say = (how) => {
   pulse.textContent = pulse.dataset[how];
 };
 
-const show = (text) => {
-  const page = new DOMParser().parseFromString(text, "text/html");
+// A workflow's page must not move on from a step whose output somebody reads. Returns whether it has changed its address
+// to that of the step.
+const stayAtStep = (page, address) => {
+  const step = output?.log.isConnected && output.view.isReading() && output.log.dataset.page;
+  const next = page.getElementById("log")?.dataset.page;
+  if (!step || !next || next === step || address === new URL(step, location).href) return false;
+  if (address === location.href) history.replaceState(null, "", step);
+  return true;
+};
+
+const show = (page) => {
   const [main, shown] = [page, document].map((one) => one.getElementById("main"));
   // The error page is replaced by the page that was wanted.
   if (shown.dataset.fresh === "again") location.reload();
@@ -110,7 +118,8 @@ const setAway = (isAway) => {
 const listen = async (closing) => {
   let silent = setTimeout(() => closing.abort(), SILENT);
   const headers = { "X-Live": "1", "X-Live-Since": document.getElementById("main").dataset.at };
-  const answer = await fetch(location.href, { headers, cache: "no-store", signal: closing.signal });
+  const address = location.href;
+  const answer = await fetch(address, { headers, cache: "no-store", signal: closing.signal });
   if (answer.status === 401 || answer.status === 404) location.reload();
   if (answer.status === 503) {
     // The error page has the banner with the cause, like a full disk.
@@ -129,7 +138,9 @@ const listen = async (closing) => {
     const newest = lines.filter(Boolean).pop();
     answered = new Date();
     setAway(false);
-    if (newest) show(JSON.parse(newest));
+    const page = newest && new DOMParser().parseFromString(JSON.parse(newest), "text/html");
+    if (page && stayAtStep(page, address)) return closing.abort();
+    if (page) show(page);
     say(document.querySelector("main.stale") ? "late" : "live");
   }
   clearTimeout(silent);
@@ -158,96 +169,6 @@ const keepFresh = async () => {
   setTimeout(keepFresh, Math.max(100, rest - (performance.now() - begun)));
 };
 
-const follow = (shown, signal) => {
-  const atEnd = () => shown.scrollHeight - shown.scrollTop - shown.clientHeight < 30;
-  let attempt = 0;
-  const add = (piece) => {
-    const stays = atEnd();
-    // The server repeats an unfinished line as a whole until it has ended.
-    const open = shown.querySelector("[data-open]");
-    if (open) open.remove();
-    if (attempt && piece.attempt !== attempt) shown.append(`\n── ${shown.dataset.next} ${piece.attempt} ──\n`);
-    attempt = piece.attempt;
-    for (const [html, name] of [[piece.lines, "ended"], [piece.open, "open"]]) {
-      const part = document.createElement("span");
-      part.dataset[name] = "";
-      part.innerHTML = html;
-      if (html) shown.append(part);
-    }
-    while (shown.textContent.length > KEPT && shown.childNodes.length > 2) shown.firstChild.remove();
-    if (stays) shown.scrollTop = shown.scrollHeight;
-  };
-  // Browsers open only six connections to a server, so hidden pages close theirs.
-  let [stream, last, ended] = [null, "", false];
-  const open = () => {
-    const address = new URL(shown.dataset.stream, location);
-    if (last) ["attempt", "offset"].forEach((name, i) => address.searchParams.set(name, last.split(":")[i]));
-    stream = new EventSource(address);
-    stream.addEventListener("log", (event) => {
-      last = event.lastEventId;
-      add(JSON.parse(event.data));
-    });
-    stream.addEventListener("end", () => {
-      ended = true;
-      stream.close();
-    });
-  };
-  open();
-  document.addEventListener("visibilitychange", () => {
-    stream.close();
-    if (!document.hidden && !ended) open();
-  }, { signal });
-  signal.addEventListener("abort", () => stream.close());
-};
-
-// The tools above the output of a task.
-const addTools = (log, tools) => {
-  const [search, count] = [tools.querySelector("input"), tools.querySelector("small")];
-  let found = [];
-  let at = 0;
-  const show = () => {
-    count.textContent = search.value && `${found.length ? at + 1 : 0} / ${found.length}`;
-    if (!found.length) return;
-    log.scrollTop += found[at].getBoundingClientRect().top - log.getBoundingClientRect().top - log.clientHeight / 2;
-    CSS.highlights.set("current", new Highlight(found[at]));
-  };
-  const find = () => {
-    const wanted = search.value.toLowerCase();
-    [found, at] = [[], 0];
-    const walker = document.createTreeWalker(log, NodeFilter.SHOW_TEXT);
-    while (wanted && walker.nextNode()) {
-      const text = walker.currentNode.data.toLowerCase();
-      for (let i = text.indexOf(wanted); i >= 0; i = text.indexOf(wanted, i + wanted.length)) {
-        const range = new Range();
-        range.setStart(walker.currentNode, i);
-        range.setEnd(walker.currentNode, i + wanted.length);
-        found.push(range);
-      }
-    }
-    CSS.highlights.delete("current");
-    CSS.highlights.set("found", new Highlight(...found));
-    show();
-  };
-  const act = {
-    wrap: (button) => button.setAttribute("aria-pressed", !log.classList.toggle("long")),
-    follow: () => (log.scrollTop = log.scrollHeight),
-    copy: () => copy(log),
-    full: () => (document.fullscreenElement ? document.exitFullscreen() : document.getElementById("whole").requestFullscreen()),
-  };
-  tools.hidden = false;
-  search.hidden = !CSS.highlights;
-  search.addEventListener("input", find);
-  search.addEventListener("keydown", (event) => {
-    if (event.key !== "Enter" || !found.length) return;
-    at = (at + (event.shiftKey ? found.length - 1 : 1)) % found.length;
-    show();
-  });
-  tools.addEventListener("click", (event) => {
-    const name = event.target.dataset.tool;
-    if (name) act[name](event.target);
-  });
-};
-
 // The page of a workflow moves on from step to step, so an update can replace the output.
 let output = null;
 const openOutput = () => {
@@ -260,11 +181,8 @@ const openOutput = () => {
   if (grid) grid.scrollTo(cell.offsetLeft - grid.clientWidth / 2, cell.offsetTop - grid.clientHeight / 2);
   // After a step was chosen, Tab leads to the next one.
   if (step && !output && location.hash === "#step") addEventListener("load", () => step.focus({ preventScroll: true }));
-  output?.closing.abort();
-  output = { log, closing: new AbortController() };
-  log.scrollTop = log.scrollHeight;
-  addTools(log, document.getElementById("tools"));
-  if (log.dataset.stream) follow(log, output.closing.signal);
+  output?.close();
+  output = new LogPanel(log);
 };
 
 // Without TLS, browsers have no navigator.clipboard.

@@ -1,12 +1,14 @@
 """Internal. The parts of a search that read the logs in Redis."""
 
 from collections.abc import Callable
-from functools import cached_property, partial
+from functools import cached_property
 
 from common.domain.batches import batches
 from common.domain.errors import Unready
+from common.domain.output import gap_marker, shortest_head
 from common.domain.query import Query
 from common.domain.responses import Page
+from common.domain.status import Status
 from common.domain.task import Task
 from common.features.queries.search import entry_of, matches_query
 from common.features.stage5.teams.indexes import scope_of
@@ -95,8 +97,20 @@ class LiveSearch:
         size = log_size(self._store, task.task_id, attempt)
         # An earlier attempt of a task that was retried may be only in the archive.
         size = size or self._store.read_log(task.task_id, attempt, -4, 4).next_offset
-        read = partial(self._read, task.task_id, attempt)
-        return search_log(self._request.text, size, read, task.spec.output_encoding, attempt)
+        tail = self._live_tail(task, size) if attempt == task.attempt else b""
+
+        def read(start: int, end: int) -> bytes:
+            stored = self._read(task.task_id, attempt, start, min(end, size)) if start < size else b""
+            return stored + tail[max(0, start - size) : max(0, end - size)]
+
+        return search_log(self._request.text, size + len(tail), read, task.spec.output_encoding, attempt)
+
+    def _live_tail(self, task: Task, stored: int) -> bytes:
+        """Return the newest output of a running task, which follows the `stored` bytes of its log."""
+        if task.status != Status.RUNNING or stored < shortest_head(task.spec.output_limit):
+            return b""
+        page = self._store.read_tail(task.task_id, task.attempt, stored, task.spec.output_limit)
+        return gap_marker(stored, page.offset, page.encoding) + page.data
 
     def _read(self, task_id: str, attempt: int, start: int, end: int) -> bytes:
         data = log_bytes(self._store, task_id, attempt, start, end)

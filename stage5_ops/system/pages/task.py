@@ -2,6 +2,7 @@
 
 from flask import Response, request
 
+from common.domain.responses import LogPage
 from common.domain.status import Answer
 from common.features.operations.declarations import role_of
 from common.service.store_service import StoreService
@@ -11,6 +12,7 @@ from stage4_api.api.requests import parse_path, parse_query
 from stage4_api.api.routes import Request, retry_once
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.system.pages.output_html import LiveOutputRenderer
+from stage5_ops.system.pages.output_pieces import PIECE, as_piece, stored_events
 from stage5_ops.system.pages.run import show_task as show
 
 LOST_RACE = {"cancel.TERMINAL", "cancel.SAME", "retry.SAME", "retry.STALE_STATE", "retry.TERMINAL"}
@@ -32,12 +34,27 @@ def retry(visit: PageRequest) -> Response:
 
 
 def stream(visit: PageRequest) -> Response:
-    """Stream the task's output as HTML lines."""
+    """Follow the task's output from a position. Pages of older versions name none, and get HTML lines."""
     query = parse_query(requests.StreamLog, request.args)
-    response = output.stream_log(
-        visit.context, Request({"taskId": _id(visit)}, query, None, request.headers, visit.by), LiveOutputRenderer()
-    )
+    asked = Request({"taskId": _id(visit)}, query, None, request.headers, visit.by)
+    if "position" in request.args:
+        response = output.stream_log(visit.context, asked, as_piece, by_position=True)
+    else:
+        response = output.stream_log(visit.context, asked, LiveOutputRenderer())
     return output.end_with_session(response, visit.console.access.logins, visit.session.secret)
+
+
+def stored_text(visit: PageRequest) -> Response:
+    """Send the output of one attempt that is stored now. Unlike a stream, this never waits for more."""
+    task_id = _id(visit)
+    query = parse_query(requests.StreamLog, request.args)
+    latest = visit.context.progress(task_id).attempt
+    attempt = query.attempt or latest
+
+    def read(position: int) -> LogPage:
+        return visit.context.service.read_tail(task_id, attempt, position, PIECE).read_as(query.encoding)
+
+    return Response(stored_events(read, attempt, query.position), content_type="text/event-stream")
 
 
 def download_log(visit: PageRequest) -> Response:
@@ -71,5 +88,6 @@ PAGES = [
     PageRoute("POST", "/tasks/<task_id>/cancel", role_of(StoreService.cancel), cancel),
     PageRoute("POST", "/tasks/<task_id>/retry", role_of(StoreService.retry), retry),
     PageRoute("GET", "/tasks/<task_id>/log/stream", role_of(StoreService.read_log), stream),
+    PageRoute("GET", "/tasks/<task_id>/log/text", role_of(StoreService.read_tail), stored_text),
     PageRoute("GET", "/tasks/<task_id>/log", role_of(StoreService.read_log), download_log),
 ]

@@ -3,22 +3,24 @@
 from typing import Any
 
 from flask import request
+from markupsafe import Markup
 from werkzeug.datastructures import MultiDict
 
+from common.domain.responses import LogPage
 from common.features.queries.answers import TaskDocument
 from common.text.phrases import phrase
 from stage4_api.api import requests
 from stage4_api.api.history import attempts_of
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_query
-from stage5_ops.console.page_request import PageRequest
+from stage5_ops.console.page_request import LIVE, PageRequest
 from stage5_ops.console.task_summary import detail, event, headline
 from stage5_ops.system.pages.charts import bars
 from stage5_ops.system.pages.fields import settings_of
 from stage5_ops.system.pages.output_html import ENCODINGS, render_output
 
-TAIL = 65_536
-"""How many bytes from the end of the output the page contains when it is opened."""
+TAIL = 16_384
+"""How many bytes from the end of the output the page contains, until its script has loaded all of it."""
 
 
 def task_details(visit: PageRequest, task: TaskDocument) -> dict[str, Any]:
@@ -29,9 +31,8 @@ def task_details(visit: PageRequest, task: TaskDocument) -> dict[str, Any]:
     attempt = _attempt(task)
     named = MultiDict({"encoding": request.args.get("encoding", "")})
     encoding = parse_query(requests.StreamLog, named).encoding
-    page = service.read_log(task_id, attempt, -TAIL, TAIL).read_as(encoding) if attempt else None
+    page = _newest_output(visit, task_id, attempt).read_as(encoding) if attempt else None
     final = task["status"] in ("SUCCESS", "FAILED", "CANCELLED")
-    lines, open_line, goes_on = render_output(page, goes_on=not final) if page else ("", "", 0)
     return {
         "task": task,
         "final": final,
@@ -45,12 +46,28 @@ def task_details(visit: PageRequest, task: TaskDocument) -> dict[str, Any]:
         "event": event,
         "attempt": attempt,
         "page": page,
-        "lines": lines,
-        "open_line": open_line,
-        "goes_on": goes_on,
+        "last_lines": _last_lines(page),
         "encoding": encoding,
         "encodings": dict.fromkeys([task.get("outputEncoding") or ENCODINGS[0], *ENCODINGS]),
     }
+
+
+def _newest_output(visit: PageRequest, task_id: str, attempt: int) -> LogPage:
+    service = visit.context.service
+    if LIVE in request.headers:
+        # The script has the text, so an update needs only the size of the cut.
+        return service.read_log(task_id, attempt, -4, 8)
+    page = service.read_log(task_id, attempt, -TAIL, TAIL + 1)
+    if page.tail and page.tail > page.next_offset:
+        return service.read_tail(task_id, attempt, max(page.next_offset, page.tail - TAIL), TAIL)
+    return page
+
+
+def _last_lines(page: LogPage | None) -> Markup:
+    if page is None or LIVE in request.headers:
+        return Markup()
+    lines, open_line, _ = render_output(page, goes_on=False)
+    return lines + open_line
 
 
 def _attempt(task: TaskDocument) -> int:

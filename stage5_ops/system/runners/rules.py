@@ -52,6 +52,7 @@ PAGES = frozenset(
         "GET /tasks/<task_id>/artifacts/<path:path>",
         "GET /tasks/<task_id>/log",
         "GET /tasks/<task_id>/log/stream",
+        "GET /tasks/<task_id>/log/text",
         "GET /workflows/<workflow_id>",
         "POST /workflows/<workflow_id>/cancel",
         "GET /me",

@@ -22,6 +22,7 @@ MADE = (
     "status.",
     "state.",
     "unit.",
+    "log.",
     "role.",
     "problem.",
     "advice.",

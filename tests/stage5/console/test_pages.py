@@ -42,7 +42,7 @@ def test_the_page_of_a_task_shows_all_steps(browser: Browser, backend: ConsoleBa
     running = browser.get("/tasks/t").text
     assert "Placement" in running
     assert "first line" in running
-    assert 'data-stream="/tasks/t/log/stream?attempt=1&amp;offset=11"' in running
+    assert 'data-stream="/tasks/t/log/stream?position=0"' in running
     backend.ends(held, failure(Reason.TIMEOUT, "ran into its time limit"), "last line\n", 11)
     ended = browser.get("/tasks/t").text
     assert "team:blue" in ended

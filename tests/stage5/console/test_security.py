@@ -12,7 +12,10 @@ from common.process.tokens import Role, append_token, new_token, remove_token
 from stage5_ops.console.sessions import LASTS, Session, Signer, new_session, parse_session
 from tests.stage5.console.conftest import ORIGIN, Browser, ConsoleApp, ConsoleBackend, MakeApi, Tokens
 
-GETS = ("/", "/tasks", "/tasks/t", "/tasks/t/log", "/tasks/t/log/stream", "/agents", "/system", "/bus", "/dead-letters")
+GETS = (
+    *("/", "/tasks", "/tasks/t", "/tasks/t/log", "/tasks/t/log/stream", "/tasks/t/log/text"),
+    *("/agents", "/system", "/bus", "/dead-letters"),
+)
 
 
 @pytest.mark.parametrize("path", [*GETS, "/tasks/new"])

@@ -139,7 +139,7 @@ def test_the_console_marks_the_line_as_text_and_links_to_its_log(backend: Archiv
     backend.ran("other", "fine\n", fails=True)
     backend.mover.settle()
     page = browser.get("/tasks?grep=<SCRIPT>&limit=1").text
-    assert '<a href="/tasks/b?attempt=1#output"><code><mark>&lt;script&gt;</mark>alert(1)' in page
+    assert '<a href="/tasks/b?attempt=1&amp;find=%3Cscript%3E"><code><mark>&lt;script&gt;</mark>alert(1)' in page
     assert 'name="all"' not in page
     # This action would not look at the text.
     assert browser.post("/tasks/retry", all="1", query="grep=script").status == 400
