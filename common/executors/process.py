@@ -40,6 +40,9 @@ def run_process(
     fenced. Background processes that still print are killed after `linger`, others at once. The result has the proof
     that no process is left. If KILL can't end the main process, this function waits for it, because another attempt
     could otherwise run at the same time.
+
+    Processes that have left the enclosure, like a container, are killed too, unless the command has exited with 0. No
+    retry follows then, so a service that it has deployed keeps running, and the proof is not certain.
     """
     if cancelled.is_set():
         return stopped_result(Reason(cancelled.reason), None, command.timeout)
@@ -82,15 +85,22 @@ def run_started(
 def _already_ended(launched: LaunchedProgram, enclosure: Enclosure, output: Output) -> Result:
     """Return the result of a program that ended with all its processes before it needed any attention."""
     code = launched.code
+    terminator = None
     try:
+        if code != 0:
+            terminator = Terminator(enclosure)
+            terminator.kill_escaped()
         while launched.output >= 0 and (data := os.read(launched.output, _CHUNK)):
             output.write(data)
         overrun = enclosure.overrun() if code else ""
     finally:
         if launched.output >= 0:
             os.close(launched.output)
-        succeeded = _succeeded(enclosure.means, certain=enclosure.release(code))
-    return succeeded if code == 0 else replace(exit_result(code, overrun), proof=succeeded.proof)
+        certain = enclosure.release(code)
+    if terminator is None:
+        return _succeeded(enclosure.means, certain=certain)
+    proof = terminator.proof(ended_at=time.monotonic(), certain=certain)
+    return replace(exit_result(code, overrun), proof=proof, background_ended=proof.killed)
 
 
 @cache
@@ -183,7 +193,15 @@ class _Run:
             self.terminator.terminate(spare_main=self.command.only_waits)
             self._next(self.command.grace, self._kill)
 
+    def _kill_escaped(self) -> None:
+        if self.cancelled.is_set() and self.cancelled.reason == Reason.FENCED:
+            self.terminator.kill_escaped(patience=0.0)
+        else:
+            self.terminator.kill_escaped()
+
     def _kill(self) -> None:
+        if self.stopped_for:
+            self._kill_escaped()
         self.terminator.kill()
         self._next(self.insist_after, self._kill_again)
 
@@ -204,12 +222,17 @@ class _Run:
         if not self.exited:
             # The output raised an error, so it is not read any more.
             self.terminator.kill()
+        elif self.stopped_for:
+            # Before the others, among which may be the tools that remove a container.
+            self._kill_escaped()
         left = self.terminator.clear()
         if left:
             self._warn(f"{left} processes are still there after SIGKILL")
-        ended_at = time.monotonic()
         # Reaped last: until then, its pid and process group can't be reused by other processes.
         code = self.process.reap()
+        if code != 0 or self.stopped_for:
+            self._kill_escaped()
+        ended_at = time.monotonic()
         os.close(self.reading)
         if self.exit_fd is not None:
             os.close(self.exit_fd)

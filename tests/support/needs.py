@@ -20,6 +20,7 @@ from dts_tools.lab.errors import MissingServer
 
 FIRST_RELEASE = "b60d140"
 PROGRAMS = {
+    "busybox": "busybox-static",
     "bwrap": "bubblewrap",
     "cc": "gcc libc6-dev",
     "curl": "curl",
@@ -31,9 +32,11 @@ PROGRAMS = {
     "nginx": "nginx-light",
     "node": "nodejs",
     "openssl": "openssl",
+    "podman": "podman",
     "ps": "procps",
     "redis-cli": "redis-tools",
     "redis-server": "redis-server",
+    "runc": "runc",
     "systemd-analyze": "systemd",
 }
 """The programs that tests may need, with their Debian packages."""

@@ -16,15 +16,18 @@ class AutoEnclosures:
     """Uses control groups if it may create them, or otherwise process trees. Thread-safe.
 
     `fence` is the pid of the subreaper above this process. Without it, control groups are not used, because this
-    process may share its group with others. `adopted` is an open file that lists the fence's children.
+    process may share its group with others. `adopted` is an open file that lists the fence's children. If the
+    fence could not become the `subreaper`, no end is certain.
     """
 
     def __init__(
-        self, boot: str, fence: int | None, limits: TaskLimits, *, groups: bool = True, adopted: int | None = None
+        self, boot: str, fence: int | None, limits: TaskLimits, *, groups: bool = True, adopted: int | None = None, subreaper: bool = True
     ) -> None:
         self._limits = limits
-        self._trees = ProcessTrees(boot, fence, adopted)
-        self._groups = ControlGroups(boot, fence, limits) if groups and fence is not None else None
+        self._trees = ProcessTrees(boot, fence if subreaper else None, adopted)
+        self._groups: ControlGroups | None = None
+        if groups and fence is not None:
+            self._groups = ControlGroups(boot, fence, limits, adopted=adopted, subreaper=subreaper)
         self._use(self._trees)
 
     @property

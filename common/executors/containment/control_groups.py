@@ -12,7 +12,7 @@ are found in the group `agent`. Attempts start one after the other, so it is cle
 
 An orphan in `agent` is a process that the fence has adopted, for example one that an executor started by itself. Its
 attempt is unknown, so it is killed when no task runs. Until then, no attempt is reported to have certainly ended.
-Processes that don't descend from the fence are left alone.
+Processes that don't descend from the fence are left alone. `escapes.py` finds those that leave their group.
 """
 
 import contextlib
@@ -30,6 +30,7 @@ from pathlib import Path
 
 from common.executors.containment.cgroups import hierarchies
 from common.executors.containment.enclosure import NO_LIMITS, P, PausedProcess, TaskLimits
+from common.executors.containment.escapes import Escapes, FenceOrphans
 from common.executors.containment.limits import LimitController, LimitEnforcer
 from common.executors.containment.processes import kill, read_process, send_signal, signal_group
 from common.executors.containment.slot import CgroupSlot, read_pids
@@ -42,6 +43,7 @@ from common.executors.containment.stale_groups import (
     pids_in,
     remove_groups,
 )
+from common.executors.containment.tags import NO_TAG, tag_process, tag_thread
 from common.executors.launch.launcher import CantLaunch, Launcher, find_launcher
 from common.executors.launch.program import LaunchedProgram, Program
 
@@ -61,9 +63,14 @@ class NoControlGroups(Exception):
 
 
 class ControlGroups:
-    """The control groups of one boot. `fence` is the pid of its parent process, which is moved too. Thread-safe."""
+    """The control groups of one boot. `fence` is the pid of its parent process, which is moved too. Thread-safe.
 
-    def __init__(self, boot: str, fence: int | None, limits: TaskLimits | None = None) -> None:
+    For `adopted` and `subreaper` see AutoEnclosures.
+    """
+
+    def __init__(self, boot: str, fence: int | None, limits: TaskLimits | None = None, *, adopted: int | None = None, subreaper: bool = True) -> None:
+        self._adopted = FenceOrphans(fence, adopted)
+        self._subreaper = subreaper
         self._boot, self._limits = boot, limits or NO_LIMITS
         self._fence = fence
         self._own = {os.getpid(), *([fence] if fence else [])}
@@ -117,7 +124,7 @@ class ControlGroups:
         with self._lock:
             slot = self._slot(wanted)
             self._at_work += 1
-        return ControlGroup(self, slot)
+        return ControlGroup(self, slot, Escapes(self._adopted, slot.directory, mark))
 
     def close(self) -> None:
         for slot in self._made:
@@ -150,7 +157,7 @@ class ControlGroups:
         if not (launcher and slot.complete):
             return None
         # First without the lock, for which all slots would queue up.
-        if os.pread(self._listed, _LONGEST_USUAL, 0) != self._usual:
+        if not self._adopted.were_none and os.pread(self._listed, _LONGEST_USUAL, 0) != self._usual:
             with self._starting:
                 self._orphans()
         try:
@@ -206,13 +213,13 @@ class ControlGroups:
                 slot.remove()
             elif empty:
                 self._free[slot.kind].append(slot)
-            return empty and not self._unclaimed
+            return empty and self._subreaper and not self._unclaimed
 
     def rest(self) -> bool:
         """Count the end of an attempt whose slot stays in use. Returns whether all processes have a known attempt."""
         with self._lock:
             self._count_end()
-            return not self._unclaimed
+            return self._subreaper and not self._unclaimed
 
     def resume(self) -> None:
         """Count another attempt in such a slot."""
@@ -280,8 +287,9 @@ class ControlGroup:
 
     means = "cgroup"
 
-    def __init__(self, groups: ControlGroups, slot: CgroupSlot) -> None:
+    def __init__(self, groups: ControlGroups, slot: CgroupSlot, escapes: Escapes) -> None:
         self._groups, self._slot = groups, slot
+        self._escapes = escapes
         self._main = 0
         self._inside = True
         self._ended = False
@@ -289,7 +297,14 @@ class ControlGroup:
         self._exceeded: list[bool] = []
 
     def start(self, spawn: Callable[[], P]) -> P:
-        process, self._inside = self._groups.start(self._slot, spawn)
+        tag_thread(self._escapes.tag)
+        try:
+            process, self._inside = self._groups.start(self._slot, spawn)
+        finally:
+            tag_thread(NO_TAG)
+        if isinstance(process, PausedProcess):
+            # A warm interpreter has forked it.
+            tag_process(process.pid, self._escapes.tag)
         self._main = process.pid
         # Processes that it forked before it was moved here were not limited.
         self._exceeded = self._slot.exceeded()
@@ -298,13 +313,17 @@ class ControlGroup:
         return process
 
     def launch(self, program: Program, cancelled: int) -> LaunchedProgram | None:
-        launched = self._groups.launch(self._slot, program, cancelled)
+        tag_thread(self._escapes.tag)
+        try:
+            launched = self._groups.launch(self._slot, program, cancelled)
+        finally:
+            tag_thread(NO_TAG)
         if launched:
             self._main, self._ended = launched.pid, launched.ended
         return launched
 
     def signal(self, number: int, *, spare_main: bool = False) -> int:
-        pids = self._slot.pids()
+        pids = self._slot.pids().union(self._escapes.pids(self._main))
         if not spare_main:
             signal_group(self._main, number)
         send_signal((pid for pid in pids if (seen := read_process(pid)) and seen.group != self._main), number)
@@ -322,6 +341,9 @@ class ControlGroup:
         self._slot.kill(within)
         return len(pids)
 
+    def kill_escaped(self, patience: float) -> int:
+        return self._escapes.kill(self._main, patience)
+
     def overrun(self) -> str:
         if not self._met:
             return ""
@@ -332,20 +354,22 @@ class ControlGroup:
         )
 
     def alone(self) -> bool:
-        return self._inside and self._slot.has_only(self._main)
+        return self._inside and self._slot.has_only(self._main) and not self._escapes.survivors()
 
     def rest(self) -> bool:
         return self._groups.rest()
 
     def resume(self) -> None:
         self._groups.resume()
+        self._escapes.begin()
         if self._met:
             self._met = self._slot.met()
 
     def release(self, code: int | None = None) -> bool:
         # Perhaps somebody else killed the whole group.
         self._slot.killed |= code == -signal.SIGKILL
-        return self._groups.take_back(self._slot, empty=self._ended) and self._inside
+        none_escaped = self._escapes.close()
+        return self._groups.take_back(self._slot, empty=self._ended) and self._inside and none_escaped
 
 
 def _is_child(pid: int) -> bool:

@@ -87,6 +87,13 @@ class Enclosure(Protocol):
         """Kill all processes, and wait up to `within` seconds until none is left. Returns their number."""
         ...
 
+    def kill_escaped(self, patience: float) -> int:
+        """Kill the processes that have left the enclosure, which `left` and `kill` ignore. Returns their number.
+
+        The tools that run a container get `patience` seconds to remove it. The main process may have been reaped.
+        """
+        ...
+
     def overrun(self) -> str:
         """Describe the limit that was reached and ended a process; empty if none was."""
         ...

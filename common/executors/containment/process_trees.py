@@ -149,6 +149,10 @@ class ProcessTree:
             kill(strays, within)
         return len(killed | strays)
 
+    def kill_escaped(self, patience: float) -> int:
+        """Return 0: there is no group to leave."""
+        return 0
+
     def overrun(self) -> str:
         return ""
 

@@ -54,6 +54,23 @@ def read_process(pid: int) -> ProcessInfo | None:
     return ProcessInfo(pid, int(fields[1]), int(fields[2]), int(fields[3]))
 
 
+def started_before(pid: int, moment: float) -> bool:
+    """Return whether a process is known to be older than a time of CLOCK_BOOTTIME."""
+    fields = proc_file(pid, "stat").rpartition(b")")[2].split()
+    # Field 22 in proc(5), which is rounded down to a clock tick.
+    return bool(fields) and (int(fields[19]) + 1) / os.sysconf("SC_CLK_TCK") < moment
+
+
+def control_group(pid: int) -> str:
+    """Return the path of a process's control group of version 2, or '' if it can't be read."""
+    return os.fsdecode((b"\n" + proc_file(pid, "cgroup")).partition(b"\n0::")[2].strip())
+
+
+def is_in_container(pid: int) -> bool:
+    """Return whether a process has a pid namespace below that of /proc."""
+    return len(proc_file(pid, "status").partition(b"\nNSpid:")[2].partition(b"\n")[0].split()) > 1
+
+
 def all_pids() -> list[int]:
     """Return the pids of all processes, including zombies."""
     return [int(name) for name in os.listdir("/proc") if name.isdigit()]  # noqa: PTH208

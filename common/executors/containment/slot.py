@@ -21,6 +21,7 @@ class CgroupSlot:
         self._open: list[int] = []
         self.killed = False
         """Whether it may have been killed. Then Linux 6.14 and later kill each process that is started inside it."""
+        self.directory = directory
         directory.mkdir()
         self._limits = [(one, one.base / directory.name if one.base else directory) for one in limitings]
         self.kind = tuple(one.controller for one in limitings)

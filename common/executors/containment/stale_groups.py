@@ -7,7 +7,7 @@ import time
 from collections.abc import Collection, Iterable, Sequence
 from pathlib import Path
 
-from common.executors.containment.processes import is_hidden, read_process
+from common.executors.containment.processes import all_processes, control_group, is_hidden, kill, read_process, with_descendants
 
 PREFIX = "dts."
 """The beginning of the name of a boot's parent group. The boot's id follows."""
@@ -43,6 +43,10 @@ def kill_groups(bases: Iterable[Path]) -> None:
     that do.
     """
     for base in bases:
+        # Tasks can write the record of the groups, so a list of pids counts only if the kernel confirms it.
+        if members := [pid for pid in attempt_pids(base) if f"/{base.name}/" in control_group(pid)]:
+            # Descendants that have left the groups can be found only while their parents live.
+            kill(with_descendants(members, all_processes()), GONE_WITHIN)
         with contextlib.suppress(OSError):
             for group in base.iterdir():
                 if group.is_dir() and group.name != OWN:
@@ -88,6 +92,17 @@ def former_base(place: Path, own: Collection[int]) -> Path | None:
 def pids_in(group: Path) -> set[int]:
     """Return the processes in a group, without those in subgroups. Raises OSError."""
     return set(map(int, (group / "cgroup.procs").read_text().split()))
+
+
+def attempt_pids(base: Path) -> set[int]:
+    """Return the processes in the groups of a boot's attempts."""
+    pids: set[int] = set()
+    with contextlib.suppress(OSError):
+        for group in base.iterdir():
+            if group.name != OWN and group.is_dir():
+                with contextlib.suppress(OSError, ValueError):
+                    pids |= pids_in(group)
+    return pids
 
 
 def _is_agent(pid: int) -> bool:

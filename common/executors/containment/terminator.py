@@ -37,6 +37,14 @@ class Terminator:
         self._first, self._first_kill = self._first or now, self._first_kill or now
         self._note("KILL", self._enclosure.kill(GONE_WITHIN))
 
+    def kill_escaped(self, patience: float = GONE_WITHIN) -> None:
+        """Kill the processes that have left the enclosure. See Enclosure.kill_escaped."""
+        now = time.monotonic()
+        if count := self._enclosure.kill_escaped(patience):
+            self._first = self._first or now
+            self._first_kill = self._first_kill or now
+            self._note("KILL", count)
+
     def clear(self) -> int:
         """Kill the remaining processes repeatedly. Returns how many are left after about ten seconds."""
         for _ in range(_ROUNDS):

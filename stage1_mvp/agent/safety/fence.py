@@ -21,7 +21,7 @@ import socket
 import struct
 import time
 from collections.abc import Set
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from common.domain.result import TerminationProof
 
@@ -57,10 +57,12 @@ class Fence:
 
     `ended` describes the last boot that the fence has ended, so that the next boot can prove that no process of that
     boot is left. `children` is the descriptor of a file that lists the children of the fence, for agents that can't see
-    the fence in /proc. It is None if the kernel has no such list.
+    the fence in /proc. It is None if the kernel has no such list. `subreaper` is False if the system does not let
+    the fence adopt orphans. Then no proof is certain.
     """
 
     def __init__(self) -> None:
+        self.subreaper = become_subreaper()
         self.ended: KillResult | None = None
         self._boot = ""
         self._stopping = False
@@ -96,6 +98,8 @@ class Fence:
             link.close()
             if not proof.certain:
                 log.error("some processes of tasks still run, because this user can't kill them")
+            if not self.subreaper:
+                proof = replace(proof, certain=False)
             if code is not None and (code >= 0 or self._stopping):
                 return code if code >= 0 else 128 - code
             log.warning("%s; %d processes were killed", why, sum(count for _, count in proof.signals))
@@ -263,9 +267,19 @@ def make_undumpable() -> None:
     ctypes.CDLL(None).prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)
 
 
-def become_subreaper() -> None:
-    """Become the parent of all descendants whose own parent has died (prctl(2), PR_SET_CHILD_SUBREAPER). Linux only."""
-    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+def become_subreaper() -> bool:
+    """Become the parent of all descendants whose own parent has died (prctl(2), PR_SET_CHILD_SUBREAPER). Linux only.
+
+    Returns whether that worked, and logs an error if it did not.
+    """
+    if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == 0:
+        return True
+    log.error(
+        "the fence can't become the subreaper (%s), so tasks can outlive their agent, and no end is certain. "
+        "Run the agent without an emulator, and allow the system call prctl",
+        os.strerror(ctypes.get_errno()),
+    )
+    return False
 
 
 def set_process_name(name: bytes) -> None:

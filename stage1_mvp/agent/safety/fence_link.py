@@ -21,9 +21,10 @@ class FenceLink:
     """
 
     def __init__(
-        self, line: socket.socket | None = None, ended: fence.KillResult | None = None, children: int | None = None
+        self, line: socket.socket | None = None, ended: fence.KillResult | None = None, children: int | None = None, *, subreaper: bool = True
     ) -> None:
-        """`line` is the socket to the fence. For `ended` and `children` see Fence."""
+        """`line` is the socket to the fence. For `ended`, `children` and `subreaper` see Fence."""
+        self.subreaper = subreaper
         self._line, self.ended, self.children = line, ended, children
         self._cut: Callable[[], None] = lambda: None
         self._lock, self._disconnected = threading.Lock(), False
@@ -91,7 +92,6 @@ def start_fence() -> FenceLink:
         return FenceLink()
     fork_from_init()
     fence.make_undumpable()
-    fence.become_subreaper()
     fence.set_process_name(fence.FENCE)
     # Freeze all objects. Otherwise the agent's garbage collector would write to the memory that the agent shares with
     # the fence, and the kernel would copy that memory.
@@ -101,7 +101,7 @@ def start_fence() -> FenceLink:
     parent = fence.Fence()
     found = parent.run()
     if isinstance(found, socket.socket):
-        link = FenceLink(found, parent.ended, parent.children)
+        link = FenceLink(found, parent.ended, parent.children, subreaper=parent.subreaper)
         # Until a boot sets its own action, there are no tasks to end.
         link.on_disconnect(lambda: os._exit(1))
         return link

@@ -21,6 +21,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
+from common.executors.containment.escapes import abandoned_processes
 from common.executors.containment.orphans import kill_marked
 from common.executors.containment.stale_groups import OWN, PREFIX, kill_groups
 from stage1_mvp.agent.safety.fence import KillResult
@@ -113,14 +114,14 @@ class BootRecords:
             if path.stem == by_fence:
                 proof = "fence"
             elif record.inode == os.fstat(file.fileno()).st_ino:
-                proof = self._of_dead_boot(path.stem, record)
+                proof = self._of_dead_boot(path.stem, record, os.fstat(file.fileno()).st_mtime)
             else:
                 proof = ""
         if proof:
             _note(path, replace(record, ended=proof))
         return proof
 
-    def _of_dead_boot(self, boot: str, record: _Record) -> str:
+    def _of_dead_boot(self, boot: str, record: _Record, began: float) -> str:
         here = self._identity
         if not (record.kernel and here.kernel):
             return ""
@@ -133,6 +134,9 @@ class BootRecords:
             return ""
         kill_groups(groups)
         kill_marked({"DTS_BOOT": boot}, spare=os.getpid())
+        if abandoned := abandoned_processes(began):
+            log.warning("processes of an earlier boot's tasks may still run: pid %s", ", ".join(map(str, abandoned)))
+            return ""
         return "" if any(map(_has_attempts, groups)) else "recovery"
 
 

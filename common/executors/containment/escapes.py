@@ -1,0 +1,247 @@
+"""Finds the processes that have left the control group of their attempt, as those of `podman run` do. Internal.
+
+An escaped process still descends from the attempt's main process, or from an orphan that the fence has adopted. So if
+the main process has ended and the fence has no new child, nothing has escaped. Most attempts need only that check.
+
+An orphan belongs to the attempt whose control group, tag or mark it has. An orphan with none of them is never killed,
+but the attempts that could have started it don't end with certainty.
+"""
+
+import logging
+import os
+import random
+import select
+import signal
+import threading
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from common.executors.containment.processes import (
+    all_processes,
+    children_in,
+    control_group,
+    has_variables,
+    is_hidden,
+    is_in_container,
+    kill,
+    read_process,
+    send_signal,
+    started_before,
+    with_descendants,
+)
+from common.executors.containment.stale_groups import GONE_WITHIN, OWN, PREFIX, attempt_pids
+from common.executors.containment.tags import NO_TAG, TAGS, read_tag
+
+log = logging.getLogger("dts.executors")
+
+_POLL_INTERVAL = 0.02
+_ROUNDS = 10
+_LISTED = 2048
+"""How many bytes of the fence's list of children the quick check compares."""
+_KNOWN_FOR = 1.0
+"""Seconds for which that list is remembered. No pid is used again so soon."""
+
+
+class FenceOrphans:
+    """The orphans that the fence has adopted, and the tags that tell whose they are. Thread-safe.
+
+    `fence` is its pid, or None without a fence. `adopted` is an open file that lists its children.
+    """
+
+    def __init__(self, fence: int | None, adopted: int | None) -> None:
+        self._fence = fence
+        self._adopted = adopted
+        self._only_agent = b"%d " % os.getpid()
+        self.last_seen = (b"", 0.0)
+        """The list of the fence's children at the last check, and the monotonic time of that check."""
+        self._lock = threading.Lock()
+        self._free_tags: list[int] = []
+        self._used_tags: set[int] = set()
+
+    @property
+    def were_none(self) -> bool:
+        """Whether the last check found no orphans."""
+        return self.last_seen[0] == self._only_agent
+
+    def none_since(self, earlier: tuple[bytes, float]) -> bool:
+        """Return whether one read proves that there is no new orphan. `earlier` is an earlier value of `last_seen`."""
+        if self._adopted is None:
+            return self._fence is None
+        now = time.monotonic()
+        listed = os.pread(self._adopted, _LISTED, 0)
+        self.last_seen = (listed, now)
+        if listed == self._only_agent:
+            return True
+        listed_before, then = earlier
+        return listed == listed_before and 0 < len(listed) < _LISTED and now < then + _KNOWN_FOR
+
+    def pids(self) -> set[int]:
+        """Return the orphans, perhaps with zombies."""
+        if self._fence is None:
+            return set()
+        pids = [] if self._adopted is None else children_in(self._adopted)
+        if not pids:
+            # The kernel has no list, or the fence has died. Then the agent's new parent has adopted its orphans too.
+            parent = os.getppid()
+            pids = [pid for pid, process in all_processes().items() if process.parent == parent]
+        return set(pids) - {os.getpid()}
+
+    def take_tag(self) -> int:
+        """Return a tag that no attempt and no orphan has."""
+        with self._lock:
+            if not self._free_tags:
+                self._free_tags = list(set(TAGS) - self._used_tags - set(map(read_tag, self.pids())))
+                # The agents of one machine should not use the same tags at the same time.
+                random.shuffle(self._free_tags)
+            tag = self._free_tags.pop() if self._free_tags else NO_TAG
+            self._used_tags.add(tag)
+            return tag
+
+    def return_tag(self, tag: int) -> None:
+        with self._lock:
+            self._used_tags.discard(tag)
+
+
+@dataclass(slots=True)
+class _Found:
+    escaped: list[int] = field(default_factory=list)
+    """The attempt's processes outside of its group, parents first."""
+    orphans: list[int] = field(default_factory=list)
+    """The attempt's orphans, also those in its group."""
+    unknown: list[int] = field(default_factory=list)
+    """Orphans that the attempt may have started."""
+
+
+class Escapes:
+    """The escaped processes of the attempt that runs in `group`. Used by its thread only.
+
+    Methods take the pid of the main process, unless they are for the time after its end.
+    """
+
+    def __init__(self, orphans: FenceOrphans, group: Path, mark: Mapping[str, str]) -> None:
+        self._orphans = orphans
+        self._group = group
+        self._mark = mark
+        self.tag = orphans.take_tag()
+        self.begin()
+
+    def begin(self) -> None:
+        """Note that the attempt begins now, so that older processes are not its own."""
+        self._seen_before = self._orphans.last_seen
+        self._began = time.clock_gettime(time.CLOCK_BOOTTIME)
+
+    def pids(self, main: int) -> list[int]:
+        """Return the escaped processes."""
+        return self._find(main).escaped
+
+    def kill(self, main: int, patience: float) -> int:
+        """Kill the escaped processes, and return their number.
+
+        Those in containers are killed first. The others get `patience` seconds to remove the containers and to exit.
+        """
+        found = self._find(main)
+        if not found.escaped:
+            return 0
+        killed = set(filter(is_in_container, found.escaped))
+        send_signal(killed, signal.SIGKILL)
+        _wait_for(found.escaped + found.orphans, patience)
+        for _ in range(_ROUNDS):
+            # A process can escape the search by forking at that moment, so repeat it until none is left.
+            escaped = self.pids(main)
+            killed.update(escaped)
+            if not escaped or not kill(escaped, GONE_WITHIN):
+                break
+        return len(killed)
+
+    def survivors(self, patience: float = 0.0) -> list[int]:
+        """Return the processes that are, or may be, left of the attempt. They get `patience` seconds to exit."""
+        if self._orphans.none_since(self._seen_before):
+            return []
+        found = self._search(0)
+        if found.escaped and patience:
+            _wait_for(found.escaped, patience)
+            found = self._search(0)
+        return found.escaped + found.unknown
+
+    def close(self) -> bool:
+        """End the attempt. Returns whether it is certain that no escaped process is left."""
+        # The tools that ran a container may still be removing it.
+        if survivors := self.survivors(GONE_WITHIN):
+            log.warning(
+                "processes outside of the task's control group keep running until the agent stops: pid %s",
+                ", ".join(map(str, survivors)),
+                extra={"task_id": self._mark.get("TASK_ID"), "attempt": self._mark.get("TASK_ATTEMPT")},
+            )
+        self._orphans.return_tag(self.tag)
+        return not survivors
+
+    def _find(self, main: int) -> _Found:
+        if read_process(main) and self._owns(main):
+            return self._search(main)
+        return _Found() if self._orphans.none_since(self._seen_before) else self._search(0)
+
+    def _search(self, main: int) -> _Found:
+        found = _Found()
+        checked: set[int] = set()
+        new = self._orphans.pids()
+        for _ in range(_ROUNDS):
+            for pid in new:
+                owned = self._owns(pid)
+                if owned:
+                    found.orphans.append(pid)
+                elif owned is None:
+                    found.unknown.append(pid)
+            found.escaped = self._outside([main, *found.orphans] if main else found.orphans)
+            checked |= new
+            # An orphan that has ended meanwhile has left its children to the fence.
+            new = self._orphans.pids() - checked
+            if not new:
+                break
+        found.unknown += new
+        return found
+
+    def _outside(self, roots: list[int]) -> list[int]:
+        """Return those of these processes and their descendants that are not in the attempt's group."""
+        if not roots:
+            return []
+        family = with_descendants(roots, all_processes())
+        return [pid for pid in family if self._slot_of(pid) != self._group.name and read_process(pid)]
+
+    def _owns(self, pid: int) -> bool | None:
+        """Return whether the attempt has started a process, or None if that is unknown."""
+        if started_before(pid, self._began):
+            return False
+        slot = self._slot_of(pid)
+        if slot not in ("", OWN):
+            return slot == self._group.name
+        if self._mark and has_variables(pid, self._mark):
+            return True
+        if tag := read_tag(pid):
+            return tag == self.tag
+        if has_variables(pid, {"DTS_BOOT": self._mark.get("DTS_BOOT", "")}):
+            return False
+        if pid in attempt_pids(self._group.parent):
+            # /proc hides it, but it has not left its group.
+            return False
+        return None if read_process(pid) or is_hidden(pid) else False
+
+    def _slot_of(self, pid: int) -> str:
+        """Return the name of the process's group among those of this boot, or '' if it is elsewhere."""
+        below_base = control_group(pid).partition(f"/{self._group.parent.name}/")[2]
+        return below_base.partition("/")[0]
+
+
+def abandoned_processes(since: float) -> list[int]:
+    """Return the tagged processes that no fence or control group of dts can end, if they began after a Unix time."""
+    moment = time.clock_gettime(time.CLOCK_BOOTTIME) - (time.time() - since)
+    table = all_processes()
+    watched = with_descendants((pid for pid in table if f"/{PREFIX}" in control_group(pid)), table)
+    return [pid for pid in table.keys() - watched if read_tag(pid) and not started_before(pid, moment)]
+
+
+def _wait_for(pids: list[int], seconds: float) -> None:
+    deadline = time.monotonic() + seconds
+    while time.monotonic() < deadline and any(map(read_process, pids)):
+        select.select([], [], [], _POLL_INTERVAL)
