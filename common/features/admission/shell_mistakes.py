@@ -10,11 +10,12 @@ from common.domain.task import TaskSpec
 from common.features.admission.mistake import Mistake, Path
 from common.text.decoding import interpreter_of
 from common.text.phrases import phrase
+from common.text.syntax.containers import container_mistakes
 from common.text.syntax.shell import CHECKED, expanded, script_mistakes, shell_and_script
 
 _READS_ARGUMENTS = re.compile(r"\$\{?[1-9@*#]|\b(?:getopts|shift|BASH_ARGV|argv|for \w++\s*+;?\s*+do)\b")
 _MAY_READ_ARGUMENTS = re.compile(r"(?:^|[\n;&|({]|\b(?:then|else|do))[ \t]*+(?:\.|source|eval)\s|\$\{!|/cmdline")
-_WORTH_CHECKING = re.compile(r"[&\[{<\x80-\uffff]|RANDOM|source|setsid|daemon|screen|tmux")
+_WORTH_CHECKING = re.compile(r"[&\[{<\x80-\uffff]|RANDOM|source|setsid|daemon|screen|tmux|docker|podman|nerdctl")
 """Everything that `script_mistakes` finds contains one of these. Most commands don't, which keeps a batch fast."""
 _EXPANSION = re.compile(
     r"(?<![^:])~(?=/)|(?<![^\s:=/])\$(?!ORIGIN|LIB\b)[A-Z][A-Z0-9_]++(?![^\s:/@.])"
@@ -31,7 +32,13 @@ def shell_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     if isinstance(task.content, str) and not (task.args or _WORTH_CHECKING.search(task.content, 0, CHECKED)):
         return
     shell, script = shell_and_script(task.content)
-    if task.type != "SHELL" or not shell:
+    if task.type != "SHELL":
+        return
+    if not shell:
+        if not isinstance(task.content, str):
+            words = (word for word in (*task.content, *task.args) if " " not in word)
+            for written, why in container_mistakes(" ".join(words)[:CHECKED]):
+                yield Mistake((*path, "content"), written, why)
         return
     if task.args and isinstance(task.content, str) and len(script) <= CHECKED:
         yield from _unread_arguments((*path, "args"), script)

@@ -6,6 +6,7 @@ from functools import lru_cache
 
 from common.text.decoding import interpreter_of
 from common.text.phrases import phrase
+from common.text.syntax.containers import container_mistakes
 
 CHECKED = 10_000
 """How many characters of a script or variable are searched, so that long ones don't slow down a submit."""
@@ -87,6 +88,9 @@ def script_mistakes(shell: str, script: str) -> tuple[tuple[str, str], ...]:
         elif daemon := _DAEMON.search(code):
             english = "it seems to start a daemon, but {}. Start it with `systemd-run`"
             found.append((daemon[0], phrase("shell.daemon", english, ended)))
+    if len(script) <= CHECKED:
+        joined = script.replace("\\\n", " ")
+        found += container_mistakes(unquoted(joined), joined)
     if not code.isascii() and (character := _TYPOGRAPHIC.search(code)):
         english = "the command has typographic quotes, dashes or blanks, which a shell takes for letters. Retype them"
         found.append((character[0], phrase("shell.typographic", english)))

@@ -1,0 +1,37 @@
+"""Finds commands that let a daemon start a container, which dts can't stop. Internal."""
+
+import re
+
+from common.text.phrases import phrase
+
+_OPTIONS = r"(?: ++-\S++(?: ++(?!-|run\b|up\b)[^\s;&|]++)?){0,8}"
+_START = re.compile(
+    rf"(?<![\w.-])(?P<client>docker(?:-compose)?|nerdctl|podman(?:-remote)?)(?P<options>{_OPTIONS})"
+    rf"(?: ++(?:container|compose){_OPTIONS})? ++(?P<verb>run|up)(?![^\s;&|])(?P<rest>[^\n;&|]*+)"
+)
+_REMOTE = re.compile(r" (?:--remote(?!=false)|-r|--url|--connection|-c)\b")
+_DETACHED = re.compile(r" (?:-[it]*d[it]*|--detach|--wait)(?!\S)")
+_TRAP = re.compile(r"\btrap\b.*\b(?:(?:SIG)?TERM|15)\b")
+_STOP = re.compile(r"\b(?:docker|nerdctl|podman)\b[^\n;&|]{0,200} (?:kill|stop|down|rm)\b")
+_NOT_RUN = re.compile(r"\b(?:echo|printf|systemd-run)\b[^\n;&|(]*+")
+
+
+def container_mistakes(code: str, script: str = "") -> list[tuple[str, str]]:
+    """Return the text and the reason for the first container that dts can't manage.
+
+    `code` is the `script` without its quoted parts and line continuations.
+    """
+    if _TRAP.search(code) and _STOP.search(script):
+        return []
+    for start in _START.finditer(_NOT_RUN.sub("", code)):
+        client = start["client"]
+        detached = _DETACHED.search(start["rest"])
+        has_daemon = client != "podman" or _REMOTE.search(start["options"]) or "CONTAINER_HOST=" in code
+        is_service = detached and (start["verb"] == "up" or " --restart" in start["rest"])
+        if has_daemon and not is_service:
+            english = (
+                "a daemon runs this container, so it outlives a cancel or a timeout, and can overlap with a retry. "
+                "Stop it in a `trap` for TERM, as `dts docs containers` shows. Start a service with `-d --restart`"
+            )
+            return [(client, phrase("shell.container", english))]
+    return []
