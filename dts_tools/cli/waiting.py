@@ -16,6 +16,7 @@ from dts_tools.cli.api_task import AnyTask, json_of
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.views.output import TaskOutput
 from dts_tools.cli.views.progress import progress_cell
+from dts_tools.cli.views.task import failure_cause
 from dts_tools.cli.views.times import format_duration
 from dts_tools.cli.watcher import LogPosition, TaskWatcher, follow
 from dts_tools.output.console import Cell, print_json, print_note, status_cell, waiting
@@ -121,6 +122,8 @@ def print_outcome(task: AnyTask) -> ExitCode:
         parts.append(f"on {task.agent}, attempt {task.attempt}")
     if result and result.error:
         parts.append(f"– {result.error}")
+    if cause := failure_cause(task):
+        parts.append(f"– {cause}")
     parts += [f"– warning: {one.message}" for one in task.warnings if not (result and one.message in result.error)]
     if result and result.returned is not None:
         parts.append(f"– returned {_brief(plain_returned(task.spec.type, result.returned_json))}")

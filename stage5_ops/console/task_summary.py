@@ -6,11 +6,11 @@ from typing import Any
 from markupsafe import Markup
 
 from common.features.queries.answers import TaskDocument
-from common.text.terminal import LineRenderer
+from common.text.error_line import error_line
 from common.text.timestamps import seconds_between, to_seconds_or_none
 from stage5_ops.base.runs import shown_state
 from stage5_ops.console.catalogue import Catalogue
-from stage5_ops.console.formats import escape_character, format_duration, format_elapsed, format_output
+from stage5_ops.console.formats import format_duration, format_elapsed, format_output
 from stage5_ops.console.translation import translated
 
 
@@ -73,12 +73,9 @@ def detail(task: TaskDocument, quoted: str = "") -> str:
     return "" if error in repeated else error
 
 
-def last_line(task: Mapping[str, Any]) -> str:
-    """Return the last line of a task's output that has text."""
-    screen = LineRenderer(escape_character)
-    shown = ["".join(run.text for run in line) for line in screen.feed((task["result"] or "")[-2000:], last=True)]
-    shown.append("".join(run.text for run in screen.open_line))
-    return next((line.strip() for line in reversed(shown) if line.strip()), "")
+def task_error_line(task: Mapping[str, Any]) -> str:
+    """Return the line of a task's output that names its error."""
+    return error_line(task["result"] or "")
 
 
 def event(entry: Mapping[str, Any], words: Catalogue) -> str:

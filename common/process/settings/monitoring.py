@@ -22,7 +22,7 @@ class MonitoringSettings:
     )
     notify_after: int = Field(1, ge=1, le=1000, description="how many failures in a row are reported to DTS_NOTIFY_URL")
     notify_output: bool = Field(
-        True, description="whether the message of a failure has its cause, with the last line of the task's output"
+        True, description="whether the message of a failure has its cause, with the error in the task's output"
     )
     notify_language: Literal["en", "zh-CN"] = Field("en", description="the language of notifications: en or zh-CN")
     problem_after: float = Field(

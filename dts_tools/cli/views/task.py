@@ -9,6 +9,7 @@ from common.domain.task_limits import UNPLACEABLE
 from common.features.stage5.jobs.approval_reports import waits_for_approval
 from common.features.stage5.jobs.revisions import commit_text
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.text.error_line import error_line
 from common.text.formatting import shorten_value
 from common.text.terminal import render_plain
 from common.text.timestamps import seconds_between, to_seconds_or_none
@@ -81,10 +82,19 @@ def task_details(task: AnyTask, now: float) -> Iterator[tuple[str, Cell | str]]:
         elif name == "status":
             yield name, state_cell(document)
             yield from (("warning", warning.message) for warning in task.warnings)
+            if cause := failure_cause(task):
+                yield "cause", cause
         elif name == "job" and value:
             yield from job_details(value)
         elif filled and unusual.get(name, True):
             yield name, _detail(name, value, now)
+
+
+def failure_cause(task: AnyTask) -> str:
+    """Return the line of a failed task's output that names the error, unless the task's `error` has it. Internal."""
+    if task.status != "FAILED" or not task.result or task.result.exception:
+        return ""
+    return error_line(task.result.output)
 
 
 def job_details(job: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

@@ -17,13 +17,14 @@ from common.features.workflows.operations import StoreWorkflows, task_documents
 from common.features.workflows.steps import failure_path, label, steps_of
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
+from common.text.error_line import error_line
 from stage5_ops.automation.notifications.audience import parse_receivers
 from stage5_ops.automation.notifications.streaks import for_run
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
-from stage5_ops.history.runs.cause import failure_line, output_line
+from stage5_ops.history.runs.cause import failure_line
 
 log = logging.getLogger("dts.notifications")
 
@@ -73,7 +74,7 @@ def _line_at(store: TaskStore, task_id: str, attempt: int | None, at: str) -> st
     if task and task.attempt == attempt and (line := failure_line(task)):
         return line
     return next(
-        (output_line(end["result"]) for end in _retried_ends(store, task_id, at) if end["attempt"] == attempt), ""
+        (error_line(end["result"]) for end in _retried_ends(store, task_id, at) if end["attempt"] == attempt), ""
     )
 
 

@@ -1,6 +1,5 @@
 """The cause of a failed run, for the headline of its page and for its message. Internal."""
 
-import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
@@ -8,10 +7,7 @@ from common.domain.status import Status
 from common.domain.task import Task
 from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.steps import failure_path, label
-from stage5_ops.console.task_summary import last_line
-
-LONGEST_LINE = 200
-_LOGIN = re.compile(r"(?<=://)[^/\s]+@")
+from common.text.error_line import error_line
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,14 +34,8 @@ def find_cause(
 
 
 def failure_line(task: Task | None) -> str:
-    """Return the last line of a failed task's output, without logins in URLs. Its agent has masked its secrets.
+    """Return the line of a failed task's output that names the error. Its agent has masked its secrets.
 
     The line comes from the result, which is stored together with the status. The log can arrive later.
     """
-    return output_line(task.result.output) if task and task.result and task.status is Status.FAILED else ""
-
-
-def output_line(output: str) -> str:
-    """Return the last line of this output, shortened and without logins in URLs."""
-    line = _LOGIN.sub("***@", last_line({"result": output}))
-    return line if len(line) <= LONGEST_LINE else f"{line[:LONGEST_LINE]}…"
+    return error_line(task.result.output) if task and task.result and task.status is Status.FAILED else ""

@@ -15,7 +15,7 @@ from stage5_ops.automation.approvals.pages import SHOWN
 from stage5_ops.automation.jobs.console.job_list import find_jobs, list_jobs
 from stage5_ops.console.caching_service import stale
 from stage5_ops.console.page_request import PageRequest, PageRoute, redirect_to
-from stage5_ops.console.task_summary import last_line
+from stage5_ops.console.task_summary import task_error_line
 from stage5_ops.history.runs.day import FAILURES_SHOWN, ROWS, Day
 from stage5_ops.history.runs.operations import StoreRuns
 
@@ -80,7 +80,7 @@ def overview(visit: PageRequest) -> Response:
         page=int(page),
         page_size=ROWS,
         scale=_Scale(visit.context.clock.time()),
-        last_line=last_line,
+        task_error_line=task_error_line,
     )
     if approvals["total"]:
         # Who may decide depends on the user, not only on the role.

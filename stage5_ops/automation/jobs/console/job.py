@@ -32,7 +32,7 @@ from stage5_ops.automation.jobs.console.year import chart_of, months_of
 from stage5_ops.automation.jobs.documents import JobDocument, Started
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.console.page_request import FlashMessage, PageRequest
-from stage5_ops.console.task_summary import last_line
+from stage5_ops.console.task_summary import task_error_line
 
 RUNS, CALLS = 200, 5
 """How many runs are evaluated, and with how many calls tasks of one name are looked for."""
@@ -208,7 +208,7 @@ def _page(visit: PageRequest, runs: Sequence[Run], status: int = 200, **values: 
         more=len(runs) >= RUNS,
         figures=statistics_of(runs),
         failure=failure,
-        last_words=last_line(task_document(task)) if task else "",
+        last_words=task_error_line(task_document(task)) if task else "",
         marks=MARKS,
         days=RELATIVE_DAYS,
         **values,
