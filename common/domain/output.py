@@ -10,12 +10,16 @@ import threading
 from codecs import getincrementaldecoder
 from typing import NamedTuple
 
+from common.text.error_line import SEARCHED, error_line, find_error
+
 _MARK = re.compile(rb"\n(?:\.\.\.|\xe2\x80\xa6) ([\d,]+) bytes cut by dts (?:\.\.\.|\xe2\x80\xa6)\n")
 """Matches the mark. Older versions wrote an ellipsis, whose bytes depend on the encoding."""
 MARK_WITHIN = 80
 """How many bytes to search for a mark. It begins at most 16 bytes before the middle of the limit."""
 EXCERPT_HEAD, EXCERPT_TAIL = 1024, 3072
 """The size of an excerpt's beginning and end, in bytes."""
+_ERROR_BYTES = 800
+"""How much an excerpt keeps of the line that names the error."""
 _WIDEST = 4
 """The longest UTF-8 character, in bytes."""
 LAST_POSITION = 10**15 - 1
@@ -54,7 +58,7 @@ class TaskOutput:
         self._first = bytearray()
         """The first EXCERPT_HEAD bytes."""
         self._head = bytearray()
-        """The head from `_from` on: the part that was not drained, and at least the last EXCERPT_TAIL bytes."""
+        """The head from `_from` on: the part that was not drained, and at least the last SEARCHED bytes."""
         self._from = 0
         self._drained = 0
         """How much of the head was drained. This never splits a character."""
@@ -124,16 +128,50 @@ class TaskOutput:
         if not cut and size <= EXCERPT_HEAD + EXCERPT_TAIL:
             in_both = max(0, len(first) + len(last) - size)
             return (first + last[in_both:]).decode(encoding, "replace")
-        first, last = first[: len(first) - _incomplete_length(first)], _from_whole_character(last)
+        first, last = _to_whole_character(first), _from_whole_character(last)
         mark = truncation_marker(size + cut - len(first) - len(last))
         return first.decode(encoding, "replace") + mark + last.decode(encoding, "replace")
+
+    def failure_excerpt(self, encoding: str = "") -> str:
+        """Return an excerpt that also has the line that names the error, even above a long stack trace.
+
+        If `excerpt` lacks that line, it replaces a part of the first KiB, between two marks.
+        """
+        excerpt = self.excerpt(encoding)
+        if self._total <= EXCERPT_HEAD + EXCERPT_TAIL or _encoded("\n", encoding) != b"\n":
+            return excerpt
+        encoding = encoding or "utf-8"
+        lines = self._last_lines()
+        texts = [line.decode(encoding, "replace") for line in lines]
+        index = find_error(texts)
+        from_error = b"\n".join(lines[index:])
+        if len(from_error) < EXCERPT_TAIL or error_line(texts[index]) == error_line(excerpt):
+            return excerpt
+        position = self._total - len(from_error)
+        line = _to_whole_character(lines[index][:_ERROR_BYTES])
+        first = _to_whole_character(bytes(self._first[: min(position, EXCERPT_HEAD - MARK_WITHIN - len(line))]))
+        last = _from_whole_character(from_error[len(line) + 1 :][-EXCERPT_TAIL:])
+        before = truncation_marker(position - len(first))
+        after = truncation_marker(len(from_error) - len(line) - len(last))
+        return b"".join([first, before.encode(), line, after.encode(), last]).decode(encoding, "replace")
+
+    def _last_lines(self) -> list[bytes]:
+        """Return the whole lines in the last SEARCHED bytes that are kept, or one empty line."""
+        with self._lock:
+            cut, tail = self._ending()
+            end = tail[-SEARCHED:]
+            if not cut:
+                end = (bytes(self._head[-SEARCHED:]) + end)[-SEARCHED:]
+        if len(end) < self._total:
+            end = end.partition(b"\n")[2]
+        return end.split(b"\n")
 
     def _undrained(self) -> bytes:
         return bytes(self._head[self._drained - self._from :])
 
     def _discard(self) -> None:
         """Free the drained part of the head, except for the bytes that an excerpt needs."""
-        spare = min(self._drained - self._from, len(self._head) - EXCERPT_TAIL)
+        spare = min(self._drained - self._from, len(self._head) - SEARCHED)
         if spare > 0:
             del self._head[:spare]
             self._from += spare
@@ -205,6 +243,11 @@ def _incomplete_length(data: bytes | bytearray) -> int:
         width = 4 if byte >= 0xF0 else 3 if byte >= 0xE0 else 2 if byte >= 0xC2 else 1
         return back if back < width else 0
     return 0
+
+
+def _to_whole_character(raw: bytes) -> bytes:
+    """Remove an incomplete character at the end."""
+    return raw[: len(raw) - _incomplete_length(raw)]
 
 
 def _from_whole_character(raw: bytes) -> bytes:

@@ -36,21 +36,18 @@ _GROUP_MARGIN = re.compile(r"^ +\| ")
 """Python draws it beside the members of an exception group."""
 _FILLER = re.compile(
     r"""[\s\]})+-]*$ | Node\.js\ v\d | \(Use\ `node\  | exit\ status\ \d+$ | make(?:\[\d+\])?:\ \*\*\*\ \[
-    | goroutine\ \d+\  | created\ by\ \S+\.\S | runtime\ stack:$ | \.\.\..*(?:elided|cut\ by\ dts\ )\.\.\.$""",
+    | goroutine\ \d+\  | created\ by\ \S+\.\S | runtime\ stack:$ | \.\.\..*elided\.\.\.$""",
     re.VERBOSE,
 )
 _GO_CALL = re.compile(r"\S+\(.*\)$")
-_KEPT = re.compile(r"bytes cut by dts \.\.\.\n(.+)\n\.\.\. [\d,]+ bytes cut by dts")
-"""The line that an agent has found in the part that an excerpt leaves out."""
+_CUT = re.compile(r"\n\.\.\. [\d,]+ bytes cut by dts \.\.\.\n")
 _PREFIX = re.compile(r'^(?:Exception in thread ".*?" |Caused by: |\[cause\]: |\| )')
 _LOGIN = re.compile(r"(?<=://)[^/\s]+@")
 
 
 def error_line(output: str) -> str:
     """Return the line that names the error: shortened, and without control characters or logins in URLs."""
-    output = output[-SEARCHED:]
-    kept = _KEPT.search(output)
-    lines = [kept[1]] if kept else output.split("\n")
+    lines = _lines_of(output[-SEARCHED:])
     line = _plain(lines[find_error(lines)]).strip()
     line = _LOGIN.sub("***@", _PREFIX.sub("", line).removesuffix(" {"))
     return line if len(line) <= LONGEST_LINE else f"{line[:LONGEST_LINE]}…"
@@ -58,29 +55,40 @@ def error_line(output: str) -> str:
 
 def find_error(lines: Sequence[str]) -> int:
     """Return the index of the line that names the error. There must be at least one line."""
-    last: int | None = None
-    unindented: int | None = None
-    ordinary = 0
+    last = _last_line(lines)
+    ordinary: list[int] = []
     for index, line in _backwards(lines, len(lines)):
-        if last is None:
-            last = index
-        if _ERROR.match(line):
+        indented = line[0].isspace()
+        if _ERROR.match(line) or (not indented and _COMPLAINT.search(line)):
             return index
         if _PYTHON_FRAME.match(line):
-            return last if unindented is None else unindented
+            return min(ordinary, default=last)
         if _FRAME.match(line):
             return _above_trace(lines, index, last)
-        if line[0].isspace():
-            continue
-        if _COMPLAINT.search(line):
-            return index
-        unindented = index
-        ordinary += 1
-        if ordinary > _NEAR:
+        if not indented:
+            ordinary.append(index)
+        if len(ordinary) > _NEAR:
             break
-    if last is None:
-        return max((index for index, line in enumerate(lines) if line.strip()), default=0)
     return last
+
+
+def _last_line(lines: Sequence[str]) -> int:
+    """Return the index of the last line that says something, or else of the last one that is not blank."""
+    for index, _ in _backwards(lines, len(lines)):
+        return index
+    return max((index for index, line in enumerate(lines) if line.strip()), default=0)
+
+
+def _lines_of(output: str) -> list[str]:
+    """Return the lines to search in an output or in its excerpt."""
+    parts = [part.split("\n") for part in _CUT.split(output)]
+    if len(parts) == 3 and len(parts[1]) == 1:
+        # The agent has found this line in the part that the excerpt leaves out.
+        return parts[1]
+    if len(parts) == 2 and any(parts[1][1:]):
+        # The lines beside the cut are incomplete.
+        return parts[0][:-1] + parts[1][1:]
+    return parts[-1]
 
 
 def _above_trace(lines: Sequence[str], frame: int, default: int) -> int:

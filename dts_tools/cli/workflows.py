@@ -1,18 +1,20 @@
 """Reads, prints and waits for a workflow, for all commands on runs."""
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any
 
 from common.domain.status import Status
 from common.features.workflows.answers import WorkflowDocument
-from common.features.workflows.steps import label, listed_tasks, steps_of
+from common.features.workflows.steps import first_failure, label, listed_tasks, steps_of
 from common.text.formatting import plural
+from dts_client.errors import DtsError
 from dts_client.workflows import last_to_end
 from dts_tools.cli.approval_notes import ApprovalNotes
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.steps import find_workflow, no_workflow, read_steps, rest_if_large
+from dts_tools.cli.views.task import failure_cause
 from dts_tools.cli.views.workflow import progress_of, show_workflow, step_progress
 from dts_tools.cli.watcher import TaskWatcher
 from dts_tools.output.console import on_terminal, print_json, print_note, status_cell, waiting
@@ -50,6 +52,16 @@ def print_workflow(place: TaskConnection, found: WorkflowDocument, step: str = "
         print_json(found)
     else:
         show_workflow(found, place.clock.time(), step)
+        _print_cause(place, found)
+
+
+def _print_cause(place: TaskConnection, workflow: WorkflowDocument) -> None:
+    """Print the line that names the error of the first failure, if its task can be read."""
+    if failed := first_failure(workflow.get("steps") or workflow.get("tasks", ())):
+        with suppress(DtsError):
+            task = place.tasks.get(failed["taskId"])
+            if task and (cause := failure_cause(task)):
+                print_note(f"{failed['name']} failed: {cause}")
 
 
 def print_agents(each: dict[str, dict[str, Any]]) -> None:

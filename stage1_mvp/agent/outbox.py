@@ -6,6 +6,7 @@ from typing import TypeVar
 
 from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.result import Result
+from common.domain.status import Status
 from common.executors.progress.files import ProgressFiles
 from stage1_mvp.agent.running_tasks import RunningTask
 
@@ -72,7 +73,8 @@ class Outbox:
                 self._chunks = [chunk for chunk in self._chunks if chunk.task is not run.task]
                 offset, text = own[0].offset, "".join(chunk.text for chunk in own) + text
         if run.output.total:
-            output = run.output.excerpt(run.task.spec.output_encoding)
+            excerpt = run.output.failure_excerpt if result.status is Status.FAILED else run.output.excerpt
+            output = excerpt(run.task.spec.output_encoding)
             result = result.with_output(output, run.output.total)
         progress = self._progress_files.finish(run.task)
         return FinishedAttempt(run.task, result, LogChunk(run.task, offset, text), run.seconds, progress=progress)

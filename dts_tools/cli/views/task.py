@@ -81,13 +81,17 @@ def task_details(task: AnyTask, now: float) -> Iterator[tuple[str, Cell | str]]:
             yield name, shorten_value(_text(value))
         elif name == "status":
             yield name, state_cell(document)
-            yield from (("warning", warning.message) for warning in task.warnings)
-            if cause := failure_cause(task):
-                yield "cause", cause
+            yield from _status_details(task)
         elif name == "job" and value:
             yield from job_details(value)
         elif filled and unusual.get(name, True):
             yield name, _detail(name, value, now)
+
+
+def _status_details(task: AnyTask) -> Iterator[tuple[str, str]]:
+    yield from (("warning", warning.message) for warning in task.warnings)
+    if cause := failure_cause(task):
+        yield "cause", cause
 
 
 def failure_cause(task: AnyTask) -> str:

@@ -5,6 +5,7 @@ import threading
 import pytest
 
 from common.domain.output import TaskOutput, as_bytes, marker_offset, truncated_bytes
+from common.text.error_line import SEARCHED
 from dts_tools.lab.until import until
 
 
@@ -59,7 +60,7 @@ def test_published_output_is_not_kept_in_memory() -> None:
     for _ in range(16):
         output.write(b"x" * 1_048_576)
         output.drain()
-    assert len(output._head) < 10_000
+    assert len(output._head) == SEARCHED
     assert output.excerpt().startswith("x" * 1024 + "\n... 16,773,120 bytes cut")
 
 

@@ -295,6 +295,16 @@ def test_a_failure_is_listed_with_its_reason_and_last_line(browser: Browser, bac
         assert "HTTP 503 from payments" in text
 
 
+def test_a_failure_is_listed_with_the_error_above_its_stack_trace(browser: Browser, backend: ConsoleBackend) -> None:
+    backend.submit("t")
+    output = "java.io.IOException: disk full\n" + "\tat com.shop.Main.main(Main.java:12)\n" * 90
+    backend.ends(backend.run("t"), replace(failure(Reason.EXIT_CODE, "exit code 1", exit_code=1), output=output))
+    for path in ("/", "/tasks"):
+        text = browser.get(path).text
+        assert "disk full" in text
+        assert "Main.java" not in text
+
+
 def test_after_a_lost_answer_the_form_can_be_sent_again_and_creates_one_task(
     browser: Browser, backend: ConsoleBackend
 ) -> None:

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from common.domain.result import success
+from common.domain.result import exit_result, success
 from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.conftest import Dts
 from tests.tools.cli.fake_agent import FakeAgent
@@ -71,3 +71,12 @@ def test_a_retry_says_that_it_has_to_wait_for_the_clean_up(dts: Dts) -> None:
         assert refused.exit_code == ExitCode.REFUSED
         assert "ready or running" in refused.output
         assert "`dts get wf`" in refused.output
+
+
+def test_get_and_wait_name_the_error_of_a_failure(dts: Dts, agent: FakeAgent) -> None:
+    dts("workflow", "submit", "-", stdin=FILE)
+    agent.takes()
+    agent._ends(replace(exit_result(1), output="Error: no disk\n    at main (/a.js:1:7)\n"))
+    assert "cause\tError: no disk\n" in dts("get", "wf.a").stdout
+    assert "– Error: no disk" in dts("wait", "wf.a").stderr
+    assert "a failed: Error: no disk" in dts("get", "wf").stderr

@@ -52,7 +52,12 @@ def nested(office: Nesting, inner: Any, outer: Any) -> tuple[str, str]:
 
 @pytest.mark.parametrize(
     ("line", "output", "shown"),
-    [(LINE, True, LINE), (LINE, False, None), ("no https://ann:hunter2@git/x", True, "no https://***@git/x")],
+    [
+        (LINE, True, LINE),
+        ("Error: no disk\n    at main (/a.js:1:7)\n\nNode.js v20.1.0", True, "Error: no disk"),
+        (LINE, False, None),
+        ("no https://ann:hunter2@git/x", True, "no https://***@git/x"),
+    ],
 )
 def test_a_failure_has_the_last_line_unless_that_is_turned_off(
     office: Nesting, line: str, output: bool, shown: str | None
