@@ -1101,7 +1101,10 @@ RENAMED = {
         "way_back": "safe_return_path",
     },
     "stage5_ops.console.sessions": {"Seal": "Signer", "session_in": "parse_session"},
-    "stage5_ops.console.task_summary": {"last_line": "task_error_line", "shown_with": "stage5_ops.compatibility:shown_with"},
+    "stage5_ops.console.task_summary": {
+        "last_line": "task_error_line",
+        "shown_with": "stage5_ops.compatibility:shown_with",
+    },
     "stage5_ops.monitoring.command": {"Unwatched": "NothingToMonitor"},
     "stage5_ops.monitoring.configuration": {"Site": "MonitoringAddresses", "hurried": "speed_up"},
     "stage5_ops.monitoring.dashboards.panels": {"Board": "Dashboard"},

@@ -75,7 +75,12 @@ class AgentProcess:
         self.spool = Spool(settings.home / "spool" / resources.member, resources.boot)
         limits, groups = TaskLimits(settings.task_memory, settings.task_processes), settings.cgroups == "auto"
         self.enclosures = AutoEnclosures(
-            resources.boot, fence_link.fence, limits, groups=groups, adopted=fence_link.children, subreaper=fence_link.subreaper
+            resources.boot,
+            fence_link.fence,
+            limits,
+            groups=groups,
+            adopted=fence_link.children,
+            subreaper=fence_link.subreaper,
         )
         self.needed_files: Callable[[Task, Path, Cancellation], Sequence[str]] = lambda *_: ()
         """Provides the files of the tasks that a task needs. Only stage 5 sets it; see ExecutorContext."""

@@ -119,7 +119,9 @@ def test_a_failure_ends_what_has_escaped_from_it_alone(
     if kind == "command":
         task_id = real_client.push(script)
     else:
-        task_id = real_client.push("subprocess:check_call", type="CALL", args=[["sh", "-c", script]], reuse=kind == "reuse")
+        task_id = real_client.push(
+            "subprocess:check_call", type="CALL", args=[["sh", "-c", script]], reuse=kind == "reuse"
+        )
     own.started()
     real_client.push(f"{escape(other, elsewhere)}; sleep 600")
     assert is_certain(real_client, task_id)
@@ -157,7 +159,7 @@ def test_an_escaped_process_ends_when_its_agent_is_lost(
 ) -> None:
     agent = agents(server.url, lease=9).ready()
     loop = Loop(tmp_path)
-    real_client.push(f"{escape(loop, elsewhere)}; sleep 600", maxLost=1)
+    real_client.push(f"[ $TASK_ATTEMPT = 1 ] || exit; {escape(loop, elsewhere)}; sleep 600")
     loop.started()
     if loss == "lease":
         real_client.expire_lease()
@@ -188,7 +190,9 @@ def test_no_end_is_certain_if_the_fence_is_not_the_subreaper(
     real_client: QueueClient, server: RedisProcess, agents: StartAgent, tmp_path: Path
 ) -> None:
     # The kernel refuses an unknown option, as an emulator refuses the real one.
-    (tmp_path / "sitecustomize.py").write_text("from stage1_mvp.agent.safety import fence\nfence.PR_SET_CHILD_SUBREAPER = -1")
+    (tmp_path / "sitecustomize.py").write_text(
+        "from stage1_mvp.agent.safety import fence\nfence.PR_SET_CHILD_SUBREAPER = -1"
+    )
     agent = agents(server.url, modules=str(tmp_path)).ready()
     agent.says("can't become the subreaper (Invalid argument)")
     assert not is_certain(real_client, real_client.push("true"))
@@ -199,7 +203,7 @@ def test_the_recipe_of_the_manual_stops_the_container_of_a_daemon(
 ) -> None:
     (recipe,) = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/containers.md").read_text(), re.DOTALL)
     assert script_mistakes("sh", recipe) == ()
-    recipe = recipe.replace("IMAGE", podman.image)
+    recipe = recipe.replace("IMAGE", f"--stop-timeout 0 {podman.image}")
     agent = agents(server.url, grace=30).ready()
     loop = Loop(podman.shared)
     with podman.daemon() as path:

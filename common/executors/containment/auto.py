@@ -21,7 +21,14 @@ class AutoEnclosures:
     """
 
     def __init__(
-        self, boot: str, fence: int | None, limits: TaskLimits, *, groups: bool = True, adopted: int | None = None, subreaper: bool = True
+        self,
+        boot: str,
+        fence: int | None,
+        limits: TaskLimits,
+        *,
+        groups: bool = True,
+        adopted: int | None = None,
+        subreaper: bool = True,
     ) -> None:
         self._limits = limits
         self._trees = ProcessTrees(boot, fence if subreaper else None, adopted)

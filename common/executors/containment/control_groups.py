@@ -68,7 +68,15 @@ class ControlGroups:
     For `adopted` and `subreaper` see AutoEnclosures.
     """
 
-    def __init__(self, boot: str, fence: int | None, limits: TaskLimits | None = None, *, adopted: int | None = None, subreaper: bool = True) -> None:
+    def __init__(
+        self,
+        boot: str,
+        fence: int | None,
+        limits: TaskLimits | None = None,
+        *,
+        adopted: int | None = None,
+        subreaper: bool = True,
+    ) -> None:
         self._adopted = FenceOrphans(fence, adopted)
         self._subreaper = subreaper
         self._boot, self._limits = boot, limits or NO_LIMITS

@@ -7,7 +7,14 @@ import time
 from collections.abc import Collection, Iterable, Sequence
 from pathlib import Path
 
-from common.executors.containment.processes import all_processes, control_group, is_hidden, kill, read_process, with_descendants
+from common.executors.containment.processes import (
+    all_processes,
+    control_group,
+    is_hidden,
+    kill,
+    read_process,
+    with_descendants,
+)
 
 PREFIX = "dts."
 """The beginning of the name of a boot's parent group. The boot's id follows."""

@@ -34,15 +34,10 @@ def shell_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     shell, script = shell_and_script(task.content)
     if task.type != "SHELL":
         return
-    if not shell:
-        if not isinstance(task.content, str):
-            words = (word for word in (*task.content, *task.args) if " " not in word)
-            for written, why in container_mistakes(" ".join(words)[:CHECKED]):
-                yield Mistake((*path, "content"), written, why)
-        return
-    if task.args and isinstance(task.content, str) and len(script) <= CHECKED:
+    if shell and task.args and isinstance(task.content, str) and len(script) <= CHECKED:
         yield from _unread_arguments((*path, "args"), script)
-    for written, why in script_mistakes(shell, script[: CHECKED + 1]):
+    mistakes = script_mistakes(shell, script[: CHECKED + 1]) if shell else _program_mistakes(task)
+    for written, why in mistakes:
         yield Mistake((*path, "content"), written, why)
 
 
@@ -50,6 +45,14 @@ def unexpanded(value: str) -> str:
     """Return the part of a variable's value that seems to be written for a shell, like ~ or $PATH; otherwise ''."""
     found = ("$" in value or "~" in value) and _EXPANSION.search(value[:CHECKED])
     return found[0] if found else ""
+
+
+def _program_mistakes(task: TaskSpec) -> list[tuple[str, str]]:
+    """Return the mistakes of a command that is a list, and runs without a shell."""
+    if isinstance(task.content, str):
+        return []
+    words = (word for word in (*task.content, *task.args) if " " not in word)
+    return container_mistakes(" ".join(words)[:CHECKED])
 
 
 def _unread_arguments(path: Path, script: str) -> Iterator[Mistake]:

@@ -11,17 +11,19 @@ _START = re.compile(
 )
 _REMOTE = re.compile(r" (?:--remote(?!=false)|-r|--url|--connection|-c)\b")
 _DETACHED = re.compile(r" (?:-[it]*d[it]*|--detach|--wait)(?!\S)")
-_TRAP = re.compile(r"\btrap\b.*\b(?:(?:SIG)?TERM|15)\b")
+_TRAP = re.compile(r"\btrap\b.{0,200}\b(?:(?:SIG)?TERM|15)\b")
+_EXIT_TRAP = re.compile(r"\btrap\b.{0,200}\bEXIT\b")
+_WAIT = re.compile(r"(?:^|[\n;&|])[ \t]*+wait\b")
 _STOP = re.compile(r"\b(?:docker|nerdctl|podman)\b[^\n;&|]{0,200} (?:kill|stop|down|rm)\b")
 _NOT_RUN = re.compile(r"\b(?:echo|printf|systemd-run)\b[^\n;&|(]*+")
 
 
-def container_mistakes(code: str, script: str = "") -> list[tuple[str, str]]:
+def container_mistakes(code: str, script: str = "", shell: str = "") -> list[tuple[str, str]]:
     """Return the text and the reason for the first container that dts can't manage.
 
     `code` is the `script` without its quoted parts and line continuations.
     """
-    if _TRAP.search(code) and _STOP.search(script):
+    if _has_trap(shell, code) and _STOP.search(script):
         return []
     for start in _START.finditer(_NOT_RUN.sub("", code)):
         client = start["client"]
@@ -35,3 +37,11 @@ def container_mistakes(code: str, script: str = "") -> list[tuple[str, str]]:
             )
             return [(client, phrase("shell.container", english))]
     return []
+
+
+def _has_trap(shell: str, code: str) -> bool:
+    """Return whether a trap runs as soon as the shell gets TERM."""
+    if _TRAP.search(code):
+        # A command in the foreground would delay it.
+        return bool(_WAIT.search(code))
+    return shell == "bash" and bool(_EXIT_TRAP.search(code))

@@ -88,13 +88,17 @@ def script_mistakes(shell: str, script: str) -> tuple[tuple[str, str], ...]:
         elif daemon := _DAEMON.search(code):
             english = "it seems to start a daemon, but {}. Start it with `systemd-run`"
             found.append((daemon[0], phrase("shell.daemon", english, ended)))
-    if len(script) <= CHECKED:
-        joined = script.replace("\\\n", " ")
-        found += container_mistakes(unquoted(joined), joined)
+    found += _container_mistakes(shell, script)
     if not code.isascii() and (character := _TYPOGRAPHIC.search(code)):
         english = "the command has typographic quotes, dashes or blanks, which a shell takes for letters. Retype them"
         found.append((character[0], phrase("shell.typographic", english)))
     return tuple(found)
+
+
+def _container_mistakes(shell: str, script: str) -> list[tuple[str, str]]:
+    joined = script.replace("\\\n", " ")
+    code = _END_OF_CODE.split(unquoted(joined), 1)[0]
+    return container_mistakes(code, joined, shell)
 
 
 def background_warning(content: str | Sequence[str]) -> str:

@@ -21,7 +21,12 @@ class FenceLink:
     """
 
     def __init__(
-        self, line: socket.socket | None = None, ended: fence.KillResult | None = None, children: int | None = None, *, subreaper: bool = True
+        self,
+        line: socket.socket | None = None,
+        ended: fence.KillResult | None = None,
+        children: int | None = None,
+        *,
+        subreaper: bool = True,
     ) -> None:
         """`line` is the socket to the fence. For `ended`, `children` and `subreaper` see Fence."""
         self.subreaper = subreaper

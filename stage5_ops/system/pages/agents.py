@@ -24,7 +24,7 @@ from stage5_ops.base.problems import AGENT_KINDS
 from stage5_ops.console.alarms import is_stopping
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import safe_return_path
-from stage5_ops.console.task_summary import task_error_line, reason
+from stage5_ops.console.task_summary import reason, task_error_line
 
 SHOWN, FAILURES = 50, 10
 """How many of its tasks and failures an agent's page shows."""

@@ -26,7 +26,7 @@ from stage5_ops.base.runs import KINDS, RunRef
 from stage5_ops.console.caching_service import reset_deadline
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import safe_return_path
-from stage5_ops.console.task_summary import task_error_line, reason
+from stage5_ops.console.task_summary import reason, task_error_line
 from stage5_ops.history.log_search.operations import StoreSearch
 from stage5_ops.history.log_search.results import MatchPage
 from stage5_ops.system.pages.pairs import parse_pairs

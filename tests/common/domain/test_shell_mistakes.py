@@ -52,3 +52,28 @@ def test_a_variable_gets_a_warning_if_it_seems_to_be_written_for_a_shell() -> No
     wrong = ["~/bin", "/opt/bin:$PATH", "${HOME}/x", "$(date +%F)"]
     right = ["pa$SWORD", "$2b$12$ABC", "^a.*$", "5 $", "~1.2", "http://a/~ann/", "$ORIGIN/lib", "$.items"]
     assert [value for value in wrong + right if found(env={"A": value})] == wrong
+
+
+@pytest.mark.parametrize(
+    ("content", "written"),
+    [
+        ("docker run --rm etl", "docker"),
+        (["/usr/bin/docker", "run", "etl"], "docker"),
+        ('sudo docker -H "$HOST" \\\n  container run etl', "docker"),
+        ("docker compose -f a.yaml run etl", "docker"),
+        ("docker-compose up", "docker-compose"),
+        ("id=$(docker run -d etl); docker wait $id; docker rm $id", "docker"),
+        ("podman --remote run etl", "podman"),
+        ("trap 'rm x' TERM; docker run etl & wait", "docker"),
+        ("trap 'docker kill a' TERM; docker run --name a etl", "docker"),
+        ("trap 'docker kill a' EXIT; docker run --name a etl & wait", "docker"),
+        ("#!/bin/bash\ntrap 'docker kill a' EXIT; docker run --name a etl", ""),
+        ("stop() { docker stop a; }; trap stop INT TERM; docker run --name a etl & wait", ""),
+        ("docker run -d --restart always web; docker compose up -d", ""),
+        ("podman run --rm etl sh -c x", ""),
+        ("docker build -t run .; echo docker run # docker run", ""),
+        ("cat <<END\ndocker run etl\nEND", ""),
+    ],
+)
+def test_a_container_of_a_daemon_gets_a_warning_unless_it_is_stopped(content: Any, written: str) -> None:
+    assert found(content) == ([(written, False)] if written else [])
