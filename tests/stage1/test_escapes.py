@@ -67,6 +67,8 @@ def podman() -> Iterator[Podman]:
         podman = Podman(Path(home))
         yield podman
         subprocess.run([podman.program, "rm", "--all", "--force", "--time=0"], check=False)
+        # Its helpers still write there for a moment.
+        until(lambda: not any(home.encode() in proc_file(pid, "cmdline") for pid in all_pids()))
 
 
 def escape(loop: Loop, group: Path, first: str = ":") -> str:

@@ -1,6 +1,7 @@
 """What a boot can prove about earlier boots, and what it can't."""
 
 import shutil
+import subprocess
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -8,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from common.domain.result import TerminationProof
+from common.executors.containment.tags import TAGS, tag_process
 from stage1_mvp.agent.safety.fence import KillResult
 from stage5_ops.agents.unreachable.agent.boots import KEPT, BootRecords
 from stage5_ops.agents.unreachable.agent.machine import MachineIdentity, machine_identity
@@ -85,6 +87,15 @@ def test_empty_control_groups_prove_the_end_of_a_dead_boot_only(tmp_path: Path, 
     assert proofs(tmp_path) == {}
     shutil.rmtree(group)
     assert proofs(tmp_path, replace(HERE, namespace="pid:[2]")) == {}
+    assert proofs(tmp_path) == {"old": "recovery"}
+
+
+@pytest.mark.needs("root")
+def test_empty_control_groups_prove_nothing_while_a_process_has_escaped(tmp_path: Path, group: Path) -> None:
+    killed(tmp_path, "old", [group])
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as escaped:
+        tag_process(escaped.pid, TAGS[0])
+        assert proofs(tmp_path) == {}
     assert proofs(tmp_path) == {"old": "recovery"}
 
 
