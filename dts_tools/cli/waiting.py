@@ -110,7 +110,7 @@ def noting_task_continues(task_id: str) -> Iterator[None]:
         raise
 
 
-def print_outcome(task: AnyTask) -> ExitCode:
+def print_outcome(task: AnyTask, *, after_output: bool = True) -> ExitCode:
     """Print one line on stderr about the task's result, and return the exit code for it."""
     result, seconds = task.result, seconds_between(task.started_at, task.finished_at)
     parts: list[Cell | str] = [task.task_id, status_cell(task.status, task.warnings)]
@@ -122,8 +122,7 @@ def print_outcome(task: AnyTask) -> ExitCode:
         parts.append(f"on {task.agent}, attempt {task.attempt}")
     if result and result.error:
         parts.append(f"– {result.error}")
-    if cause := failure_cause(task):
-        parts.append(f"– {cause}")
+    parts += _cause(task, after_output=after_output)
     parts += [f"– warning: {one.message}" for one in task.warnings if not (result and one.message in result.error)]
     if result and result.returned is not None:
         parts.append(f"– returned {_brief(plain_returned(task.spec.type, result.returned_json))}")
@@ -133,6 +132,13 @@ def print_outcome(task: AnyTask) -> ExitCode:
         parts.append(f"– {were} ended with it; use `systemd-run` for processes that should keep running")
     print_note(*parts)
     return ExitCode.OK if task.status is Status.SUCCESS else ExitCode.FAILED
+
+
+def _cause(task: AnyTask, *, after_output: bool) -> list[str]:
+    """Return the line that names the error, unless it has just been printed as the end of the output."""
+    cause = failure_cause(task)
+    is_repeated = after_output and task.result and task.result.output.rstrip().endswith(cause)
+    return [f"– {cause}"] if cause and not is_repeated else []
 
 
 def _brief(text: str) -> str:

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from common.domain.task import TaskSpec
 from common.features.admission.mistake import Mistake, Path
 from common.text.decoding import interpreter_of
-from common.text.phrases import phrase
+from common.text.phrases import Phrase, phrase
 from common.text.syntax.containers import container_mistakes
 from common.text.syntax.shell import CHECKED, expanded, script_mistakes, shell_and_script
 
@@ -47,7 +47,7 @@ def unexpanded(value: str) -> str:
     return found[0] if found else ""
 
 
-def _program_mistakes(task: TaskSpec) -> list[tuple[str, str]]:
+def _program_mistakes(task: TaskSpec) -> list[tuple[str, Phrase]]:
     """Return the mistakes of a command that is a list, and runs without a shell."""
     if isinstance(task.content, str):
         return []

@@ -34,7 +34,6 @@ from common.features.stage5.teams.scope import scope
 from common.features.workflows.workflow import Workflow
 from common.process.tokens import Role
 from common.store.tasks import TaskStore
-from common.text.error_line import error_line
 from common.text.phrases import phrase
 
 __all__ = ["Document", "StoreSchedules"]
@@ -420,6 +419,4 @@ def _is_failing(record: StoredSchedule, result: LastResult | None, stuck: Collec
 
 def _end_of(task: Task) -> str:
     output = task.result.output if task.result else ""
-    end = output if len(output) <= 2000 else f"…{output[-1999:]}"
-    # A stack trace can be longer than that.
-    return end if error_line(end) == error_line(output) else output
+    return output if len(output) <= 2000 else f"…{output[-1999:]}"

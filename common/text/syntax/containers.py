@@ -2,7 +2,7 @@
 
 import re
 
-from common.text.phrases import phrase
+from common.text.phrases import Phrase, phrase
 
 _OPTIONS = r"(?: ++-\S++(?: ++(?!-|run\b|up\b)[^\s;&|]++)?){0,8}"
 _START = re.compile(
@@ -18,7 +18,7 @@ _STOP = re.compile(r"\b(?:docker|nerdctl|podman)\b[^\n;&|]{0,200} (?:kill|stop|d
 _NOT_RUN = re.compile(r"\b(?:echo|printf|systemd-run)\b[^\n;&|(]*+")
 
 
-def container_mistakes(code: str, script: str = "", shell: str = "") -> list[tuple[str, str]]:
+def container_mistakes(code: str, script: str = "", shell: str = "") -> list[tuple[str, Phrase]]:
     """Return the text and the reason for the first container that dts can't manage.
 
     `code` is the `script` without its quoted parts and line continuations.

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 
 from common.text.decoding import interpreter_of
-from common.text.phrases import phrase
+from common.text.phrases import Phrase, phrase
 from common.text.syntax.containers import container_mistakes
 
 CHECKED = 10_000
@@ -95,7 +95,7 @@ def script_mistakes(shell: str, script: str) -> tuple[tuple[str, str], ...]:
     return tuple(found)
 
 
-def _container_mistakes(shell: str, script: str) -> list[tuple[str, str]]:
+def _container_mistakes(shell: str, script: str) -> list[tuple[str, Phrase]]:
     joined = script.replace("\\\n", " ")
     code = _END_OF_CODE.split(unquoted(joined), 1)[0]
     return container_mistakes(code, joined, shell)

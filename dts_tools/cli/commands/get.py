@@ -99,7 +99,7 @@ def _wait(place: "TaskConnection", run: "FoundRun", *, as_json: bool) -> int:
     with noting_task_continues(run.id):
         task = watcher.with_output(wait_for_end(watcher, place.clock))
     _show_task(place, task, {"as_json": as_json})
-    return print_outcome(task)
+    return print_outcome(task, after_output=False)
 
 
 def _show_task(place: "TaskConnection", task: "AnyTask", options: Mapping[str, Any]) -> None:

@@ -17,6 +17,7 @@ from common.features.stage5.teams.names import Names
 from common.features.workflows.steps import step_name
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
+from common.text.error_line import error_line
 from common.text.name_patterns import matches
 from common.text.timestamps import to_ms_or_zero
 from stage5_ops.base.runs import Run, RunRef
@@ -201,7 +202,7 @@ def failures(
             runs=len({member.run for member in group}),
             reason=result.reason if result else None,
             exitCode=result.exit_code if result else None,
-            result=result.output[-2000:] if result else "",
+            result=error_line(result.output) if result else "",
             at=task.updated_at,
             owner=owner.id,
             recovered=owner in recovered,
