@@ -93,6 +93,7 @@ def test_empty_control_groups_prove_the_end_of_a_dead_boot_only(tmp_path: Path, 
 @pytest.mark.needs("root")
 def test_empty_control_groups_prove_nothing_while_a_process_has_escaped(tmp_path: Path, group: Path) -> None:
     killed(tmp_path, "old", [group])
+    shutil.rmtree(group)
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as escaped:
         tag_process(escaped.pid, TAGS[0])
         assert proofs(tmp_path) == {}
