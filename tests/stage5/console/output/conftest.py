@@ -42,7 +42,7 @@ class Printer:
         task = backend.store.get(task_id)
         assert task
         self._encoding = task.spec.output_encoding
-        self._output = TaskOutput(task.spec.output_limit, self._encoding)
+        self._output = TaskOutput(task.spec.output_limit, encoding=self._encoding)
 
     def prints(self, text: str, most: int = 2**30) -> None:
         """Beyond the head, only the last `most` bytes are sent."""
