@@ -2,16 +2,12 @@
 
 import os
 import re
-import sys
 import warnings
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
-
-if sys.platform != "win32":
-    import fcntl
 
 VARIABLE = "TASK_PROGRESS"
 LONGEST = 1024
@@ -103,17 +99,23 @@ def _overwrite(path: str, data: bytes) -> None:
 
 @contextmanager
 def _locked(path: str, flags: int) -> Iterator[int]:
-    """Open and lock the file, so that nobody reads a mix of two values. Windows runs only the test mode."""
+    """Open and lock the file, so that nobody reads a mix of two values."""
     file = os.open(path, flags | getattr(os, "O_BINARY", 0), 0o666)
     try:
-        if sys.platform != "win32":
-            fcntl.flock(file, fcntl.LOCK_EX)
+        _set_lock(file, locked=True)
         yield file
     finally:
-        if sys.platform != "win32":
-            # A child that another thread has just forked would keep the lock.
-            fcntl.flock(file, fcntl.LOCK_UN)
+        # A child that another thread has just forked would keep the lock.
+        _set_lock(file, locked=False)
         os.close(file)
+
+
+def _set_lock(file: int, *, locked: bool) -> None:
+    # Windows lacks this module, and runs only the test mode.
+    with suppress(ImportError):
+        import fcntl
+
+        fcntl.flock(file, fcntl.LOCK_EX if locked else fcntl.LOCK_UN)
 
 
 def _file() -> str:
