@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 from common.clock import Clock
 from common.domain.errors import DtsError
 from common.process.service import Service
-from stage5_ops.history.archive.moving.bursts import may_wait_for_burst
 from stage5_ops.history.archive.moving.link import BATCH
 from stage5_ops.history.archive.store.binding import OtherArchive, keep_others_out
+from stage5_ops.history.archive.store.bursts import may_wait_for_burst
 
 if TYPE_CHECKING:
     from stage5_ops.history.archive.moving.mover import Mover

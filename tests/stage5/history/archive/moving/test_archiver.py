@@ -16,11 +16,11 @@ from common.process.settings import Settings
 from common.startup.limits import limits_of
 from common.store.tasks import TaskStore
 from stage5_ops.history.archive.commands import off
-from stage5_ops.history.archive.moving import bursts
 from stage5_ops.history.archive.moving.archiver import Archiver
 from stage5_ops.history.archive.moving.mover import Timing
 from stage5_ops.history.archive.opening import opened_archive
 from stage5_ops.history.archive.sql.move_mark import MoveMark
+from stage5_ops.history.archive.store import bursts
 from stage5_ops.history.archive.store.backlog import Backlog, read_backlog
 from stage5_ops.history.archive.store.binding import check_binding, check_whole, switch_off
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, KEEP_ALL, LONG, World
