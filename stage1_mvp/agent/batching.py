@@ -76,6 +76,8 @@ class Reporter(Service):
         """Whether `deliver_by` has reported results since the last step."""
         self.output_is_due: Callable[[Sequence[LogChunk]], bool] = lambda _: True
         """Internal. Returns whether to report this output now. If not, it stays in the outbox."""
+        self.may_be_watched: Callable[[], bool] = lambda: True
+        """Internal. Returns False if it is known that nobody follows this agent's output."""
 
     def deliver(self) -> None:
         """Write the results of ended attempts to disk, and report them.
@@ -173,7 +175,7 @@ class Reporter(Service):
                 run.start_reported = True
 
     def _send_logs(self, running: Sequence[RunningTask]) -> None:
-        chunks = self._outbox.read(running) + self._tails.read(running)
+        chunks = self._outbox.read(running) + self._tails.read(running, watched=self.may_be_watched())
         if not (chunks and self.output_is_due(chunks)):
             return
         failpoint("output-read")

@@ -10,6 +10,8 @@ TAIL_EVERY = 1.0
 """Seconds between two reads of the tails. All are read at the same time, so that they share a request."""
 BYTES_A_SECOND = 262_144
 """Up to this average rate, the output of a task is sent without gaps."""
+UNWATCHED_BYTES_A_SECOND = 4096
+"""The same for output that nobody watches, so that hundreds of loud tasks cost the server little."""
 AFTER_GAP = 16_384
 """How many of its newest bytes are sent for a task that prints faster."""
 
@@ -22,15 +24,16 @@ class LiveTails:
         self._tails: dict[RunningTask, _LiveTail] = {}
         self._read_at = clock.monotonic()
 
-    def read(self, running: Iterable[RunningTask]) -> list[LogChunk]:
+    def read(self, running: Iterable[RunningTask], *, watched: bool) -> list[LogChunk]:
         """Return the newest output of these attempts that is not reported yet. Report it after their heads."""
         loud = [run for run in running if run.result is None and run.output.full_head()]
         self._tails = {run: self._tails.get(run) or _LiveTail(run) for run in loud}
         seconds = self._clock.monotonic() - self._read_at
         if seconds >= TAIL_EVERY:
             self._read_at += seconds
+            rate = BYTES_A_SECOND if watched else UNWATCHED_BYTES_A_SECOND
             for tail in self._tails.values():
-                tail.read(seconds)
+                tail.read(int(seconds * rate))
         return [tail.waiting for tail in self._tails.values() if tail.waiting]
 
     def remove(self, chunks: Sequence[LogChunk]) -> None:
@@ -53,8 +56,8 @@ class _LiveTail:
         self.waiting: LogChunk | None = None
         self.read(0)
 
-    def read(self, seconds: float) -> None:
-        self._allowance = min(self._burst, self._allowance + int(seconds * BYTES_A_SECOND))
+    def read(self, more_bytes: int) -> None:
+        self._allowance = min(self._burst, self._allowance + more_bytes)
         self._part = self._run.output.newest(self._sent, self._allowance, AFTER_GAP)
         if self._part.text:
             self.waiting = LogChunk(self._run.task, self._head, "", tail=self._part)

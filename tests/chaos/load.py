@@ -19,6 +19,7 @@ from dts_tools.doctor.history.client_log import ClientLog, record
 from dts_tools.doctor.history.records import ClientCall
 from dts_tools.lab.cluster.cluster import Cluster
 from tests.chaos.background import wait_while_paused
+from tests.chaos.loud import COUNT, OUTPUT_LIMIT
 from tests.support.journal import Journal
 
 T = TypeVar("T")
@@ -29,6 +30,8 @@ CANCELLED, FAILING, LONG = 0.04, 0.08, 0.04
 """The shares of tasks that are cancelled, fail in their first attempt, or take some seconds."""
 WAITING, WAIT_TIMEOUT = 0.2, 45
 """The share of tasks with `onAgentLost: wait`, in stage 5, and their timeout in seconds."""
+LOUD = 0.02
+"""The share of tasks that print more than their limit."""
 REUSED = 0.2
 """The share of tasks whose command is run by a call with `reuse`."""
 PRINT = 'echo "$TASK_ID $TASK_ATTEMPT"'
@@ -84,6 +87,8 @@ class Load:
         """The share of `wait` tasks."""
         self.printing_tasks: list[str] = []
         """The ids of the load's own tasks. Each attempt runs PRINT."""
+        self.loud_tasks: list[str] = []
+        """The ids of those that run COUNT instead."""
 
     def start(self) -> None:
         self._log = self._path.open("w", buffering=1)
@@ -132,6 +137,7 @@ class Load:
         chance, seconds = rng.random(), rng.choice((0, 0, 0.05, 0.2))
         fields: dict[str, Any] = {"retry_delay": 0.1}
         cancelled = chance < CANCELLED
+        is_loud = chance > 1 - LOUD
         with_progress = f"{PRINT}; {self._journal.checkpoint}"
         if cancelled:
             content = self._journal.task(30, PRINT)
@@ -140,15 +146,20 @@ class Load:
             fields["retries"] = 50
         elif chance < CANCELLED + FAILING + LONG:
             content = self._journal.task(rng.uniform(1, 4), with_progress)
+        elif is_loud:
+            # Without stderr, where the shell reports that a command was killed.
+            content = "exec 2>/dev/null; " + self._journal.task(1, COUNT)
+            fields["output_limit"] = OUTPUT_LIMIT
         else:
             content = self._journal.task(seconds, PRINT)
         if self.waiting and rng.random() < self.waiting:
             fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
-        if rng.random() < REUSED:
+        if rng.random() < REUSED and not is_loud:
             fields |= {"type": "CALL", "reuse": True, "args": [content], "kwargs": {"shell": True}}
             content = "subprocess:check_call"
         task_id = self.submit(request, content, fields)
-        self.printing_tasks.append(task_id)
+        known = self.loud_tasks if is_loud else self.printing_tasks
+        known.append(task_id)
         if cancelled:
             self._stop.wait(rng.random())
             self._told("cancel", task_id, [""], lambda: [(self._tasks.cancel([task_id])[0], task_id)])

@@ -26,6 +26,7 @@ from dts_tools.lab.errors import LabError
 from dts_tools.lab.stages import MemberSpec, RoleCounts, stage
 from dts_tools.lab.until import WaitTimeout
 from stage5_ops.history.archive.reading.store import open_store
+from tests.chaos import loud
 from tests.chaos.archive import RETENTION, ArchiveLoad
 from tests.chaos.failing_service import FAILING_SERVICE, ServiceFaults
 from tests.chaos.faults import FaultInjector, FaultKind, FaultLoop, kinds
@@ -40,7 +41,7 @@ from tests.chaos.proxy import ReverseProxy
 from tests.chaos.teams.loads import SETTINGS as TEAM_SETTINGS
 from tests.chaos.teams.loads import TeamLoad
 from tests.chaos.teams.projects import ProjectLoad
-from tests.chaos.verdict import Verdict, check_run
+from tests.chaos.verdict import FeatureVerdict, Verdict, check_run
 from tests.chaos.wake_ups import LOST_WAKE_UP, WakeUpFaults
 from tests.chaos.witnesses import check_witnesses
 from tests.stage5.agents.joined.servers import JoinedAgent
@@ -144,6 +145,7 @@ class Run:
                 verdict = _with_jobs(verdict, jobs, _places(cluster, redis, folder, archived))
             if files:
                 verdict = replace(verdict, archive_problems=list(files.problems(log.stored)))
+            verdict = _with_loud_tasks(verdict, setting, load)
             harmed = list(check_witnesses(joined.witnesses, queue_client.store, journal))
             wrong += joined.ended_agents()
         return storm, replace(verdict, witnesses=len(joined.witnesses), harmed=harmed), wrong
@@ -229,6 +231,12 @@ def _places(cluster: Cluster, redis: Redis, folder: Path, archived: Contents | N
     if kafka := cluster.environment.get("DTS_KAFKA"):
         places["Kafka"] = topic_contents(kafka)
     return places
+
+
+def _with_loud_tasks(verdict: Verdict, setting: Setting, load: Load) -> Verdict:
+    problems = list(loud.log_problems(setting.store, load.loud_tasks))
+    output = FeatureVerdict("output", loud.HOLDS, len(load.loud_tasks), problems)
+    return replace(verdict, features=[*verdict.features, output])
 
 
 def _with_jobs(verdict: Verdict, jobs: JobLoad, places: dict[str, Contents]) -> Verdict:

@@ -12,6 +12,8 @@ from stage1_mvp.agent.live_tails import LiveTails
 from stage1_mvp.agent.outbox import Outbox
 from stage1_mvp.agent.running_tasks import RunningTask
 
+MARK = re.compile(rb"\n\.\.\. ([\d,]+) bytes cut by dts \.\.\.\n")
+
 
 class _Clock(SystemClock):
     now = 0.0
@@ -35,12 +37,12 @@ class LoudAttempt:
         self._tails = LiveTails(self._clock)
         self._lines = 0
 
-    def prints(self, data: bytes) -> list[LogChunk]:
+    def prints(self, data: bytes, *, watched: bool = True) -> list[LogChunk]:
         """Returns what the agent has sent."""
         self.printed += data
         self._run.output.write(data)
         self._clock.now += 1
-        chunks = self._outbox.read([self._run]) + self._tails.read([self._run])
+        chunks = self._outbox.read([self._run]) + self._tails.read([self._run], watched=watched)
         self._store.log(chunks, self.task.agent)
         self._outbox.remove_output(chunks)
         self._tails.remove(chunks)
@@ -64,10 +66,16 @@ class LoudAttempt:
 
     def gaps_in(self, shown: bytes) -> int:
         """Return the number of marks, after checking that each printed byte is either shown once or counted in one."""
-        parts = re.split(rb"\n\.\.\. ([\d,]+) bytes cut by dts \.\.\.\n", shown)
-        position = 0
-        for data, skipped in zip(parts[::2], [*parts[1::2], b"0"], strict=True):
-            assert data == self.printed[position : position + len(data)]
-            position += len(data) + int(skipped.replace(b",", b""))
-        assert position == len(self.printed)
-        return len(parts) // 2
+        assert position_reached(shown, self.printed) == len(self.printed)
+        return len(MARK.findall(shown))
+
+
+def position_reached(shown: bytes, printed: bytes) -> int | None:
+    """Return how many of the printed bytes are shown or counted in a mark; None if a wrong byte is shown."""
+    parts = MARK.split(shown)
+    position = 0
+    for data, skipped in zip(parts[::2], [*parts[1::2], b"0"], strict=True):
+        if not printed.startswith(data, position):
+            return None
+        position += len(data) + int(skipped.replace(b",", b""))
+    return position

@@ -92,6 +92,7 @@ def compose(
     orders.on_stop = partial(leases.set_unready, agent, boot, STOPPING)
     spooler, reporter = process.reporting(report)
     reporter.output_is_due = OutputPacer(lambda: leases.output_every, lambda: poller.watched, clock).is_due
+    reporter.may_be_watched = lambda: poller.watched or not leases.output_every
     exchange = Exchange(asking, backend, assigned, process.runs, reporter)
     exchange.on_few_left, poller.waiting = poller.wakeup.set, assigned
     wait = support_wait(process, assigned, exchange.start, backend.confirm)

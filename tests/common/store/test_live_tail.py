@@ -83,6 +83,13 @@ def test_a_flood_sends_little_and_a_silent_task_nothing(driver: TaskDriver) -> N
     assert driver.store.read_log("t", 1, -1).lost == 3_100_000 - AFTER_GAP
 
 
+def test_a_loud_task_sends_all_only_while_it_is_watched(driver: TaskDriver) -> None:
+    attempt = loud(driver, 1_000_000)
+    attempt.prints(b"x" * 1_000_000)
+    assert list(map(characters, attempt.prints(b"x" * 200_000, watched=False))) == [AFTER_GAP]
+    assert list(map(characters, attempt.prints(b"x" * 200_000, watched=True))) == [200_000]
+
+
 def test_positions_beyond_four_gigabytes_are_exact(driver: TaskDriver) -> None:
     attempt = loud(driver)
     attempt.prints(b"x" * 512)
