@@ -8,6 +8,7 @@ from common.domain.errors import DuplicateAgent
 from common.domain.status import Status
 from common.store.keys import Keys
 from dts_tools.lab.until import until
+from tests.common.executors.conftest import directories_in
 from tests.stage1.conftest import StartAgent, StartThreadAgent
 from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
@@ -35,7 +36,8 @@ def test_the_second_agent_ends_with_a_clear_error_and_the_first_continues(
     assert "Traceback" not in second.log
     assert first.lives
     # Its directory still exists with all its files.
-    (directory,) = Path(first.home, "work", "agent-1", boot).iterdir()
+    work = Path(first.home, "work", "agent-1", boot)
+    (directory,) = (work / name for name in directories_in(work))
     (directory / "go").touch()
     (task,) = real_client.succeeded(task_id)
     assert (task.attempt, task.boot) == (1, boot)

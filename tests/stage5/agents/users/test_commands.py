@@ -17,7 +17,7 @@ from common.executors.containment.control_groups import ControlGroups
 from common.executors.launch.compiled import compiled
 from common.executors.launch.launcher import Launcher
 from stage5_ops.agents.users.account import Account
-from tests.common.executors.conftest import Attempt, alive, task_of
+from tests.common.executors.conftest import Attempt, alive, directories_in, task_of
 from tests.stage5.agents.users.agents import Agent
 
 pytestmark = pytest.mark.needs("root")
@@ -50,7 +50,7 @@ def test_without_a_user_or_a_home_it_gets_the_default_and_its_private_directory(
 def test_scripts_run_and_can_open_their_standard_streams_again(agent: Agent) -> None:
     script = '#!/bin/bash\nid -un >/dev/stdout; echo err >/dev/stderr; cat /dev/stdin; test -x "$0"\n'
     assert agent.output(script, user="www-data") == "www-data\nerr"
-    assert not list(agent.directory.iterdir())
+    assert directories_in(agent.directory) == []
 
 
 def test_no_descriptor_of_the_agent_reaches_a_task(agent: Agent, tmp_path: Path) -> None:
@@ -114,7 +114,7 @@ def test_links_and_fifos_that_a_task_leaves_are_deleted_but_not_followed(agent: 
     task = replace(task_of(script), needed=(DependencyResult("first", Status.SUCCESS, 0, b"input"),))
     attempt = Attempt(agent.executors["SHELL"], task)
     assert (attempt.result().error, attempt.log) == ("", "input")
-    assert not list(agent.directory.iterdir())
+    assert directories_in(agent.directory) == []
     assert ((kept / "file").read_text(), kept.stat().st_mode & 0o777, kept.stat().st_uid) == ("kept", 0o500, 0)
 
 
