@@ -143,3 +143,5 @@ def test_the_output_fits_a_phone_and_has_no_barriers(page: OutputPage, backend: 
         page.run((files("axe_core_python") / "axe.min.js").read_text())
         assert _violations(page.chrome, language, {"rules": EXTRA_RULES}) == []
         assert page.run("return document.documentElement.scrollWidth") <= width
+    # Chromium warns of the canvas with which axe-core recognizes icons.
+    assert [entry for entry in page.complaints() if "Canvas2D" not in entry["message"]] == []
