@@ -11,7 +11,6 @@ from common.domain.errors import DtsError
 from common.process.service import Service
 from stage5_ops.history.archive.moving.link import BATCH
 from stage5_ops.history.archive.store.binding import OtherArchive, keep_others_out
-from stage5_ops.history.archive.store.bursts import may_wait_for_burst
 
 if TYPE_CHECKING:
     from stage5_ops.history.archive.moving.mover import Mover
@@ -53,7 +52,7 @@ class Archiver(Service):
         self.scan_every = scan = max(0.1, min(LOCK_SECONDS / 2, mover.timing.retention / 2))
         self._attach = _Duty(self._check_archive, 30.0)
         self._count = _Duty(lambda: mover.count() > 0, 0.0)
-        self._write = _Duty(self._write_batch, min(EVERY, scan))
+        self._write = _Duty(lambda: mover.writer.write_batch()[1], min(EVERY, scan))
         self._delete_objects = _Duty(lambda: mover.delete_objects() > 0, 12 * scan, deletes=True)
         self._duties = [
             # With a backlog, it has to keep the queue filled.
@@ -68,8 +67,6 @@ class Archiver(Service):
             _Duty(lambda: mover.delete_orphans() > 0, 600.0, deletes=True),
         ]
         self._attached = self._caught_up = False
-        self._has_written = False
-        """Whether the last batch had tasks. If not, nothing has to wait for a burst."""
         self._logged = False
         self._stored: str | None = None
 
@@ -101,7 +98,7 @@ class Archiver(Service):
         return self._write.every
 
     def may_idle(self) -> bool:
-        return self._caught_up and not self._has_written
+        return self._caught_up
 
     def close(self) -> None:
         if self._attached:
@@ -122,14 +119,6 @@ class Archiver(Service):
         # Another task-manager may have stored an error of its own meanwhile.
         self._attached, self._stored = True, None
         return False
-
-    def _write_batch(self) -> bool:
-        store = self._mover.link.store
-        if self._has_written and may_wait_for_burst(store.redis, store.keys):
-            return False
-        written, more = self._mover.writer.write_batch()
-        self._has_written = written > 0
-        return more
 
     def _delete_rows(self) -> bool:
         more = self._mover.delete_expired() > 0

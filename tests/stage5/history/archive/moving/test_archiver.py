@@ -20,7 +20,6 @@ from stage5_ops.history.archive.moving.archiver import Archiver
 from stage5_ops.history.archive.moving.mover import Timing
 from stage5_ops.history.archive.opening import opened_archive
 from stage5_ops.history.archive.sql.move_mark import MoveMark
-from stage5_ops.history.archive.store import bursts
 from stage5_ops.history.archive.store.backlog import Backlog, read_backlog
 from stage5_ops.history.archive.store.binding import check_binding, check_whole, switch_off
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, KEEP_ALL, LONG, World
@@ -216,23 +215,3 @@ def test_the_target_of_an_unfinished_move_is_refused(world: World) -> None:
     world.archive.tables.mark_move(MoveMark("original", world.archive.objects.place, "digest"))
     with pytest.raises(BadSetting, match="has only a part of an archive"):
         check_whole(world.redis, world.keys, world.archive)
-
-
-@pytest.mark.parametrize(("limit", "value"), [("BURST", 4), ("LONGEST_WAIT", 0), ("MOST_OUTPUT", 5)])
-def test_archiving_waits_for_a_burst_until_a_limit_is_reached(
-    world: World, monkeypatch: pytest.MonkeyPatch, limit: str, value: int
-) -> None:
-    monkeypatch.setattr(bursts, "BURST", 3)
-    monkeypatch.setattr(bursts, "WINDOW", 600)
-    manager = Manager(world)
-    for number in range(3):
-        world.driver.submit(f"later-{number}", delay=3600)
-    world.ended("first")
-    manager.run(5)
-    world.ended("second")
-    manager.run(5)
-    assert backlog_of(world).tasks == 1
-    assert not manager.archiver.may_idle()
-    monkeypatch.setattr(bursts, limit, value)
-    manager.run(5)
-    assert world.row("second").status == "SUCCESS"
