@@ -233,5 +233,7 @@ class Fleet:
             if number:
                 member.join(members[0])
             member.start("--private-address", member.address, *self._options(number))
-        settled(*members)
+        # Of two servers, neither can replace the other.
+        if len(members) > 2:
+            settled(*members)
         return members
