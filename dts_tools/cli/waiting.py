@@ -86,13 +86,11 @@ def _all_bytes(task: AnyTask) -> bytes | None:
 def exit_for(reached: LogPosition) -> ExitCode:
     """Print a warning if output is missing, and return the exit code for it."""
     if reached.lost:
-        size = reached.printed
-        more = f"--output-limit {size}" if size <= LARGEST_OUTPUT else "a file that the task writes itself"
-        print_note(
-            Cell("Warning:", "bold yellow"),
-            f"{reached.lost:,} bytes are missing in the middle of this output, which had {size:,}. "
-            f"To keep all of it, submit the task with {more}.",
-        )
+        advice = "To keep so much, let the task write it to a file."
+        if reached.printed <= LARGEST_OUTPUT:
+            advice = f"To keep so much, use at least --output-limit {reached.printed}, or `outputLimit` in a job."
+        missing = f"{reached.lost:,} bytes are missing in the middle of this output."
+        print_note(Cell("Warning:", "bold yellow"), f"{missing} {advice}")
     if not reached.complete:
         print_note(
             Cell("Warning:", "bold yellow"), "the end of this output has not arrived. `dts logs` may show it later."

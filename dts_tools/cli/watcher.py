@@ -178,7 +178,9 @@ class LogPosition:
 
     def __add__(self, other: "LogPosition") -> "LogPosition":
         complete = self.complete and other.complete
-        return LogPosition(other.offset, self.lost + other.lost, complete, printed=self.printed + other.printed)
+        # The limit counts for each attempt.
+        printed = max(self.printed, other.printed)
+        return LogPosition(other.offset, self.lost + other.lost, complete, printed=printed)
 
 
 def is_output_pending(task: AnyTask) -> bool:

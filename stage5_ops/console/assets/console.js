@@ -52,7 +52,9 @@ const span = (seconds) => {
 };
 
 // Times pass while a page stays the same. They are counted by the server's clock.
-const ahead = Date.now() - 1000 * (document.getElementById("main").dataset.at || Date.now() / 1000);
+// This script may run seconds after the page has arrived.
+const arrived = Date.now() - performance.now() + (performance.getEntriesByType("navigation")[0]?.responseStart ?? performance.now());
+const ahead = arrived - 1000 * (document.getElementById("main").dataset.at || arrived / 1000);
 const passed = (time) => (Date.now() - ahead - Date.parse(time.dateTime)) / 1000;
 const formats = {
   clock: (time) => new Date(time.dateTime).toLocaleTimeString(),
