@@ -104,6 +104,17 @@ class TaskOutput:
             data = self._tail.last(count)
             return TailPart(self._total - len(data), as_text(data))
 
+    def before(self, position: int, most: int) -> TailPart:
+        """Return up to `most` bytes of the tail that end at `position`."""
+        with self._lock:
+            if self._tail is None:
+                return TailPart(position, "")
+            oldest = self._limit - self._tail.size + self._tail.lost
+            start = max(oldest, position - most)
+            if start >= position:
+                return TailPart(position, "")
+            return TailPart(start, as_text(self._tail.last(self._total - start)[: position - start]))
+
     def finish(self) -> tuple[int, str]:
         """Return the rest of the log after the last `drain`, as offset and text. Can be called repeatedly."""
         with self._lock:

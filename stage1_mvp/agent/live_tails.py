@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from common.clock import Clock
 from common.domain.attempt import LogChunk
+from common.domain.output import TailPart
 from stage1_mvp.agent.running_tasks import RunningTask
 
 TAIL_EVERY = 1.0
@@ -14,10 +15,12 @@ UNWATCHED_BYTES_A_SECOND = 4096
 """The same for output that nobody watches, so that hundreds of loud tasks cost the server little."""
 AFTER_GAP = 16_384
 """How many of its newest bytes are sent for a task that prints faster."""
+OLDER_PIECE = 16_384
+"""A gap is filled backwards in pieces of so many characters, which no transport has to split."""
 
 
 class LiveTails:
-    """Not thread-safe. Nothing piles up during an outage, because each read replaces the chunk that still waits."""
+    """Not thread-safe. Nothing piles up during an outage, because each read replaces the chunks that still wait."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -34,14 +37,14 @@ class LiveTails:
             rate = BYTES_A_SECOND if watched else UNWATCHED_BYTES_A_SECOND
             for tail in self._tails.values():
                 tail.read(int(seconds * rate))
-        return [tail.waiting for tail in self._tails.values() if tail.waiting]
+        return [chunk for tail in self._tails.values() for chunk in tail.waiting]
 
     def remove(self, chunks: Sequence[LogChunk]) -> None:
         """Note that these chunks have been reported."""
         done = set(map(id, chunks))
         for tail in self._tails.values():
-            if id(tail.waiting) in done:
-                tail.confirm()
+            while tail.waiting and id(tail.waiting[0]) in done:
+                tail.confirm_first()
 
 
 class _LiveTail:
@@ -51,20 +54,33 @@ class _LiveTail:
         self._run = run
         self._head = run.output.full_head()
         self._sent = self._head
+        self._after_gap = self._head
+        """The server has all output from this position up to `_sent`."""
         self._burst = run.task.spec.output_limit - self._head
         self._allowance = self._burst
-        self.waiting: LogChunk | None = None
+        self.waiting: list[LogChunk] = []
         self.read(0)
 
     def read(self, more_bytes: int) -> None:
         self._allowance = min(self._burst, self._allowance + more_bytes)
-        self._part = self._run.output.newest(self._sent, self._allowance, AFTER_GAP)
-        if self._part.text:
-            self.waiting = LogChunk(self._run.task, self._head, "", tail=self._part)
+        newest = self._run.output.newest(self._sent, self._allowance, AFTER_GAP)
+        self.waiting = [self._chunk(newest)] if newest.text else []
+        if newest.position == self._sent:
+            # A task that has calmed down fills its last gap, where the cause of a hang or a crash may be.
+            spare = more_bytes - (newest.end - newest.position)
+            older = self._chunk(self._run.output.before(self._after_gap, spare))
+            self.waiting += reversed(list(older.pieces(OLDER_PIECE)))
 
-    def confirm(self) -> None:
+    def confirm_first(self) -> None:
+        part = self.waiting.pop(0).tail
+        if part is None:
+            return
+        if part.position != self._sent:
+            self._after_gap = part.position
         # Bytes that were left out count too, so a task that stays too fast never saves up for a burst.
-        end = self._part.end
-        self._allowance = max(0, self._allowance - (end - self._sent))
-        self._sent = end
-        self.waiting = None
+        used = part.end - min(part.position, self._sent)
+        self._allowance = max(0, self._allowance - used)
+        self._sent = max(self._sent, part.end)
+
+    def _chunk(self, part: TailPart) -> LogChunk:
+        return LogChunk(self._run.task, self._head, "", tail=part)

@@ -1,5 +1,6 @@
 -- write_tail: adds output to the live tails of running attempts. Repeated or overlapping parts are written once.
--- After a gap, the tail begins again. It trusts neither the attempt, the position nor the size.
+-- After a gap, the tail begins again, and older parts can extend it backwards.
+-- It trusts neither the attempt, the position nor the size.
 -- Returns per part OK; FENCED: the attempt does not run in this boot; STALE_STATE: the log is not just its full head
 local LiveTail = require 'lib.live_tail'
 local Status = require 'lib.status'
@@ -25,6 +26,23 @@ local function new_tail(task, part)
   end
 end
 
+local function append(tail, part, stop)
+  local start = math.max(part.position, tail.stop, stop - tail.size)
+  LiveTail.write_ring(tail, start, string.sub(part.data, start - part.position + 1))
+  if start > tail.stop then
+    tail.base = start
+  end
+  tail.stop = stop
+end
+
+local function prepend(tail, part)
+  local start = math.max(part.position, tail.head, tail.stop - tail.size)
+  if start < tail.base then
+    LiveTail.write_ring(tail, start, string.sub(part.data, start - part.position + 1, tail.base - part.position))
+    tail.base = start
+  end
+end
+
 local function write(task, part)
   if task.status ~= 'RUNNING' or task.attempt ~= part.attempt or task.agent ~= part.agent or task.boot ~= part.boot then
     return 'FENCED'
@@ -34,14 +52,11 @@ local function write(task, part)
     return 'STALE_STATE'
   end
   local stop = part.position + #part.data
-  local start = math.max(part.position, tail.stop, stop - tail.size)
-  if start >= stop then
-    return 'OK'
-  elseif start > tail.stop then
-    tail.base = start
-    tail.stop = start
+  if stop > tail.stop then
+    append(tail, part, stop)
+  elseif stop >= tail.base then
+    prepend(tail, part)
   end
-  LiveTail.write_ring(tail, string.sub(part.data, start - part.position + 1))
   local field = string.format('%s %d %d %d %d', task.attempt, tail.head, tail.size, tail.base, tail.stop)
   redis.call('HSET', task.key, 'liveTail', field)
   if task.watches then

@@ -73,21 +73,32 @@ def test_a_burst_within_the_limit_and_a_steady_rate_leave_no_gap(driver: TaskDri
         assert follower.read() == attempt.printed
 
 
-def test_a_flood_sends_little_and_a_silent_task_nothing(driver: TaskDriver) -> None:
+def test_a_flood_sends_little(driver: TaskDriver) -> None:
     attempt = loud(driver, 1_000_000)
     attempt.prints(b"x" * 2_000_000)
     for _ in range(4):
         assert list(map(characters, attempt.prints(b"x" * 400_000))) == [AFTER_GAP]
-    assert attempt.prints(b"") == []
     attempt.is_lost()
     assert driver.store.read_log("t", 1, -1).lost == 3_100_000 - AFTER_GAP
+
+
+@pytest.mark.parametrize("lines_a_second", [0, 1])
+def test_a_task_that_has_calmed_down_fills_the_gap_of_its_flood(driver: TaskDriver, lines_a_second: int) -> None:
+    attempt = loud(driver, 1_000_000)
+    attempt.counts(170_000)
+    for _ in range(3):
+        attempt.counts(lines_a_second)
+    assert attempt.prints(b"") == []
+    attempt.is_lost()
+    assert attempt.gaps_in(stored(driver)) == 1
+    assert stored(driver).endswith(attempt.printed[-499_000:])
 
 
 def test_a_loud_task_sends_all_only_while_it_is_watched(driver: TaskDriver) -> None:
     attempt = loud(driver, 1_000_000)
     attempt.prints(b"x" * 1_000_000)
     assert list(map(characters, attempt.prints(b"x" * 200_000, watched=False))) == [AFTER_GAP]
-    assert list(map(characters, attempt.prints(b"x" * 200_000, watched=True))) == [200_000]
+    assert characters(attempt.prints(b"x" * 200_000, watched=True)[0]) == 200_000
 
 
 def test_positions_beyond_four_gigabytes_are_exact(driver: TaskDriver) -> None:
