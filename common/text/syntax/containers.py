@@ -33,7 +33,8 @@ def container_mistakes(code: str, script: str = "", shell: str = "") -> list[tup
         if has_daemon and not is_service:
             english = (
                 "a daemon runs this container, so it outlives a cancel or a timeout, and can overlap with a retry. "
-                "Stop it in a `trap` for TERM, as `dts docs containers` shows. Start a service with `-d --restart`"
+                "Run it with `&` and `wait`, and stop it in a `trap` for TERM, as `dts docs containers` shows. "
+                "Start a service with `-d --restart`"
             )
             return [(client, phrase("shell.container", english))]
     return []
