@@ -186,7 +186,7 @@ GUARDS: Mapping[str, Guard] = {
     "one-at-a-time": Guard(
         stage=5,
         prevents="I45",
-        edits=[Edit(SCRIPTS, "task.behind and RunOrder.must_wait(task)", "false")],
+        edits=[Edit(SCRIPTS, "task.behind and RunOrder.must_wait(task, task.workflow)", "false")],
         tasks=[TaskKind(0.1)],
         lists=2,
     ),

@@ -19,6 +19,7 @@ OTHER_MACHINE, GUEST, SUBTASK_FAILED = "other-machine", "guest", "subtask-failed
 SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
 CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
 ALLOWED_FAILURE = "allowed-failure"
+NOTHING_BEGUN = "nothing-begun"
 ROLLED_BACK, NEWER_RUN, RESTORED = "rolled-back", "newer-run", "restored"
 Warnings = tuple[RunWarning, ...]
 
@@ -84,7 +85,7 @@ def _message(record: Mapping[str, Any]) -> str:
         return phrase("in-field", "{}: {}", record["inner"], _message({**record, "inner": ""}))
     if record["kind"] == CLEAN_UP_SKIPPED:
         return clean_up_skipped(record["step"], record.get("when", "always"))
-    if record["kind"] in (ALLOWED_FAILURE, SUBTASK_FAILED):
+    if record["kind"] in (ALLOWED_FAILURE, NOTHING_BEGUN, SUBTASK_FAILED):
         return _about_failure(record)
     if record["kind"] in (STALE_VALUE, ROLLED_BACK, NEWER_RUN, RESTORED):
         return _about_old_work(record)
@@ -102,6 +103,9 @@ def _message(record: Mapping[str, Any]) -> str:
 def _about_failure(record: Mapping[str, Any]) -> str:
     if record["kind"] == ALLOWED_FAILURE:
         return phrase("run-warning.allowed", "{} failed, which its allowFailure permits", record["step"])
+    if record["kind"] == NOTHING_BEGUN:
+        english = "{} ran although none of the work that it guards had begun; if it is a rollback, check what it undid"
+        return phrase("run-warning.nothing-begun", english, record["step"])
     count, ids = record["count"], record["ids"]
     english = "{} of its subtasks did not succeed: {}. `dts retry ID` runs one again"
     return phrase("family.failed", english, count, ", ".join([*ids, "…"][:count]))

@@ -16,6 +16,7 @@ from common.features.upgrades.versions import (
     RELEASES,
     STAGE_5_FEATURES,
     STEPS,
+    TASKS_IN_LINE,
 )
 from common.store.base import milliseconds
 from common.store.clock import ClockOperations, ClockReading
@@ -27,6 +28,7 @@ _NAMES = {
     RELEASES: "a field of version 0.11.0, like allowFailure, a list in atOnce, or onEach with `job` or `reached`,",
     DEFAULT: "the `default` of a reference",
     LISTS: "a list of steps as an argument",
+    TASKS_IN_LINE: "`oneAtATime` beside `task`",
 }
 _marking = ContextVar("marking", default=True)
 

@@ -52,6 +52,8 @@ PROJECTS = "projects"
 GUESTS = "guests"
 """An agent lists this among its fields if it keeps the tasks of other projects apart from those of its owner."""
 PARAMS_0_7 = "params-0.7"
+TASKS_IN_LINE = "oneAtATime:task"
+"""`oneAtATime` in a job with a single task."""
 NOTIFY_SECRET = "notify:secret"  # noqa: S105
 STAGE_5_FEATURES = frozenset(
     {
@@ -65,6 +67,7 @@ STAGE_5_FEATURES = frozenset(
         HOOK,
         ALLOW_EMPTY,
         PARAMS_0_7,
+        TASKS_IN_LINE,
     }
 ) | {STEPS, RELEASES, DEFAULT, LISTS, SHARED, FROM_PARAMETER, PROJECTS}
 """The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""

@@ -13,6 +13,8 @@ MOST_AT_ONCE, MOST_WAVES = 10_000, 10
 NOT_REACHED = "skipped: {} never began"
 OTHER_SKIPS = {
     "skipped: nothing has begun since the retry": "skipped.idle-retry",
+    "skipped: none of the work that it guards has begun": "skipped.nothing-begun",
+    "skipped: its run never got its turn": "skipped.no-turn",
     "skipped: two runs with oneAtATime wait for each other; start a new run": "skipped.deadlock",
 }
 """The ids of errors that scripts write."""

@@ -18,6 +18,7 @@ local Gates = require 'stage5.gates'
 local GroupPlaces = require 'stage5.group_places'
 local Groups = require 'stage5.groups'
 local Guests = require 'stage5.guests'
+local Handlers = require 'stage5.handlers'
 local Items = require 'stage5.items'
 local JobSchedules = require 'stage5.job_schedules'
 local Joined = require 'stage5.joined'
@@ -57,12 +58,14 @@ Hooks.fields.assign = { 'unapproved', 'job', 'unresolved', 'group', 'project', '
 Hooks.fields.cancel = { 'unresolved', 'ancestry' }
 Hooks.fields.requeue = { 'maxLost' }
 Hooks.fields.retry = { 'approval', 'job', 'jobOrigin', 'followed', 'step', 'began', 'startedAt', 'late', 'submittedBy',
-  'group', 'itemOf', 'files', 'failedStart', 'subtaskWarning' }
+  'group', 'itemOf', 'files', 'failedStart', 'subtaskWarning', 'when' }
 Hooks.fields.start = { 'unapproved', 'job', 'project', 'onAgentLost' }
-Hooks.fields.settle = { 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed', 'ancestry' }
+Hooks.fields.settle = { 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed', 'ancestry', 'behind',
+  'inLineSince' }
 Hooks.fields.claim = { 'stage5', 'project' }
 Hooks.fields.promote = { 'unapproved', 'unresolved', 'ancestry' }
-Hooks.fields.judge = { 'unapproved', 'group', 'unresolved', 'itemOf', 'parked', 'reached', 'behind', 'undoesSince' }
+Hooks.fields.judge = { 'unapproved', 'group', 'unresolved', 'itemOf', 'parked', 'reached', 'behind', 'undoesSince',
+  'inLineSince' }
 Hooks.fields.need = { 'stub', 'outputLeft', 'deleted' }
 Hooks.fields.log = { 'outputLeft' }
 Hooks.fields.purge = { 'job', 'ancestry' }
@@ -177,7 +180,7 @@ function Hooks.created.task(task, all)
   end
   if task.job then
     Runs.note_schedulers(task)
-    task.behind = task.workflow and RunOrder.enter(task)
+    task.behind = RunOrder.enter(task)
   end
   if task.unapproved then
     ApprovalRules.note_people(task.key)
@@ -265,18 +268,27 @@ function Hooks.may_queue.before_judging(task)
   return not task.parked
 end
 
--- To skip the task, returns false and the causes.
-function Hooks.may_queue.needs_met(task)
+-- `causes` says how its needs have ended. To skip the task, returns false and the causes.
+function Hooks.may_queue.needs_met(task, causes)
   if task.itemOf and hmget(space .. 'task:' .. task.itemOf, 'cancelRequested') then
     return false, { cancel = task.itemOf }
-  elseif task.undoesSince and not Rollbacks.retry_has_begun(task) then
-    return false, { why = 'nothing has begun since the retry' }
-  elseif task.workflow and task.reached and not Beginnings.ever_began(space .. 'task:' .. task.reached) then
-    return false, { ok = task.reached, why = '%s never began' }
-  elseif task.behind and RunOrder.must_wait(task) then
-    return RunOrder.hold_back(task)
-  elseif task.group then
-    return GroupPlaces.take_group_place(task.key, task.id, task.group)
+  elseif task.behind and RunOrder.must_wait(task, task.workflow) then
+    return RunOrder.hold_back(task, task.workflow)
+  end
+  local is_handler = task.workflow and (task.reached or (task.when or 'success') ~= 'success')
+  local needless = is_handler and Handlers.check(task, causes)
+  if needless then
+    return false, needless
+  end
+  -- A task keeps its place in a group while it waits in the line of its own job.
+  if task.group and (not task.inLineSince or hmget(task.key, 'held')) then
+    local has_place, stop = GroupPlaces.take_group_place(task.key, task.id, task.group)
+    if not has_place then
+      return false, stop
+    end
+  end
+  if task.inLineSince and RunOrder.must_wait(task, 'task:' .. task.id) then
+    return RunOrder.hold_back(task, 'task:' .. task.id)
   end
   return true
 end
@@ -557,6 +569,9 @@ function Hooks.ended.task(task, after)
   if task.itemsMade then
     Items.skip_waiting_items(task.id, after, Ending.settle)
   end
+  if Status.final[after] and (task.behind or task.inLineSince) then
+    RunOrder.on_end(task)
+  end
   if Status.final[after] and (task.notify or task.notifies or task.approval or task.followed) then
     Ends.on_end(task.key, task.id, after, task.notify, task.notifies, task.approval, task.followed)
   end
@@ -649,6 +664,9 @@ function Hooks.retried.task(task, call)
   if task.workflow then
     Beginnings.keep_beginning(task)
   end
+  if task.workflow and task.needs and (task.when or 'success') ~= 'success' then
+    Handlers.on_retry(task)
+  end
   if task.workflow or task.late then
     Runs.follow_late_run(task.id, task.workflow)
   end
@@ -668,8 +686,8 @@ function Hooks.retried.task(task, call)
   task.unresolved = task.workflow and Steps.resolve_again(task.key)
   if task.job and task.workflow then
     NewerRuns.on_retry(task)
-    task.behind = RunOrder.enter(task)
   end
+  task.behind = task.job and RunOrder.enter(task)
   return task.group or task.behind
 end
 

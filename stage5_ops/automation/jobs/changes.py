@@ -15,6 +15,7 @@ from common.features.upgrades.versions import (
     HOOK,
     JOBS,
     PARAMS_0_7,
+    TASKS_IN_LINE,
     features_used,
 )
 from common.store.tasks import TaskStore
@@ -59,5 +60,6 @@ def admit_job(store: TaskStore, job_id: str, job: Job | None, way: Way, protecti
     own += features_used((), (), [job])
     # Older processes can't read `false` either, which turns the advice for a rollout off.
     own += ["oneAtATime"] if job.one_at_a_time is False else []
+    own += [TASKS_IN_LINE] if job.one_at_a_time and job.task else []
     around = [part for part in (job.workflow, job.schedule) if part]
     admit(store, change(way, InvalidJob, list(job.tasks.values()), around, job_id, own))

@@ -143,13 +143,6 @@ class Job(BaseModel):
             raise ValueError(phrase("job.two-zones", english, self.schedule.timezone, self.timezone))
         return self
 
-    @model_validator(mode="after")
-    def _order_needs_steps(self) -> Self:
-        if self.one_at_a_time and self.task:
-            english = "oneAtATime: it needs a `workflow`. For a single task, write `{}` in the task"
-            raise ValueError(phrase("job.one-task", english, "limits: {NAME: 1}"))
-        return self
-
     @field_validator("keep", mode="before")
     @classmethod
     def _a_duration(cls, keep: Any) -> Any:

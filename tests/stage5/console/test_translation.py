@@ -37,6 +37,7 @@ MADE = {
     **{f"{who}.{shut}": 0 for who in ("agent", "agents") for shut in ("drained", "quarantined")},
     **{f"skipped.{how}": 1 for how in ("failure", "cancel", "gone")},
     **{f"pydantic.{kind}": 1 for kind in ("string_too_long", "less_than_equal", "greater_than_equal", "greater_than")},
+    **dict.fromkeys(("skipped.nothing-begun", "skipped.no-turn"), 0),
     **dict.fromkeys(("skipped.ok", "skipped.idle-retry", "skipped.deadlock", "pydantic.finite_number", "list"), 0),
     **{f"pydantic.{kind}": 0 for kind in ("missing", "string_type", "bool_type")},
     **{f"pydantic.{kind}": 1 for kind in ("string_too_short", "literal_error", "enum", "less_than")},

@@ -153,7 +153,7 @@ local function decide(task, verdict)
     needs_read = needs_read + ((goes_on or not task.workflow) and #verdict.needs or 0)
   end
   if not goes_on then
-    return Hooks.may_queue.needs_met(task)
+    return Hooks.may_queue.needs_met(task, verdict.causes)
   elseif goes_on ~= task.waitsFor then
     Needs.join(task.id, goes_on)
     redis.call('HSET', task.key, 'waitsFor', goes_on)

@@ -1,8 +1,8 @@
 -- Steps with `onEach: {reached: STEP}`. Each of their tasks has the id of STEP's task for the same machine in `reached`.
 -- With `when: failure` such a task is a rollback: once it has begun, the work of that other task counts as undone.
 local Beginnings = require 'stage5.beginnings'
+local Handlers = require 'stage5.handlers'
 local Status = require 'lib.status'
-local Time = require 'lib.time'
 local Warnings = require 'stage5.warnings'
 
 -- Returns the id of the task that this one has rolled back, wholly or in part; or a false value.
@@ -90,8 +90,8 @@ local function on_retried(plan, reopened)
   local undone = {}
   for id, status in pairs(plan.clean_ups) do
     local reached, workflow = hmget(space .. 'task:' .. id, 'reached', 'workflow')
-    if reopened[id] and workflow and machine_and_step(id, workflow) then
-      redis.call('HSET', space .. 'task:' .. id, 'undoesSince', Time.stamp)
+    if reopened[id] and workflow then
+      Handlers.follow_retry(space .. 'task:' .. id)
     end
     if reached and reopened[reached] then
       undone[reached] = undone[reached] ~= false and status == 'SUCCESS'
@@ -102,20 +102,6 @@ local function on_retried(plan, reopened)
       redis.call('HDEL', space .. 'task:' .. id, 'began')
     end
   end
-end
-
--- Returns whether a task before this rollback has started since the retry that reopened it. Machines share the answer.
-local latest_starts = {}
-local function retry_has_begun(task)
-  if not latest_starts[task.needs] then
-    local latest = ''
-    for _, id in ipairs(with_all_needs({ task.id })) do
-      local started = Beginnings.last_start(space .. 'task:' .. id)
-      latest = started > latest and started or latest
-    end
-    latest_starts[task.needs] = latest
-  end
-  return latest_starts[task.needs] >= task.undoesSince
 end
 
 -- Called with the reopened followers of a retry. Looks for rollbacks with `onEach` but without `reached` that had begun.
@@ -161,6 +147,5 @@ end
 
 return {
   start_afresh = start_afresh, redo_undone = redo_undone, drop_from_kept = drop_from_kept,
-  machine_and_step = machine_and_step, on_retried = on_retried, retry_has_begun = retry_has_begun,
-  check_plain_rollbacks = check_plain_rollbacks,
+  machine_and_step = machine_and_step, on_retried = on_retried, check_plain_rollbacks = check_plain_rollbacks,
 }

@@ -58,7 +58,7 @@ JOB: list[Warned | Counts] = [
     Refused("notify", {**THIRD_FAILURE, **task(notify="mailto:b@example.com")}, "in one place", THIRD_FAILURE),
     Warned("hook", {**THIRD_FAILURE, **step(), "hook": {"secret": "a"}}, "count together", {"hook": {"secret": "a"}}),
     Refused("approval", task(approval=True), "beside `task`", step(approval=True)),
-    Refused("oneAtATime", {"oneAtATime": True}, "limits", {"oneAtATime": True, **step()}),
+    Counts("oneAtATime", "the runs of any job can overlap"),
     Counts("anyInput", "it is a permission, which any workflow or follower can come to need"),
     Refused("keep", {"keep": "6m"}, "at least one hour", {"keep": "26w"}),
 ]

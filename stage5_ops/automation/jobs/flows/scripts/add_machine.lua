@@ -5,6 +5,7 @@
 local Approvals = require 'stage5.approvals'
 local Ends = require 'stage5.ends'
 local Gates = require 'stage5.gates'
+local Handlers = require 'stage5.handlers'
 local History = require 'lib.history'
 local NewTask = require 'lib.new_task'
 local People = require 'stage5.people'
@@ -61,6 +62,7 @@ for _, new in ipairs(tasks) do
     redis.call('HSET', task, 'jobStartedBy', by)
   end
   Gates.again[id] = true
+  Handlers.follow_retry(task)
   local rule = Approvals.on_retry(task, workflow, approval, job, admin)
   -- The history checker treats this entry like a retry.
   redis.call('DEL', new.history)

@@ -1,0 +1,128 @@
+-- What never began is not undone. A handler is a step with `when: failure` or `when: always`.
+-- It guards the steps that it needs, and in place of a skipped one the steps that this one needs. A handler that works on
+-- machines guards the nearest rollouts before it instead, if there are any, because a build changes no machine.
+-- Its field `undoesSince` is the time of the retry that it follows, and `undoneAt` that of the retry after its last success.
+local Beginnings = require 'stage5.beginnings'
+local Status = require 'lib.status'
+local Time = require 'lib.time'
+local Warnings = require 'stage5.warnings'
+
+local function step_of(id, workflow)
+  return string.match(id, '^[^.]*', #workflow + 2)
+end
+
+-- Returns whether a task was skipped, and not because another task of its own step has stopped that step.
+local function was_passed_over(task, workflow)
+  local how, cause = string.match(task.cause or '', '^(%l+) (%S+)$')
+  return how == 'ok' or how and step_of(cause, workflow) ~= step_of(task.id, workflow)
+end
+
+local function guarded_work_began(before, on_machines)
+  if on_machines and before.has_rollout then
+    return before.rollout
+  end
+  return before.needed
+end
+
+-- Describes what has begun since a time among the tasks that a field `needs` leads to: `any` of them, a `needed` one,
+-- or a `rollout` or a step after it. Machines and shards have the same field, so it is examined once.
+local examined = {}
+local function examine(needs, workflow, since)
+  examined[since] = examined[since] or {}
+  if not needs or examined[since][needs] then
+    return examined[since][needs] or {}
+  end
+  local found = {}
+  examined[since][needs] = found
+  for _, id in ipairs(decoded(needs)) do
+    local task = Status.read(id, space .. 'task:' .. id, nil, { 'status', 'needs', 'when', 'cause' })
+    local before = examine(task.needs, workflow, since)
+    local is_handler = task.needs and (task.when or 'success') ~= 'success'
+    -- A clean-up after nothing is no work.
+    local is_idle = is_handler and task.status == 'SUCCESS' and not guarded_work_began(before, true)
+    local began = not is_idle and Beginnings.began_since(task.key, since)
+    local passes_on = is_idle or was_passed_over(task, workflow)
+    found.any = found.any or began or before.any
+    found.needed = found.needed or began or passes_on and before.needed
+    if not is_idle and Beginnings.is_rollout(id, workflow) then
+      found.has_rollout = true
+      found.rollout = found.rollout or began and Beginnings.reached_machines(task.key, since) or passes_on and before.rollout
+    elseif before.has_rollout then
+      found.has_rollout = true
+      found.rollout = found.rollout or began or before.rollout
+    end
+  end
+  return found
+end
+
+-- Returns whether a handler follows a retry in which nothing before it has begun.
+local function follows_idle_retry(task)
+  local parent = hmget(space .. 'workflow:' .. task.workflow, 'parent')
+  -- A retry can also start a new child run, whose tasks have no mark.
+  local is_repeated = parent and tonumber(hmget(space .. 'task:' .. parent, 'attempt') or 0) > 1
+  return (task.undoesSince or is_repeated) and not examine(task.needs, task.workflow, task.undoesSince or '').any
+end
+
+local function warn(task)
+  -- Older processes can show only the `message`.
+  redis.call('HSET', task.key, 'runWarning', '{"kind":"nothing-begun","step":'
+    .. cjson.encode(step_of(task.id, task.workflow)) .. ',"message":"a step ran although nothing had begun"}\n')
+  Warnings.warn_of_step(task.key)
+end
+
+local NOTHING_BEGAN = 'none of the work that it guards has begun'
+
+-- Called with a handler or a task with `reached` whose needs have ended with these `causes` (lib/judging.lua). Returns
+-- the causes for which it is skipped, or nothing. A single command may be an alarm, so it runs with a warning.
+local function check(task, causes)
+  if task.when == 'failure' and follows_idle_retry(task) then
+    return { why = 'nothing has begun since the retry' }
+  elseif task.reached then
+    return not Beginnings.ever_began(space .. 'task:' .. task.reached) and { ok = task.reached, why = '%s never began' }
+  elseif not (causes.failure or causes.cancel) then
+    return
+  end
+  local undone_at, approval = hmget(task.key, 'undoneAt', 'approval')
+  local before = examine(task.needs, task.workflow, undone_at or '')
+  local on_machines = Beginnings.is_rollout(task.id, task.workflow)
+  if task.when == 'always' then
+    local would_ask = causes.cancel and task.unapproved and not decoded(approval).state
+    return (on_machines or would_ask) and not before.any
+      and { failure = causes.failure, cancel = causes.cancel, why = NOTHING_BEGAN }
+  elseif guarded_work_began(before, on_machines) then
+    return
+  elseif on_machines then
+    return { why = NOTHING_BEGAN }
+  end
+  warn(task)
+end
+
+local ended = {}
+local function have_ended(needs)
+  if ended[needs] == nil then
+    ended[needs] = true
+    for _, id in ipairs(decoded(needs)) do
+      ended[needs] = ended[needs] and Status.final[hmget(space .. 'task:' .. id, 'status')] or false
+    end
+  end
+  return ended[needs]
+end
+
+-- Called when a handler is retried. `task` has the fields from before. If it is retried alone, it follows no retry.
+local function on_retry(task)
+  if task.status == 'SUCCESS' then
+    redis.call('HSET', task.key, 'undoneAt', Time.stamp)
+  end
+  if have_ended(task.needs) then
+    redis.call('HDEL', task.key, 'undoesSince')
+  end
+end
+
+-- Called with a step that waits again because the work before it runs again.
+local function follow_retry(key)
+  if hmget(key, 'when') == 'failure' then
+    redis.call('HSET', key, 'undoesSince', Time.stamp)
+  end
+end
+
+return { check = check, on_retry = on_retry, follow_retry = follow_retry }
