@@ -6,7 +6,7 @@ from functools import cache, partial
 
 from common.domain.errors import DtsError
 from common.features.stage5.jobs.revisions import older_revision_notes, retried_runs
-from common.features.stage5.run_warnings import NEWER_RUN, ROLLED_BACK
+from common.features.stage5.run_warnings import AT_START, NEWER_RUN, ROLLED_BACK
 from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.retry_progress import AFRESH, drops_progress
 from common.features.workflows.steps import with_steps
@@ -44,12 +44,15 @@ def revision_notes(place: TaskConnection, *, task_ids: Sequence[str] = (), workf
 
 
 def retry_warnings(place: TaskConnection, *, task_ids: Sequence[str] = (), workflow_id: str = "") -> Iterator[str]:
-    """Yield the warnings that retries have given to this workflow, or to those of these tasks."""
+    """Yield the warnings that retries have given to this workflow, or to these tasks and their workflows."""
     with suppress(DtsError):
-        run_ids = {workflow_id, *(task.workflow for task in map(place.tasks.get, task_ids[:CHECKED]) if task)}
+        tasks = [task for task in map(place.tasks.get, task_ids[:CHECKED]) if task]
+        for task in tasks:
+            yield from (f"Warning: {own.message}." for own in task.warnings if own.kind in AT_START)
+        run_ids = {workflow_id, *(task.workflow for task in tasks)}
         for run_id in sorted(filter(None, run_ids)):
             for warning in (place.tasks.workflow(run_id) or {}).get("warnings", ()):
-                if warning["kind"] in (NEWER_RUN, ROLLED_BACK):
+                if warning["kind"] in (NEWER_RUN, ROLLED_BACK, *AT_START):
                     yield f"Warning: {warning['message']}."
 
 

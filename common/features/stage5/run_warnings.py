@@ -21,6 +21,9 @@ CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
 ALLOWED_FAILURE = "allowed-failure"
 NOTHING_BEGUN = "nothing-begun"
 ROLLED_BACK, NEWER_RUN, RESTORED = "rolled-back", "newer-run", "restored"
+OVERLAP, NOT_SCHEDULED = "overlap", "not-scheduled"
+AT_START = (OVERLAP, NOT_SCHEDULED)
+"""The kinds that a run gets when it is started or retried, so that there is still time to cancel it."""
 Warnings = tuple[RunWarning, ...]
 
 
@@ -40,11 +43,11 @@ def decode_warnings(text: str | None) -> Warnings:
 
 
 def task_warnings(fields: Mapping[str, str]) -> Warnings:
-    """Return the warnings in a task's hash. They count once it has succeeded, but one about progress at once."""
+    """Return the warnings in a task's hash. Most kinds count only once it has succeeded."""
     warnings = decode_warnings(fields.get("warnings"))
     if fields.get("status") == "SUCCESS" or not warnings:
         return warnings
-    return tuple(warning for warning in warnings if warning.kind == DROPPED)
+    return tuple(warning for warning in warnings if warning.kind in (DROPPED, *AT_START))
 
 
 def upload_lost(agent: str) -> str:
@@ -74,6 +77,15 @@ def restored() -> str:
     return phrase("run-warning.restored", english)
 
 
+def not_scheduled() -> str:
+    """Return the message about a run that relies on a scheduled time, and has none."""
+    english = (
+        "it reads TASK_SCHEDULED_AT, which is empty because no schedule has started this run; "
+        "take the day from a parameter with `type: date` instead"
+    )
+    return phrase("run-warning.not-scheduled", english)
+
+
 def without_advice(message: str) -> str:
     """Return the part of a message about a left-out machine that is the same in each run."""
     return str(values_of(message)[0]) if id_of(message) == "later.advice" else message
@@ -89,6 +101,8 @@ def _message(record: Mapping[str, Any]) -> str:
         return _about_failure(record)
     if record["kind"] in (STALE_VALUE, ROLLED_BACK, NEWER_RUN, RESTORED):
         return _about_old_work(record)
+    if record["kind"] in AT_START:
+        return _about_start(record)
     if "message" in record:
         message = str(record["message"])
         phrases = {
@@ -98,6 +112,16 @@ def _message(record: Mapping[str, Any]) -> str:
         }
         return phrases.get(record["kind"], message)
     return _about_agent(record)
+
+
+def _about_start(record: Mapping[str, Any]) -> str:
+    if record["kind"] == NOT_SCHEDULED:
+        return not_scheduled()
+    english = (
+        "it was started before {} had ended, which a schedule's `overlap` does not prevent. "
+        "Give the job `oneAtATime: true`, or `oneAtATime: false` if its runs may overlap"
+    )
+    return phrase("run-warning.overlap", english, record["other"])
 
 
 def _about_failure(record: Mapping[str, Any]) -> str:

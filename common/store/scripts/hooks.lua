@@ -30,6 +30,7 @@ local NewFiles = require 'stage5.new_files'
 local NewerRuns = require 'stage5.newer_runs'
 local Notifications = require 'stage5.notifications'
 local OldRuns = require 'stage5.old_runs'
+local Overlaps = require 'stage5.overlaps'
 local ProjectIndexes = require 'stage5.project_indexes'
 local ProjectLists = require 'stage5.project_lists'
 local Queue = require 'lib.queue'
@@ -410,6 +411,7 @@ function Hooks.started.task(task, agent_name)
   end
   if task.job then
     NewerRuns.on_work(task.id, agent_name)
+    Overlaps.on_start(task)
   end
 end
 
@@ -675,6 +677,10 @@ function Hooks.retried.task(task, call)
   end
   if task.submittedBy then
     Descendants.open_descendant(task.id, task.submittedBy)
+  end
+  if task.job then
+    Overlaps.on_retry(task)
+    Runs.warn_of_missing_time(task)
   end
   if task.itemOf then
     Items.on_item_retry(task.key, task.itemOf)

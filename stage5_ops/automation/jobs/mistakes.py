@@ -10,6 +10,7 @@ from common.features.admission.checks import MOST
 from common.features.admission.field_mistakes import label_mistakes
 from common.features.admission.mistake import COMMENT, Mistake, Path
 from common.features.schedules.mistakes import mistakes_of_schedule, schedule_mistakes
+from common.features.schedules.runs import SCHEDULED_AT
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.function_names import tasks_by_path
 from common.features.workflows.mistakes import task_mistakes, unused_files
@@ -19,6 +20,7 @@ from common.text.phrases import phrase
 from stage5_ops.automation.jobs.field_mistakes import job_field_mistakes
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.parameter_uses import script_and_words
+from stage5_ops.automation.jobs.scheduled_time import relies_on_scheduled_time
 from stage5_ops.automation.jobs.script_mistakes import script_mistakes
 from stage5_ops.automation.jobs.values import variable_of
 
@@ -85,6 +87,12 @@ def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator
         yield from _single_quoted(place, script)
     if task.type in ("SHELL", "PYTHON"):
         yield from _unset(place, script, task, variables)
+    if relies_on_scheduled_time(task):
+        english = (
+            "TASK_SCHEDULED_AT is empty in a run that no schedule starts. "
+            "Give the job `params: {{day: {{type: date, default: today}}}}`, and read PARAM_DAY instead"
+        )
+        yield Mistake(place, SCHEDULED_AT, phrase("job.scheduled-at", english))
 
 
 def _texts(path: Path, value: object) -> Iterator[tuple[Path, str]]:

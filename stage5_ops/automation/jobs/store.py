@@ -203,7 +203,7 @@ def summary_of(job: Job) -> Document:
         "keep": parse_duration(job.keep) if job.keep else None,
         # For earlier runs (common/store/scripts/stage5).
         **({"approval": strictest(job.approvals).rule("task"), "freeSteps": free} if job.approvals else {}),
-        **({"oneAtATime": True} if job.one_at_a_time else {}),
+        **({} if job.one_at_a_time is None else {"oneAtATime": job.one_at_a_time}),
         **({"anyInput": True} if job.any_input else {}),
         **({"after": {"job": job.after.job, "when": job.after.when}} if job.after else {}),
     }

@@ -42,6 +42,8 @@ class JobRun:
     """Counts the job's runs from 1; the store sets it. A step has that of its run. 0 for runs from before 0.7.0."""
     commit: str = field(default="", compare=False)
     """The git commit of its revision, if that has one; the store sets it."""
+    reads_scheduled_at: bool = field(default=False, compare=False, kw_only=True)
+    """Whether the command of a new task relies on TASK_SCHEDULED_AT. The store warns its run if that is missing."""
 
     def document(self) -> "JobRunDocument":
         return {
@@ -114,6 +116,8 @@ def encode_job(run: JobRun) -> list[str]:
     flat = ["job", run.job_id, "jobRevision", str(run.revision), *run.cause, "jobParams", compact_json(run.params)]
     if run.approval:
         flat += ["approval", compact_json(run.approval), "unapproved", "1", "linked", "1", "stage5", "1"]
+    if run.reads_scheduled_at:
+        flat += ["readsScheduledAt", "1"]
     return [*flat, "jobStartedBy", run.started_by, *(("jobRequest", run.request) if run.request else ())]
 
 

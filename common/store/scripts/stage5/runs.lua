@@ -2,6 +2,7 @@
 -- The run of a job has the fields `job` and `jobRevision`.
 local Borders = require 'stage5.borders'
 local Followers = require 'stage5.followers'
+local Overlaps = require 'stage5.overlaps'
 local People = require 'stage5.people'
 local Time = require 'lib.time'
 local Warnings = require 'stage5.warnings'
@@ -93,6 +94,15 @@ local function number_run(job, revision, name)
   add_run(job, name)
 end
 
+-- Warns the run of a new or retried task whose command relies on TASK_SCHEDULED_AT, if no schedule has set that.
+local function warn_of_missing_time(task)
+  if hmget(task.key, 'readsScheduledAt') and not decoded(hmget(task.key, 'env')).TASK_SCHEDULED_AT then
+    -- Older processes can show only the `message`.
+    Warnings.add_warnings(task.workflow and space .. 'workflow:' .. task.workflow or task.key,
+      '{"kind":"not-scheduled","message":"it reads TASK_SCHEDULED_AT, which is empty in this run"}\n')
+  end
+end
+
 -- Called with a new task that has a job.
 local function on_create(task)
   local outer_job, followers, parent, number, commit
@@ -108,6 +118,12 @@ local function on_create(task)
     number_run(task.job, task.jobRevision, 'task:' .. task.id)
   elseif number then
     redis.call('HSET', task.key, 'jobNumber', number, unpack(commit and { 'jobCommit', commit } or {}))
+  end
+  if not task.workflow then
+    Overlaps.on_begin(task.job, 'task:' .. task.id)
+  end
+  if task.readsScheduledAt then
+    warn_of_missing_time(task)
   end
 end
 
@@ -133,6 +149,7 @@ local function on_create_workflow(run)
   if run.job then
     number_run(run.job, run.jobRevision, 'workflow:' .. run.id)
     Followers.link_run(run)
+    Overlaps.on_begin(run.job, 'workflow:' .. run.id)
     if hmget(run.key, 'warnings') then
       Warnings.mark_job_of(run.key)
     end
@@ -151,4 +168,5 @@ end
 return {
   refuse_task = refuse_task, refuse_workflow = refuse_workflow, watch_lateness = watch_lateness, on_create = on_create,
   note_schedulers = note_schedulers, on_create_workflow = on_create_workflow, follow_late_run = follow_late_run,
+  warn_of_missing_time = warn_of_missing_time,
 }

@@ -106,6 +106,7 @@ def run(ctx: click.Context, /, **options: Any) -> None:
         started, values = _start(api, job, typed, options["request_id"])
         with reporting_stored(f"Run {started.run_id}", _as_run(started).ref.show_command):
             _note_dates(job, values, started)
+            _note_warnings(started)
             _note(api.place, started, waits=options["wait"])
             if options["wait"]:
                 from dts_tools.cli.following import follow_run
@@ -175,6 +176,14 @@ def _note_dates(job: "JobDocument", sent: Mapping[str, Value], started: "Started
         local = str(datetime.now().astimezone().date() + timedelta(RELATIVE_DAYS[str(word)]))
         if local != day and not started.existed:
             print_note(f"Warning: on this machine, {word} is {local}. For that day, give -p {name}={local}.")
+
+
+def _note_warnings(started: "Started") -> None:
+    from common.features.stage5.run_warnings import AT_START
+
+    for warning in started.warnings:
+        if warning.kind in AT_START:
+            print_note(f"Warning: {warning.message}.")
 
 
 def _note(place: "TaskConnection", started: "Started", *, waits: bool) -> None:
