@@ -22,6 +22,20 @@ local function finish(key)
   Shared.advance(hmget(key, 'queue') or queue, project)
 end
 
+-- A test has arrived at `url`, so the messages of this project that were refused there are due again.
+local function free_queues(url, of_project)
+  local timers = Shared.timers_key(of_project)
+  for _, other in ipairs(redis.call('ZRANGE', timers, 0, -1)) do
+    local first = Shared.prefix .. (redis.call('LINDEX', Shared.queue_key(other), 0) or '')
+    local its_url, refusal, not_before = hmget(first, 'url', 'error', 'notBefore')
+    -- Without `notBefore`, a sender has it now.
+    if not_before and refusal ~= '' then
+      -- Another URL may be the same receiver, in a secret or in DTS_NOTIFY_URL. It gets its shortest wait.
+      redis.call('ZADD', timers, 'LT', its_url == url and Time.now_text or not_before, other)
+    end
+  end
+end
+
 state = outcome
 if state == 'invalid' then
   state = redis.call('LLEN', Shared.queue_key(queue)) > 1 and 'failed' or 'waiting'
@@ -39,6 +53,12 @@ if state == 'waiting' then
   return 'OK'
 end
 finish(notification)
+if state == 'sent' and hmget(notification, 'event') == 'test' then
+  -- The server's receivers also have queues in other projects.
+  for _, name in ipairs(project == 'default' and redis.call('SMEMBERS', space .. 'notifications:sending') or { project }) do
+    free_queues(hmget(notification, 'url'), name)
+  end
+end
 -- It has also reported those that take_turn combined with it.
 for other in string.gmatch(state == 'sent' and hmget(notification, 'combined') or '', '%S+') do
   if hmget(Shared.prefix .. other, 'state') == 'waiting' then

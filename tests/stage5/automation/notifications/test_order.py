@@ -153,10 +153,25 @@ def test_a_new_message_ends_a_long_wait_unless_the_receiver_asked_for_it(
     for _ in range(6):
         harness.notifies(3600)
     receiver.status = 200
-    assert harness.tests(receiver.url)["state"] == "sent"
     harness.ends("job", well=True)
     harness.notifies(60)
-    assert types(receiver)[7:] == ([] if asked else [FAILED, RECOVERED])
+    assert types(receiver)[6:] == ([] if asked else [FAILED, RECOVERED])
+
+
+@pytest.mark.parametrize("is_default", [False, True])
+def test_a_successful_test_frees_the_waiting_messages(
+    harness: NotificationHarness, receiver: WebhookReceiver, is_default: bool
+) -> None:
+    harness.set(notify_url=receiver.url)
+    receiver.status = 500
+    harness.ends("job", notify=None if is_default else receiver.url)
+    for _ in range(6):
+        harness.notifies(3600)
+    harness.tests(receiver.url)
+    harness.notifies(60 * is_default)
+    receiver.status = 200
+    harness.tests(receiver.url)
+    assert types(receiver)[6:] == ["test", "test", FAILED]
 
 
 def test_a_receiver_that_hangs_does_not_delay_its_teams_other_one(
