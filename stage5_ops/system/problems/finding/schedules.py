@@ -82,11 +82,8 @@ class ScheduleCheck:
             if all(held.task.unreachable_since for held in holders.tasks) and not reported:
                 return
             summary, advice = _behind_limit(suspect, holders)
-        elif int(suspect.replaced or 0) >= REPLACED:
-            summary, advice = _always_replaced(suspect, run)
-        elif suspect.waits_for != "approval" and self._has_skipped_for_a_day(suspect, survey.now):
-            text = "The schedule {} has skipped its times for over a day, because its run of {} has not ended."
-            summary, advice = phrase("found.hangs", text, suspect.id, minute(suspect.created_at)), _give_up(run)
+        elif texts := self._lasts_too_long(survey, suspect, run):
+            summary, advice = texts
         else:
             return
         survey.explained.update((suspect.run, f"schedule:{suspect.id}"))
@@ -100,6 +97,19 @@ class ScheduleCheck:
             schedules=(suspect.id,),
             jobs=(suspect.job,) if suspect.job else (),
         )
+
+    def _lasts_too_long(self, survey: Survey, suspect: Suspect, run: RunRef) -> tuple[str, str] | None:
+        """Return the summary and the advice, if the run is a problem although no limit holds it up."""
+        # With `overlap: replace`, the waiting run is always new. The delay of all problems still applies.
+        has_waited = survey.now - to_seconds_or_zero(suspect.created_at) >= survey.settings.problem_after
+        if suspect.waits_for.startswith("run:") and (has_waited or suspect.replaced):
+            return _behind_run(suspect)
+        if int(suspect.replaced or 0) >= REPLACED:
+            return _always_replaced(suspect, run)
+        if suspect.waits_for != "approval" and self._has_skipped_for_a_day(suspect, survey.now):
+            text = "The schedule {} has skipped its times for over a day, because its run of {} has not ended."
+            return phrase("found.hangs", text, suspect.id, minute(suspect.created_at)), _give_up(run)
+        return None
 
     def _has_skipped_for_a_day(self, suspect: Suspect, now: float) -> bool:
         created = to_seconds_or_zero(suspect.created_at)
@@ -179,6 +189,13 @@ def _behind_limit(suspect: Suspect, holders: Holders) -> tuple[str, str]:
     summary, oldest = phrase("found.behind-limit", text, suspect.id, holders.text), holders.tasks[0]
     text = "`dts logs {}` shows what the oldest does. If it hangs, end it with `{}`, and give it a shorter `timeout`."
     return summary, phrase("found.behind-limit-do", text, oldest.task.task_id, oldest.run.cancel_command)
+
+
+def _behind_run(suspect: Suspect) -> tuple[str, str]:
+    name = suspect.waits_for.removeprefix("run:")
+    text = "The schedule {} can't keep its times, because its run waits for the run {} (oneAtATime)."
+    # Commands take the name of a run like an id of either kind.
+    return phrase("found.behind-run", text, suspect.id, name), _give_up(RunRef("workflow", name))
 
 
 def _always_replaced(suspect: Suspect, run: RunRef) -> tuple[str, str]:

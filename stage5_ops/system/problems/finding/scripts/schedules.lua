@@ -39,12 +39,12 @@ local function full_limit(id, limits, limited_by)
   end
 end
 
--- Notes in `state` what the tasks of a run do, also its items and child runs: `open`, `running`, `approval`, `limit`.
--- It stops at the first task that an agent has, or after MOST_OPEN tasks that have not ended.
+-- Notes in `state` what the tasks of a run do, also its items and child runs: `open`, `running`, `approval`, `limit`,
+-- `behind`. It stops at the first task that an agent has, or after MOST_OPEN tasks that have not ended.
 local MOST_OPEN = 50
 local function inspect(id, state)
-  local status, limits, limited_by, unapproved, waits_for, items_made, child =
-    hmget(task_prefix .. id, 'status', 'limits', 'limitedBy', 'unapproved', 'waitsFor', 'itemsMade', 'child')
+  local status, limits, limited_by, unapproved, waits_for, items_made, child, behind =
+    hmget(task_prefix .. id, 'status', 'limits', 'limitedBy', 'unapproved', 'waitsFor', 'itemsMade', 'child', 'behind')
   local inner = {}
   if not status then
     for name in string.gmatch(Workflows.step_names(workflow_prefix .. id), '%S+') do
@@ -53,6 +53,7 @@ local function inspect(id, state)
   elseif not Status.final[status] then
     state.open, state.running = state.open + 1, status ~= 'PENDING'
     state.approval = state.approval or unapproved and not waits_for
+    state.behind = state.behind or behind
     state.limit = state.limit or full_limit(id, limits, limited_by)
     inner = items_made and redis.call('SRANDMEMBER', select(2, Groups.group_keys(id)), MOST_OPEN) or { child or nil }
   end
@@ -70,7 +71,8 @@ local function open_run(run)
   local state = { open = 0 }
   local kind = inspect(run, state)
   local created, job = hmget((kind == 'task' and task_prefix or workflow_prefix) .. run, 'createdAt', 'job')
-  local waits_for = not state.running and (state.limit and 'limit:' .. state.limit or state.approval and 'approval')
+  local waits_for = not state.running
+    and (state.limit and 'limit:' .. state.limit or state.behind and 'run:' .. state.behind or state.approval and 'approval')
   return state.open > 0 and kind, created, job, waits_for
 end
 

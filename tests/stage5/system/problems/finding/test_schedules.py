@@ -110,3 +110,17 @@ def test_three_replaced_runs_in_a_row_are_a_problem_until_one_ends(system: Watch
     assert system.problems() == []
     system.fire("sync")
     assert system.problems() == []
+
+
+@pytest.mark.parametrize("overlap", ["skip", "replace"])
+def test_a_schedule_that_waits_for_its_turn_is_stuck(system: Watched, overlap: str) -> None:
+    jobs = StoreJobs.on(system.service)
+    jobs.put_job("release", Job.of({"workflow": {"tasks": {"a": PLAIN}}, "oneAtATime": True}), "test")
+    jobs.run_job("release", {}, "test")
+    system.store.promote("leader")
+    (holder,) = system.start(ready_ids(system), "db1", "b")
+    skip_a_time(system, job="release", overlap=overlap)
+    system.ahead = 600 if overlap == "skip" else 0
+    assert "`dts cancel release#1`" in system.only("schedule-stuck:sync").advice
+    system.end(holder, Result(Status.SUCCESS))
+    assert system.problems() == []
