@@ -9,7 +9,10 @@ from typing import Any
 
 from common.clock import Clock
 from common.domain.errors import DtsError
+from common.domain.status import Status
 from common.domain.tracing import as_server
+from common.features.notifications.receivers import Notify
+from stage5_ops.automation.notifications.streaks import FailureStreak
 from stage5_ops.base.runs import shown_state
 from stage5_ops.console.alarms import Alarm, is_lost, is_stopping, late, outage
 from stage5_ops.console.caching_service import Stale
@@ -171,3 +174,19 @@ def _abbreviate(names: Sequence[str]) -> str:
 def shown_with(status: str, warnings: Sequence[object] | bool | None) -> str:
     """Return the name of a status in texts and styles, where a success with warnings has its own."""
     return shown_state({"status": status, "warnings": warnings})
+
+
+def update_streak(row: FailureStreak, status: Status, notify: Notify) -> tuple[FailureStreak, str]:
+    """Return the row after one more end, and the event to report: 'failed', 'recovered', 'succeeded' or ''.
+
+    A row of failures is reported once. A success that is reported as 'recovered' is not reported again. Cancelled runs
+    are neither failures nor successes.
+    """
+    if status is Status.FAILED:
+        failures = row.failures + 1
+        due = not row.reported and failures >= notify.after
+        return FailureStreak(failures, row.reported or due), "failed" if due and "failed" in notify.on else ""
+    if status is Status.SUCCESS:
+        events = ("recovered", "succeeded") if row.reported else ("succeeded",)
+        return FailureStreak(), next((event for event in events if event in notify.on), "")
+    return row, ""

@@ -1051,7 +1051,8 @@ RENAMED = {
     "stage5_ops.automation.notifications.streaks": {
         "Row": "FailureStreak",
         "body_of": "webhook_body",
-        "follow": "update_streak",
+        "follow": "stage5_ops.compatibility:update_streak",
+        "update_streak": "stage5_ops.compatibility:update_streak",
     },
     "stage5_ops.console.alarms": {
         "ARCHIVE_LATE": "stage5_ops.compatibility:ARCHIVE_LATE",

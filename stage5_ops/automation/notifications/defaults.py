@@ -1,4 +1,4 @@
-"""DefaultReceivers: who gets the messages of a project that name no receiver. Internal."""
+"""DefaultReceivers: the receivers of a project's runs that name none, and the addresses of all. Internal."""
 
 from collections.abc import Mapping, Sequence
 from functools import cached_property
@@ -7,16 +7,20 @@ from common.features.notifications.receivers import Notify, secret_of
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import Project, read_projects
 from common.store.tasks import TaskStore
-from stage5_ops.access.secrets.store import SecretStore
+from stage5_ops.access.secrets.checks import why_refused
+from stage5_ops.access.secrets.store import Secret, SecretStore
 from stage5_ops.automation.notifications.audience import parse_receivers
+from stage5_ops.automation.notifications.failing.record import Address
+from stage5_ops.automation.notifications.streaks import digest
 
 
 class DefaultReceivers:
-    """Reads each project once, so create one for each round. Thread-safe; raises Unavailable."""
+    """Reads each project and secret once, so create one for each round. Thread-safe; raises Unavailable."""
 
     def __init__(self, store: TaskStore, of_server: Sequence[Notify]) -> None:
         self._store, self.of_server = store, list(of_server)
         self._own: dict[str, list[Notify]] = {"": [], DEFAULT_PROJECT: []}
+        self._secrets: dict[str, Mapping[str, Secret]] = {}
 
     @cached_property
     def projects(self) -> Mapping[str, Project]:
@@ -35,3 +39,22 @@ class DefaultReceivers:
     def of(self, project: str) -> list[Notify]:
         """Return the project's own receivers; without any, those of DTS_NOTIFY_URL."""
         return self.own(project) or self.of_server
+
+    def address_of(self, receiver: Notify) -> Address:
+        """Identify any receiver. No secret is decrypted, so setting one again counts as a change."""
+        sealed = [secret.record.sealed for secret in self._secret_of(receiver).values()]
+        places = (str(number) for number, default in enumerate(self.of_server) if default is receiver)
+        return Address(digest(ascii([receiver.url, receiver.headers, sealed])), digest(next(places, receiver.url)))
+
+    def may_use(self, receiver: Notify, job_id: str, project: str) -> bool:
+        """Return whether a message about this job alone could be sent to the receiver."""
+        name = secret_of(receiver.url)
+        if not name or any(receiver is own for own in self.own(project)):
+            return True
+        return not why_refused([name], self._secret_of(receiver), job_id)
+
+    def _secret_of(self, receiver: Notify) -> Mapping[str, Secret]:
+        name = secret_of(receiver.url)
+        if name and name not in self._secrets:
+            self._secrets[name] = SecretStore(self._store).read([name])
+        return self._secrets.get(name, {})

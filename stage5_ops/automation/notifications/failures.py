@@ -2,7 +2,8 @@
 
 import json
 import logging
-from collections.abc import Iterator, Sequence
+import re
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import pairwise
@@ -18,7 +19,8 @@ from common.features.workflows.steps import failure_path, label, steps_of
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.audience import parse_receivers
-from stage5_ops.automation.notifications.streaks import for_run
+from stage5_ops.automation.notifications.failing.rule import Cause
+from stage5_ops.automation.notifications.streaks import digest, for_run
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
@@ -47,6 +49,19 @@ def cause_fields(store: TaskStore, run: RunRef, attempt: int | None, at: str) ->
         log.warning("the message about %s lacks the cause, which can't be read: %s", run.id, error)
         return {}
     return {"failedTask": cause["taskId"], "failedStep": step, "stepError": cause["error"] or "", "lastLine": line}
+
+
+def cause_of(data: Mapping[str, Any]) -> Cause:
+    """Return the cause in the data of a message. Words with digits don't count, because most are times or ids."""
+    step = data.get("failedStep", "")
+    step_error = data.get("stepError", "")
+    # The machine or item that fails first differs from run to run.
+    step_name = re.split(r"[ .]", step)[0]
+    exit_code = data.get("exitCode") or re.findall(r"^exit code (\d+)", step_error)
+    kind = f"{step_name} {data.get('reason')} {exit_code}"
+    words = f"{step_error or data.get('error')} {data.get('lastLine', '')}".split()
+    text = " ".join(word for word in words if not re.search(r"\d", word))
+    return Cause(digest(kind), digest(f"{kind} {step} {text}"))
 
 
 def tasks_at(store: TaskStore, tasks: Sequence[StepDocument], at: str) -> list[StepDocument]:

@@ -15,6 +15,7 @@ KEYS = {
     "notifications:all": ("zset", "ids of all notifications, by when they were created (ms)"),
     "notifications:of:<id>": ("zset", "the same for those of a project; expires"),
     "notifications:chat:<id>": ("hash", "when a chat got its last messages, by the digest of its URL; expires"),
+    "notifications:reminded": ("hash", "for each project, when its receivers were last reminded of failing jobs"),
     "notification:<id>": ("hash", "a notification: where it goes, what it says, its tries; expires"),
 }
 """The type and content of each key, for `dts doctor` and the documentation."""
@@ -31,6 +32,7 @@ class NotificationKeys:
         self.chat_prefix = f"{keys.namespace}notifications:chat:"
         self.notification_prefix = f"{keys.namespace}notification:"
         self.projects = f"{keys.namespace}notifications:projects"
+        self.reminded = f"{keys.namespace}notifications:reminded"
         self.sending = f"{keys.namespace}notifications:sending"
         self.queue_prefix = f"{keys.namespace}notifications:queue:"
         self.next_prefix = f"{keys.namespace}notifications:next:"

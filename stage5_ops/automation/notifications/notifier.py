@@ -18,7 +18,7 @@ from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.delivery.webhooks import InvalidMessage, NotSent
 from stage5_ops.automation.notifications.rate_limiter import Postponed
 from stage5_ops.automation.notifications.store import NotificationStore, StoredNotification
-from stage5_ops.automation.notifications.streaks import TEST
+from stage5_ops.automation.notifications.streaks import REMINDER, TEST
 
 log = logging.getLogger("dts.notifications")
 
@@ -171,6 +171,10 @@ class Notifier(Service):
             again = retry_delay(stored.tries, error.again_after) * random.uniform(1.0, 1.1)
             final = error.final or stored.event == TEST
             invalid = isinstance(error, InvalidMessage) and stored.tries >= INVALID_TRIES
+            if stored.event == REMINDER:
+                # A program may not know this type. It must delay no failure, and the next day brings another one.
+                invalid = True
+                final = final or stored.tries >= INVALID_TRIES
             state = "failed" if final else "invalid" if invalid else "waiting"
             return _Tried(state, str(error), again, error.answer, max(SOONEST, error.again_after))
         return _Tried("sent", answer=answer)

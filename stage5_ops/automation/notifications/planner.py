@@ -11,7 +11,8 @@ from common.domain.tracing import as_caller
 from common.features.notifications.receivers import Notify
 from common.process.service import Service
 from common.store.tasks import TaskStore
-from stage5_ops.automation.notifications.rules import NotificationRules, Plan
+from stage5_ops.automation.notifications.plan import Plan
+from stage5_ops.automation.notifications.rules import NotificationRules
 from stage5_ops.automation.notifications.store import (
     NotificationStore,
     Outcome,

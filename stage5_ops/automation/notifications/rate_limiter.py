@@ -1,5 +1,6 @@
 """ChatRateLimiter: keeps all task-managers together below the rate of each chat, and combines bursts. Internal."""
 
+import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from hashlib import sha256
@@ -63,7 +64,14 @@ def _named(first: Mapping[str, Any], others: Sequence[StoredNotification]) -> li
 
 
 def _subject(body: Mapping[str, Any]) -> str:
-    """Return whose state a message reports; '' if it reports none. The runs of a schedule are one subject."""
-    (kind, _, event), data = body["type"].partition("."), body["data"]
-    about = data.get("problemId") or data.get(f"{kind}Id", "")
-    return RUN.sub(r"\1\3", about) if event in STATES else ""
+    """Return whose state a message reports; '' if it reports none. The runs of a schedule or job are one subject."""
+    kind, _, event = body["type"].partition(".")
+    data = body["data"]
+    if event not in STATES:
+        return ""
+    about: str = data.get("problemId") or data.get(f"{kind}Id", "")
+    if data.get("newestStatus"):
+        return about
+    if data.get("run") and not RUN.fullmatch(about):
+        return re.sub(r"#\d+", "", data["run"])
+    return RUN.sub(r"\1\3", about)

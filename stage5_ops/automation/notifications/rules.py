@@ -5,8 +5,6 @@ import logging
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import cache, partial
-from hashlib import sha256
 from typing import Any
 
 from common.domain.errors import CorruptTask, InvalidSchedule
@@ -23,20 +21,27 @@ from common.features.stage5.run_warnings import (
     without_advice,
 )
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, OF_PROJECT, project_of_name
+from common.features.stage5.teams.stored_run import StoredRun
 from common.features.workflows.dependencies import workflow_status
 from common.features.workflows.operations import task_documents
 from common.features.workflows.steps import failed_steps
 from common.features.workflows.store import StoredWorkflow
 from common.store.clock import SMALL_STEP
 from common.store.tasks import TaskStore
-from common.text.timestamps import to_seconds
+from common.text.timestamps import to_seconds, to_seconds_or_zero
 from dts_client.status import warning_documents
 from stage5_ops.automation.descendants.family_store import ancestors_of
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.audience import find_subject, parse_receivers
 from stage5_ops.automation.notifications.defaults import DefaultReceivers
-from stage5_ops.automation.notifications.failures import cause_fields, outer_receivers, tasks_at
+from stage5_ops.automation.notifications.failing.jobs import newest_result
+from stage5_ops.automation.notifications.failing.record import Position, Record
+from stage5_ops.automation.notifications.failing.reminders import plan_reminders
+from stage5_ops.automation.notifications.failing.rule import Receivers, Result, on_failure, on_success
+from stage5_ops.automation.notifications.failing.series import Series, find_series
+from stage5_ops.automation.notifications.failures import cause_fields, cause_of, outer_receivers, tasks_at
+from stage5_ops.automation.notifications.plan import Plan
 from stage5_ops.automation.notifications.store import (
     TRIED_FOR,
     FailureCounter,
@@ -44,15 +49,18 @@ from stage5_ops.automation.notifications.store import (
     StoredNotification,
     notification,
 )
-from stage5_ops.automation.notifications.streaks import RUN, FailureStreak, for_run, update_streak, webhook_body
+from stage5_ops.automation.notifications.streaks import REMINDER, RUN, digest, for_run, webhook_body
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import Kind, RunRef
+from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.reader import RunReader
 
 log = logging.getLogger("dts.notifications")
 
-FIELD, NOTICED = "failing", "noticed"
-"""Fields of hashes: failures in a row, and the end of a workflow that was noticed last."""
+NOTICED = "noticed"
+"""The field of a workflow with the end that was noticed last."""
+MOST_REMINDED = 200
+"""How many jobs a reminder names."""
 LAST = 100
 """How many entries of a schedule's history are searched for a missed time."""
 PAYLOAD_FIELDS = ("taskId", "name", "workflow", "status", "attempt", "agent", "reason", "exitCode", "error")
@@ -77,6 +85,18 @@ class EndEvent:
     outer: Sequence[Notify] = ()
     """For a child run, the receivers of the runs around it."""
     project: str = DEFAULT_PROJECT
+    whole: StoredRun = field(default_factory=lambda: StoredRun({}))
+    """The run itself, or for a step its workflow."""
+
+    @property
+    def whole_ref(self) -> RunRef:
+        workflow_id = self.data.get("workflow")
+        return RunRef("workflow", workflow_id) if workflow_id else self.ref
+
+    @property
+    def step(self) -> str:
+        """For a step, a dot and its name."""
+        return self.run.removeprefix(self.whole_ref.id)
 
     @property
     def ref(self) -> RunRef:
@@ -90,19 +110,6 @@ class EndEvent:
             and outer.after <= receiver.after
             for outer in self.outer
         )
-
-
-@dataclass(frozen=True, slots=True)
-class Plan:
-    """What follows from a note, provided that its counts still have the values in `assumed`. Internal."""
-
-    notifications: list[Mapping[str, str]] = field(default_factory=list)
-    counts: list[FailureCounter] = field(default_factory=list)
-    assumed: dict[tuple[str, str], str] = field(default_factory=dict)
-
-    def is_outdated(self, written: Mapping[tuple[str, str], str]) -> bool:
-        places = {(count.owner, count.field) for count in self.counts}
-        return any(written[place] != self.assumed.get(place) for place in places & written.keys())
 
 
 class NotificationRules:
@@ -125,57 +132,125 @@ class NotificationRules:
         """Return what follows from a note; nothing if it is invalid. Raises Unavailable."""
         try:
             payload = json.loads(note)
+            if "remind" in payload:
+                return self._reminders(payload)
             if "event" in payload:
                 return self._reported(payload)
             return self._missed(payload) if "schedule" in payload else self._ended(payload)
         except (ValueError, KeyError, TypeError, CorruptTask, InvalidSchedule) as error:
             # Somebody has changed the data. Without this note, the others can be read.
             log.warning("a notification is not sent, because its data is invalid: %s", error)
-            return Plan()
-
-    def _read_count(self, where: FailureCounter, plan: Plan) -> str:
-        return plan.assumed.setdefault((where.owner, where.field), self._notifications.counted(where) or "")
+            return Plan(self._notifications)
 
     def _ended(self, payload: Mapping[str, Any]) -> Plan:
-        plan = Plan()
+        plan = Plan(self._notifications)
         for end in self._ends(payload):
-            first, schedule = self._count_of(end)
             plan.counts.extend(end.marks)
-            warned = self._warned(end, first, schedule, plan)
-            cause = cache(partial(cause_fields, self._store, end.ref, end.data.get("attempt"), payload["at"]))
-            workflow_id = end.data.get("workflow")
-            ancestors = ancestors_of(self._store, RunRef("workflow", workflow_id) if workflow_id else end.ref)
-            for number, receiver in enumerate(end.receivers):
-                # Each receiver has its own count, because each has its own `after`.
-                where = first._replace(field=f"{first.field}:{number}") if number else first
-                before = FailureStreak.parse(self._read_count(where, plan))
-                rule = for_run(receiver, (workflow_id or end.run) if schedule else "")
-                row, event = update_streak(before, end.status, _for_descendant(receiver) if ancestors else rule)
-                plan.counts.append(where._replace(value=str(row)))
-                event = "" if end.is_left_to_outer_run(event, receiver) else event
-                for name in filter(None, (event, "warning" if receiver in warned else "")):
-                    failures = row.failures or before.failures
-                    data = {**end.data, "schedule": schedule, "failures": failures, "finishedAt": payload["at"]}
-                    data["warnings"] = warning_documents(end.warnings) or None
-                    data |= {"run": self._runs.name_of(end.ref), **ancestors}
-                    data |= cause() if name == "failed" and self._output else {}
-                    body = webhook_body(end.kind, name, payload["at"], data)
-                    job = self._notifications.job_of(end.ref.key(self._store.keys)) if secret_of(receiver.url) else ""
-                    plan.notifications.extend(self._notification(receiver, end.run, body, job, end.project))
+            if end.status is not Status.CANCELLED:
+                self._add_result(end, payload["at"], plan)
         return plan
 
-    def _warned(self, end: EndEvent, counter: FailureCounter, schedule: str, plan: Plan) -> list[Notify]:
+    def _add_result(self, end: EndEvent, at: str, plan: Plan) -> None:
+        """Add the messages about a failure or a success to the plan."""
+        ancestors = ancestors_of(self._store, end.whole_ref)
+        series = None if ancestors else find_series(self._store, end.whole_ref.id, end.whole, self._project_of)
+        schedule = series.id if series and series.schedule and RUN.fullmatch(end.run) else ""
+        cause = cause_fields(self._store, end.ref, end.data.get("attempt"), at) if end.status is Status.FAILED else {}
+        receivers = [*end.receivers, *self._added_receivers(end, series)]
+        addressed = [
+            (for_run(receiver, end.whole_ref.id), self._defaults.address_of(receiver)) for receiver in receivers
+        ]
+        position = Position(end.whole.created_at or at, end.whole.job_number, end.whole_ref.id)
+        result = Result(position, cause_of({**end.data, **cause}), to_seconds(at), is_scheduled=bool(schedule))
+        events, standing = self._apply_rule(end, series, result, addressed, plan)
+        if ancestors:
+            # The success of a descendant would look like that of the whole run.
+            events = ["" if event == "succeeded" else event for event in events]
+        due = [
+            (receiver, event)
+            for receiver, event in zip(receivers, events, strict=True)
+            if event and not end.is_left_to_outer_run(event, receiver)
+        ]
+        due += [(receiver, "warning") for receiver in self._warned(end, series, plan)]
+        for receiver, event in due:
+            data = {**end.data, "schedule": schedule, **standing, "finishedAt": at}
+            data["warnings"] = warning_documents(end.warnings) or None
+            data |= {"run": self._runs.name_of(end.ref), **ancestors}
+            data |= cause if self._output else {}
+            body = webhook_body(end.kind, event, at, data)
+            job = self._notifications.job_of(end.ref.key(self._store.keys)) if secret_of(receiver.url) else ""
+            plan.notifications.extend(self._notification(receiver, end.run, body, job, end.project))
+
+    def _added_receivers(self, end: EndEvent, series: Series | None) -> list[Notify]:
+        """Return the receivers that the job has got since this run was created, like a corrected URL."""
+        if not series or end.step or series.job_id != end.job:
+            return []
+        known = {self._defaults.address_of(receiver).exact for receiver in end.receivers}
+        present = series.receivers(self._store, self._defaults.of(end.project))
+        return [receiver for receiver in present if self._defaults.address_of(receiver).exact not in known]
+
+    def _apply_rule(
+        self, end: EndEvent, series: Series | None, result: Result, receivers: Receivers, plan: Plan
+    ) -> tuple[list[str], dict[str, object]]:
+        """Update the records. Returns the event for each receiver, and the fields that say how the job stands."""
+        keys = self._store.keys
+        addresses = [address for _, address in receivers]
+        run = plan.read_record(end.ref.key(keys), end.ref.key(keys), addresses, result.at)
+        job = Record()
+        if series:
+            old_key = keys.schedule(series.id) if series.schedule else ""
+            job = plan.read_record(series.key(keys), old_key, addresses, result.at, end.step)
+            if job.newest == Position() and not end.step:
+                status = Status.FAILED if job.failures else Status.SUCCESS
+                job.newest = newest_result(self._store, series, status, before=result.at)
+        if to_seconds_or_zero(job.newest.created_at) > result.at:
+            # The clock has gone back.
+            job.newest = Position()
+        newer_status = None
+        if result.position < job.newest:
+            newer_status = Status.FAILED if job.failures else Status.SUCCESS
+        if end.status is Status.FAILED:
+            events = on_failure(job, run, result, receivers)
+            failures = job.failures if result.is_scheduled and not newer_status else run.failures
+        else:
+            failures = job.failures or run.failures
+            events = on_success(job, run, result.position, receivers)
+        plan.write_record(end.ref.key(keys), run)
+        if series:
+            # A step can have thousands of items, so only those that fail keep a record.
+            is_needed = not end.step or job.failures or job.reports
+            plan.write_record(series.key(keys), job if is_needed else Record(), end.step)
+        return events, {"failures": failures, "newestStatus": newer_status}
+
+    def _reminders(self, payload: Mapping[str, Any]) -> Plan:
+        plan = Plan(self._notifications)
+        project = payload["project"]
+        try:
+            reminders = plan_reminders(self._store, self._defaults, project, payload["at"], plan)
+        except ArchiveUnavailable:
+            # The next check leaves another note. This one must not hold up those behind it.
+            return Plan(self._notifications)
+        for reminder in reminders:
+            jobs = [{**failing.document(), "failures": record.failures} for failing, record, _ in reminder.jobs]
+            body = webhook_body(REMINDER, "", payload["at"], {"count": len(jobs), "failing": jobs[:MOST_REMINDED]})
+            first = reminder.jobs[0][0].series
+            plan.notifications.extend(self._notification(reminder.receiver, first.id, body, first.job_id, project))
+        return plan
+
+    def _warned(self, end: EndEvent, series: Series | None, plan: Plan) -> list[Notify]:
         """Return who gets the warnings of a run, and add to the plan what to store about them."""
         # A project has accepted its loans, and a subtask has sent its own message.
         warnings = tuple(warning for warning in end.warnings if warning.kind not in (GUEST, SUBTASK_FAILED))
-        keys, new = self._store.keys, bool(warnings)
-        workflow_id, own_job = end.data.get("workflow"), self._project_of(end.job) == end.project
-        if end.status is not Status.CANCELLED and (schedule or (end.job and not workflow_id and own_job)):
-            owner = keys.schedule(schedule) if schedule else JobKeys(keys).job(end.job)
-            where = FailureCounter(owner, counter.field.replace(FIELD, WARNED, 1))
-            row, new = _update_row(self._read_count(where, plan), warnings)
-            plan.counts.append(where._replace(value=row))
-        receivers = _warning_receivers(end.receivers) if new else []
+        keys = self._store.keys
+        workflow_id = end.data.get("workflow")
+        receivers = _warning_receivers(end.receivers) if warnings else []
+        owner = ""
+        if series and RUN.fullmatch(end.run):
+            owner = series.key(keys)
+        elif end.job and not workflow_id and self._project_of(end.job) == end.project:
+            owner = JobKeys(keys).job(end.job)
+        if owner:
+            receivers = self._with_new_losses(receivers, warnings, FailureCounter(owner, WARNED + end.step), plan)
         if receivers and workflow_id and (stored := self._store.workflows([workflow_id])[0]):
             # The receivers of the workflow get one message at its end, and the others one from its first such task.
             later = {receiver.url for receiver in _warning_receivers(self._of_workflow(stored))}
@@ -184,12 +259,23 @@ class NotificationRules:
             plan.counts.extend(marks)
         return receivers
 
+    def _with_new_losses(
+        self, receivers: Sequence[Notify], warnings: Warnings, row: FailureCounter, plan: Plan
+    ) -> list[Notify]:
+        """Return those who don't know all losses of this run. A run without warnings ends the row."""
+        known = set(plan.read(row.owner, row.field).split()) if warnings else set()
+        # The losses that earlier releases have stored have no address, and count for all receivers.
+        losses = _losses(warnings) - known
+        marks = [{f"{self._defaults.address_of(receiver).exact}:{loss}" for loss in losses} for receiver in receivers]
+        plan.write(row.owner, row.field, " ".join(sorted(known.union(*marks))))
+        return [receiver for receiver, own in zip(receivers, marks, strict=True) if not own <= known]
+
     def _missed(self, payload: Mapping[str, Any]) -> Plan:
         """Return what follows from times of a schedule at which nothing could run."""
         schedule_id = payload["schedule"]
         (stored,) = self._store.schedules([schedule_id])
         if stored is None:
-            return Plan()
+            return Plan(self._notifications)
         schedule, project = stored.schedule, self._project_of(schedule_id)
         own = schedule.notify or (schedule.task or schedule.workflow or schedule).notify or self._of_job(schedule.job)
         receivers = [one for one in parse_receivers(own) or self._defaults.of(project) if "missed" in one.on]
@@ -197,7 +283,7 @@ class NotificationRules:
             # The problem clock-jumped is one message for all schedules.
             receivers = [one for one in receivers if "problem" not in one.on]
         if not receivers:
-            return Plan()
+            return Plan(self._notifications)
         noted = {"at": payload["at"], "outcome": "missed"}
         history = self._store.schedule_history(schedule_id, LAST)
         last: Mapping[str, Any] = next((one for one in reversed(history) if noted.items() <= one.items()), {})
@@ -205,7 +291,7 @@ class NotificationRules:
         data |= {name: last.get(name) for name in ("time", "until", "reason")}
         body = webhook_body("schedule", "missed", payload["at"], data)
         each = (self._notification(receiver, schedule_id, body, schedule.job or "", project) for receiver in receivers)
-        return Plan([fields for one in each for fields in one])
+        return Plan(self._notifications, [fields for one in each for fields in one])
 
     def _follows_jump(self, at: str) -> bool:
         """Return whether the store's clock jumped ahead at this timestamp."""
@@ -221,7 +307,7 @@ class NotificationRules:
         body = webhook_body(subject.kind, event, payload["at"], data | {"run": ref and self._runs.name_of(ref)})
         receivers = subject.receivers(event, self._defaults.of(subject.project))
         each = (self._notification(one, subject.id, body, subject.job_of(one), subject.project) for one in receivers)
-        return Plan([fields for one in each for fields in one])
+        return Plan(self._notifications, [fields for one in each for fields in one])
 
     def _project_of(self, name: str) -> str:
         return project_of_name(name, self._defaults.projects)
@@ -261,18 +347,13 @@ class NotificationRules:
         if receivers:
             numbers = {name: int(payload[name]) for name in ("attempt", "exitCode") if payload.get(name)}
             data = {name: payload.get(name) for name in PAYLOAD_FIELDS} | numbers
-            warnings = (*self._left_out(payload), *task_warnings(payload)) if status is Status.SUCCESS else ()
+            workflow = self._store.workflows([payload["workflow"]])[0] if payload.get("workflow") else None
+            warnings = (*_left_out(payload, workflow), *task_warnings(payload)) if status is Status.SUCCESS else ()
             job = payload.get("job", "")
-            yield EndEvent("task", payload["taskId"], status, receivers, data, (), warnings, job, project=project)
+            whole = workflow or StoredRun(payload)
+            yield EndEvent("task", payload["taskId"], status, receivers, data, (), warnings, job, (), project, whole)
         if payload.get("notifies") == "workflow":
             yield from self._workflow(payload)
-
-    def _left_out(self, payload: Mapping[str, Any]) -> Warnings:
-        """Return the machines that were left out, for the own receivers of a task with `onEach`."""
-        stored = self._store.workflows([payload["workflow"]])[0] if payload.get("workflow") else None
-        if stored and name_of(payload["taskId"], stored.workflow_id).rpartition(".")[0] in stored.each:
-            return stored.warnings(())
-        return ()
 
     def _of_workflow(self, stored: StoredWorkflow) -> list[Notify]:
         return parse_receivers(json.loads(stored.spec_json or "{}").get("notify")) or self._defaults.of(stored.project)
@@ -289,7 +370,7 @@ class NotificationRules:
         tasks = self._store.members(stored)
         status = workflow_status(tasks)
         ended = max((task.finished_at for task in tasks), default="")
-        if payload.get("workflowStatus") == Status.FAILED and status is not Status.FAILED:
+        if payload.get("workflowStatus") == Status.FAILED and (status is not Status.FAILED or ended > payload["at"]):
             # It was retried while its note waited.
             status, ended = Status.FAILED, f"retried after {payload['at']}"
         if not status.final or stored.fields.get(NOTICED) == ended:
@@ -304,20 +385,16 @@ class NotificationRules:
         warnings, job = stored.warnings(tasks) if status is Status.SUCCESS else (), stored.job_id
         shown = data if failed else data | {"error": None}
         outer = list(outer_receivers(self._store, stored, self._defaults.of(stored.project)))
-        yield EndEvent("workflow", workflow_id, status, receivers, shown, marks, warnings, job, outer, stored.project)
-
-    def _count_of(self, end: EndEvent) -> tuple[FailureCounter, str]:
-        """Return where its failures in a row are counted, and its schedule: the runs of a schedule count together."""
-        keys = self._store.keys
-        run = RUN.fullmatch(end.run)
-        if run and self._project_of(run[1]) == end.project and self._store.schedules([run[1]])[0]:
-            return FailureCounter(keys.schedule(run[1]), f"{FIELD}{run[3] or ''}"), run[1]
-        return FailureCounter(end.ref.key(keys), FIELD), ""
+        yield EndEvent(
+            "workflow", workflow_id, status, receivers, shown, marks, warnings, job, outer, stored.project, stored
+        )
 
 
-def _for_descendant(receiver: Notify) -> Notify:
-    """A descendant runs once, so `after` would hide its failure. Its success would look like that of the whole run."""
-    return receiver.model_copy(update={"after": 1, "on": [event for event in receiver.on if event != "succeeded"]})
+def _left_out(payload: Mapping[str, Any], workflow: StoredWorkflow | None) -> Warnings:
+    """Return the machines that were left out, for the own receivers of a task with `onEach`."""
+    if workflow and name_of(payload["taskId"], workflow.workflow_id).rpartition(".")[0] in workflow.each:
+        return workflow.warnings(())
+    return ()
 
 
 def _warning_receivers(receivers: Sequence[Notify]) -> list[Notify]:
@@ -325,24 +402,12 @@ def _warning_receivers(receivers: Sequence[Notify]) -> list[Notify]:
     return [receiver for receiver in receivers if "warning" in receiver.on or "failed" in receiver.on]
 
 
-def _update_row(row: str, warnings: Warnings) -> tuple[str, bool]:
-    """Return the field WARNED after one more run, and whether that run has a new loss.
-
-    A run without warnings ends the row. Another machine or failed step is a new loss. Another file is not, because
-    the names of files often contain the date.
-    """
-    known = set(row.split())
+def _losses(warnings: Warnings) -> set[str]:
+    """Another machine or failed step is another loss. Another file is not, because names often contain the date."""
     named = LEFT_OUT, ALLOWED_FAILURE
-    losses = {
-        _digest(without_advice(warning.message) if warning.kind in named else warning.kind) for warning in warnings
-    }
-    return " ".join(sorted(known | losses)) if losses else "", not losses <= known
+    return {digest(without_advice(warning.message) if warning.kind in named else warning.kind) for warning in warnings}
 
 
 def _receiver_mark(receiver: Notify) -> str:
     """Return the field of a workflow which says that one of its tasks has warned this receiver."""
-    return f"{WARNED}:{_digest(receiver.url)}"
-
-
-def _digest(text: str) -> str:
-    return sha256(text.encode(errors="replace")).hexdigest()[:12]
+    return f"{WARNED}:{digest(receiver.url)}"

@@ -9,6 +9,7 @@ from common.startup.resources import Resources
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.vault import Vault
 from stage5_ops.automation.notifications.delivery.sender import NotificationSender, default_receivers
+from stage5_ops.automation.notifications.failing.reminders import ReminderTimer
 from stage5_ops.automation.notifications.notifier import RENEW_EVERY, REST, Notifier
 from stage5_ops.automation.notifications.planner import NotificationPlanner
 from stage5_ops.automation.notifications.rate_limiter import ChatRateLimiter
@@ -39,7 +40,7 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
 
     service.takes_turn = takes_turn
     work = resources.waker.work(*notifications.work_keys())
-    services = [work.wakes(service), work.wakes(ClaimRenewal(notifier))]
+    services = [work.wakes(service), work.wakes(ClaimRenewal(notifier)), ReminderTimer(store, resources.clock, by)]
     return [*services, ReceiverCheck(store, sender)] if settings.notify_url else services
 
 

@@ -155,6 +155,10 @@ class NotificationStore:
         """Return the oldest notes on which nobody has decided, as JSON. In a backlog, projects take turns."""
         return list(self._scripts.call("next_notes", "", [self._notes], [limit]))
 
+    def request_reminders(self, project: str, by: str) -> None:
+        """Leave the note from which a project's reminders follow. Internal."""
+        self._scripts.call("request_reminders", by, [self._keys.reminded], [project])
+
     def counted(self, count: FailureCounter) -> str | None:
         """Return the value of a count."""
         with redis_errors():

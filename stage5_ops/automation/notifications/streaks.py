@@ -1,11 +1,11 @@
-"""Decides of which failures and successes in a row somebody is notified."""
+"""What the rules of notifications share: the ids of scheduled runs, and the form of a message."""
 
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from hashlib import sha256
 from typing import Any, Self
 
-from common.domain.status import Status
 from common.features.notifications.receivers import Notify
 from common.features.schedules.runs import MANUAL
 
@@ -13,11 +13,13 @@ RUN = re.compile(r"(.+)\.(\d{8}T\d{6}Z)(?:\.run)?(\..+)?")
 """The id of a schedule's run, or of a task of such a workflow."""
 TEST = "test"
 """The type of a notification that only tests its receiver. It is tried once."""
+REMINDER = "schedule.failing"
+"""The type of the daily message about the jobs that still fail."""
 
 
 @dataclass(frozen=True, slots=True)
 class FailureStreak:
-    """The failures in a row of a task, a workflow or a schedule's runs, and whether they were reported."""
+    """Failures in a row, and whether they were reported, as earlier releases have stored them."""
 
     failures: int = 0
     reported: bool = False
@@ -38,20 +40,9 @@ def for_run(receiver: Notify, run_id: str) -> Notify:
     return receiver if scheduled else receiver.model_copy(update={"after": 1})
 
 
-def update_streak(row: FailureStreak, status: Status, notify: Notify) -> tuple[FailureStreak, str]:
-    """Return the row after one more end, and the event to report: 'failed', 'recovered', 'succeeded' or ''.
-
-    A row of failures is reported once. A success that is reported as 'recovered' is not reported again. Cancelled runs
-    are neither failures nor successes.
-    """
-    if status is Status.FAILED:
-        failures = row.failures + 1
-        due = not row.reported and failures >= notify.after
-        return FailureStreak(failures, row.reported or due), "failed" if due and "failed" in notify.on else ""
-    if status is Status.SUCCESS:
-        events = ("recovered", "succeeded") if row.reported else ("succeeded",)
-        return FailureStreak(), next((event for event in events if event in notify.on), "")
-    return row, ""
+def digest(text: str) -> str:
+    """Return 48 bits that identify a text. Internal."""
+    return sha256(text.encode(errors="replace")).hexdigest()[:12]
 
 
 def webhook_body(kind: str, event: str, at: str, data: Mapping[str, Any]) -> dict[str, Any]:

@@ -77,7 +77,7 @@ class RunReader:
         `stuck` has the jobs that a problem holds up. A failure inside the failed run of another of these jobs counts
         only for that outer job.
         """
-        pages = self._of_jobs(self._suspects(job_ids), RunQuery("ended", RUNS_SHOWN)).items()
+        pages = self._of_jobs(self.suspects(job_ids), RunQuery("ended", RUNS_SHOWN)).items()
         job_of = {run.ref: job for job, page in pages for run in page.runs if run.status is Status.FAILED}
         failed = {job_of[ref] for ref in self._outermost(job_of)}
         failed.update(job for job, page in pages if page.trouble or page.still_missed)
@@ -88,7 +88,7 @@ class RunReader:
 
     def missed(self, job_ids: Sequence[str]) -> dict[str, str]:
         """Return the time that each job's schedule has missed since its last result, if any."""
-        pages = self._of_jobs(self._suspects(job_ids), RunQuery("ended", RUNS_SHOWN))
+        pages = self._of_jobs(self.suspects(job_ids), RunQuery("ended", RUNS_SHOWN))
         return {job: page.missed for job, page in pages.items() if page.still_missed}
 
     def find(self, run_id: str) -> RunRef | None:
@@ -187,7 +187,7 @@ class RunReader:
         prefixes = tuple(task_id_of(workflow_id, "") for workflow_id in workflow_ids)
         return [ref for ref in refs if not step_ids.get(ref, "").startswith(prefixes)]
 
-    def _suspects(self, job_ids: Sequence[str]) -> list[str]:
+    def suspects(self, job_ids: Sequence[str]) -> list[str]:
         """Leave out jobs that have no run, or whose newest succeeded, unless their schedule has a problem."""
         store, well = self._store, dict[str, float]()
         for batch in batches(job_ids, BATCH):

@@ -2,7 +2,7 @@
 
 import shlex
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -23,6 +23,8 @@ if TYPE_CHECKING:
     from dts_tools.cli.connection import TaskConnection
 
 COLUMNS = ("problemId", "since", "silencedUntil", "summary", "advice")
+MOST_FAILING = 20
+"""How many failing jobs get a line of their own."""
 SLOW = 15.0
 """After so many seconds without an answer, `dts status` prints advice. A request to a frozen API takes minutes."""
 NO_ANSWER = (
@@ -42,6 +44,7 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     It uses your login, or on the server's machine its data directory. `dts docs troubleshooting` explains each kind.
     In a pipe the columns are: id, since, silenced until, summary, what to do.
     `dts silence ID --for 1d` stops the messages about a problem.
+    It also names the jobs whose newest run has failed, on stderr. They don't change the exit code.
 
     \b
     Examples:
@@ -57,18 +60,21 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
 
     with _open(ctx, redis_url, data) as place:
         found = _ask(place.api) if place.api else _operations(place).problems().document()
+        failing = _read_failing(place)
         now = place.clock.time()
     problems = found["problems"]
     if as_json:
-        print_json(found)
+        print_json({**found, "failing": failing})
     elif not problems:
-        print_note(Cell("No problems.", "green"))
+        print_note(Cell("No problems.", "green") if failing == [] else "The system itself works.")
     elif on_terminal():
         for problem in problems:
             print_details(_details(problem, now))
             print_line("")
     else:
         print_table(COLUMNS, ([problem[name] or "-" for name in COLUMNS] for problem in problems))
+    if failing and not as_json:
+        _note_failing(failing, now)
     present = {problem["problemId"] for problem in problems}
     for silenced in () if as_json else found.get("silences", ()):
         if silenced["problemId"] not in present:
@@ -140,6 +146,35 @@ def _ask(api: "Http") -> Any:
         raise Unreachable(f"the server can't list its problems: {str(error).rstrip('.')}. {NO_ANSWER}") from error
     finally:
         note.cancel()
+
+
+def _read_failing(place: "TaskConnection") -> list[Mapping[str, str]] | None:
+    """Return None if they can't be read. That must not hide the problems, which may be the reason."""
+    from dts_client.errors import DtsError
+    from dts_client.http import Refused
+    from dts_client.problems import PATH
+
+    try:
+        if place.api:
+            return list(place.api.ask("GET", f"{PATH}/failing-jobs")["failing"])
+        return list(_operations(place).failing_jobs())
+    except DtsError as error:
+        if isinstance(error, Refused) and error.code == "NOT_FOUND":
+            # The server is older than this command.
+            return []
+        print_note(f"warning: the failing jobs can't be listed: {error}")
+        return None
+
+
+def _note_failing(failing: Sequence[Mapping[str, str]], now: float) -> None:
+    from dts_tools.cli.views.times import ago
+
+    for job in failing[:MOST_FAILING]:
+        command = shlex.join(["dts", "logs", job["run"]])
+        text = f"The {job['kind']} {job['name']} is failing, last {ago(job['finishedAt'], now)}: {command}"
+        print_note(Cell(text, "yellow"))
+    if others := [job["name"] for job in failing[MOST_FAILING:]]:
+        print_note(Cell(f"Also failing: {', '.join(others)}", "yellow"))
 
 
 def _details(problem: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell | str]]:

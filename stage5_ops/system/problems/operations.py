@@ -14,6 +14,7 @@ from common.features.stage5.teams.scope import is_admin_of, scope
 from common.process.tokens import Role
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
+from stage5_ops.automation.notifications.failing.jobs import FailingDocument, find_failing
 from stage5_ops.base.problems import LONGEST_SILENCE, Problem, ProblemKind, ProblemList, split_id
 from stage5_ops.base.project_refusals import only_for_server
 from stage5_ops.system.problems.deadlocks import StoreDeadlocks
@@ -51,6 +52,11 @@ class StoreProblems(Operations):
     def stored_problems(self) -> ProblemList:
         """Return the list of the last scan at once, however old it is."""
         return problems_of(self._store, ProblemStore(self._store).read().listed(), scope())
+
+    @reads(Role.VIEWER, "GET /api/v1/problems/failing-jobs", project=From.SCOPE)
+    def failing_jobs(self) -> list[FailingDocument]:
+        """List the jobs and schedules whose newest result is a failure, unless they are paused."""
+        return [failing.document() for failing in find_failing(self._store, scope())]
 
     @changes("problem.silence", Role.ADMIN, "POST /api/v1/problems:silence", project=From.SCOPE, result=ANSWER)
     def silence_problem(self, problem_id: str, seconds: float, by: str) -> Answer:

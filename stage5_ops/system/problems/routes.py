@@ -45,6 +45,21 @@ class ProblemsShown(ApiModel):
     without_receiver: list[str] = Field([], description="the caller's projects whose problems are sent to nobody")
 
 
+class FailingJobShown(ApiModel):
+    """A job or schedule whose newest result is a failure."""
+
+    name: str
+    kind: str = Field(description="`job` or `schedule`")
+    run: str = Field(description="the run that has failed, like backup#7, or its id")
+    finished_at: str
+
+
+class FailingJobsShown(ApiModel):
+    """The failing jobs and schedules, by name."""
+
+    failing: list[FailingJobShown]
+
+
 class Silence(ApiModel):
     """A time without messages about a problem."""
 
@@ -69,6 +84,12 @@ ROUTES = [
         lambda found, _: found.document(),
         named="listProblems",
         about="List what needs a person now. If that can't be checked, a problem has the kind `check-failing`.",
+    ),
+    plain_route(
+        StoreProblems.failing_jobs,
+        ResponseSpec("The failing jobs and schedules.", FailingJobsShown),
+        lambda found, _: {"failing": found},
+        named="listFailingJobs",
     ),
     route_for(
         StoreProblems.silence_problem,

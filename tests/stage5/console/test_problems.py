@@ -19,6 +19,7 @@ from dts_tools.lab.until import until
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.problems.metrics import ProblemMetrics
 from stage5_ops.system.problems.scan import ProblemScan
+from tests.stage5.automation.approvals.conftest import Store
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 from tests.stage5.console.test_alarms import banner
 from tests.stage5.projects import add_projects
@@ -61,6 +62,16 @@ def test_nothing_is_green_while_nobody_checks(backend: ConsoleBackend, browser: 
     assert "No task-manager checks" in browser.get("/problems").text
     ProblemMetrics(registry := CollectorRegistry(), backend.store).read()
     assert registry.get_sample_value("dts_problems", {"kind": "check-failing", "silenced": "false"}) == 1
+
+
+def test_status_names_failing_jobs_and_keeps_its_exit_code(backend: ConsoleBackend, make_api: MakeApi) -> None:
+    jobs = Store(backend.redis)
+    jobs.finish(jobs.start(jobs.put("backup", task={"content": "x"})), fails=True)
+    finds(backend)
+    for shown in (dts(backend, "status"), CliRunner().invoke(root, ["status", "--api-url", make_api().serve()])):
+        assert (shown.exit_code, shown.stdout, "No problems" in shown.stderr) == (0, "", False)
+        assert "The job backup is failing" in shown.stderr
+    assert json.loads(dts(backend, "status", "--json").stdout)["failing"][0]["run"] == "backup#1"
 
 
 def test_status_names_the_ways_to_a_server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -163,6 +163,13 @@ local function note_retry(task, workflow)
   end
 end
 
+-- Returns whether a success in this run may end a row of failures or warnings of its job. The job's record can't tell,
+-- because the notes before this one may be unread. Reminders also report the failures that left no note.
+local function may_end_row(run)
+  local job = hmget(run, 'job')
+  return job and (hmget(space .. 'job:' .. job, 'hadWarnings') or hmget(space .. 'schedule:' .. job, 'ownedByJob'))
+end
+
 -- Called when a task with the field `linked` ends. The last arguments are its fields of these names.
 local function on_end(task, id, after, notify, notifies, approval, followed)
   if approval then
@@ -187,7 +194,7 @@ local function on_end(task, id, after, notify, notifies, approval, followed)
     return
   end
   local names = { 'name', 'workflow', 'attempt', 'agent', 'reason', 'exitCode', 'error', 'notify', 'notifies',
-    'notifiesSuccess', 'warnings', 'job', 'project', 'failing' }
+    'notifiesSuccess', 'warnings', 'job', 'project', 'failing', 'createdAt', 'jobNumber' }
   local values = redis.pcall('HMGET', task, unpack(names))
   local note = { taskId = id, status = after, workflowStatus = workflow_status }
   for i, name in ipairs(names) do
@@ -197,12 +204,18 @@ local function on_end(task, id, after, notify, notifies, approval, followed)
     -- Its retry will be attempt 1, and may end before a task-manager has counted this failure.
     redis.call('HSETNX', task, 'failing', 0)
   end
+  local run = note.workflow and space .. 'workflow:' .. note.workflow or task
+  if after == 'FAILED' or workflow_status == 'FAILED' then
+    Warnings.mark_job_of(run)
+  end
   -- Where nothing can have failed before, a success is no news, unless a receiver asks for it. Runs of a schedule count
   -- together.
   local first = note.attempt == '1' and not note.failing and not string.match(id, '%.%d%d%d%d%d%d%d%dT%d%d%d%d%d%dZ')
   local receivers = note.notify or note.project and redis.call('HGET', space .. 'projects:all', note.project)
   local asked = note.notifiesSuccess or string.find(receivers or '', '"succeeded"', 1, true)
-  if after ~= 'SUCCESS' or note.notifies == 'workflow' or not first or asked or Warnings.concerns_warnings(note) then
+  local has_warnings = note.warnings or note.workflow and hmget(run, 'warnings')
+  if after ~= 'SUCCESS' or note.notifies == 'workflow' or not first or asked or has_warnings
+    or (note.job or note.workflow) and may_end_row(run) then
     Notifications.notable(note)
   end
 end

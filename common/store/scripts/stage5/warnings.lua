@@ -1,7 +1,7 @@
 -- The warnings of runs (common/features/stage5/run_warnings.py).
 local Archive = require 'stage5.archive'
 
--- Marks the job of a task or workflow. From then on, its successes leave notes, which end a row of warnings.
+-- Marks the job of a task or workflow. From then on, its successes leave notes, which end a row of warnings or failures.
 local function mark_job_of(run)
   local job = hmget(run, 'job')
   if job and redis.call('EXISTS', space .. 'job:' .. job) == 1 then
@@ -122,15 +122,6 @@ local function on_restart(task, agent)
   add_warnings(task, '{"kind":"restarted","agent":' .. cjson.encode(agent) .. '}\n')
 end
 
--- Returns whether the success in this note has warnings, or may end a row of runs of its job that had some.
--- The job's field `warned` can't tell, because the notes before this one may be unread.
-local function concerns_warnings(note)
-  if note.workflow then
-    return note.warnings or hmget(space .. 'workflow:' .. note.workflow, 'warnings')
-  end
-  return note.warnings or note.job and hmget(space .. 'job:' .. note.job, 'hadWarnings')
-end
-
 -- Keeps the warnings of a task that is being deleted, for `remember`. `first`: no task of its run came before it.
 local function remember_warnings(owner, task, first)
   local status, own, workflow = hmget(task, 'status', 'warnings', 'workflow')
@@ -147,5 +138,5 @@ return {
   mark_job_of = mark_job_of, add_warnings = add_warnings, warn_of_step = warn_of_step, withdraw = withdraw,
   withdraw_step_warning = withdraw_step_warning, withdraw_left_out = withdraw_left_out,
   warn_of_stale_values = warn_of_stale_values, as_inner_warning = as_inner_warning, was_interrupted = was_interrupted,
-  on_restart = on_restart, concerns_warnings = concerns_warnings, remember_warnings = remember_warnings,
+  on_restart = on_restart, remember_warnings = remember_warnings,
 }

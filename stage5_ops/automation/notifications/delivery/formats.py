@@ -23,6 +23,8 @@ def with_link(body: Mapping[str, Any], console: str) -> Mapping[str, Any]:
     kind, _, event = str(body["type"]).partition(".")
     about = quote(str(body["data"].get(f"{kind}Id", "")), safe="")
     page = f"{'approval' if event == 'approval' else kind}s/{about}" if about else ""
+    if event == "failing":
+        page = "jobs?failing=1"
     if kind == "system":
         page = quote(body["data"].get("page", "").lstrip("/"), safe="/?&=%")
     return {**body, "url": f"{console.rstrip('/')}/{page}"}

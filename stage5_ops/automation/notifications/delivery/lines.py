@@ -100,6 +100,8 @@ def _own_lines(body: Mapping[str, Any], language: str) -> list[str]:
     kind, _, event = str(body["type"]).partition(".")
     if event in ("problem", "resolved"):
         return _problem_lines(words, data, body["timestamp"] if event == "resolved" else "")
+    if event == "failing":
+        return _reminder_lines(words, data)
     if event in _DETAILS:
         return _request_lines(words, kind, event, data)
     return _end_lines(words, kind, event, data) if event in _ENDS else [words.title("test")]
@@ -113,7 +115,9 @@ def _end_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]) ->
     if known["error"] in [f"warning: {warning['message']}" for warning in data.get("warnings", ())]:
         del known["error"]
     cause = _cause_lines(words, data, about) if event == "failed" else []
-    if data.get("schedule"):
+    newest = data.get("newestStatus")
+    known["newestStatus"] = newest and words.texts[f"newest.{newest}"]
+    if data.get("schedule") and not newest:
         kind, about = "schedule", data["schedule"]
     elif run:
         kind, about = "run", run
@@ -125,6 +129,16 @@ def _end_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]) ->
         event = "recovered-warning" if event == "recovered" else "warning"
     count = {"failed": data.get("failures", 1), "missed": data.get("count", 1)}.get(event, 1)
     return [words.title(event, kind, _plain(about), count), *rows, *cause]
+
+
+def _reminder_lines(words: _Words, data: Mapping[str, Any]) -> list[str]:
+    first = data["failing"][0]
+    title = words.title("failing", first["kind"], _plain(first["name"]), data["count"])
+    if data["count"] == 1:
+        ended = words.row("finishedAt", _time(first["finishedAt"]))
+        return [title, ended, *_cause_lines(words, {}, first["run"])]
+    names = _listed([job["name"] for job in data["failing"]], data["count"])
+    return [title, words.command("dts status"), words.row("jobs", names, LONGEST_OWN)]
 
 
 def _cause_lines(words: _Words, data: Mapping[str, Any], run_id: str) -> list[str]:
@@ -168,17 +182,17 @@ def _problem_lines(words: _Words, data: Mapping[str, Any], ended_at: str) -> lis
         words.row("problem", data["problemId"]),
         *since,
         # Last, because chats cut long messages.
-        *(words.row(label, _listed(names), LONGEST_OWN) for label, names in held_up.items() if names),
+        *(words.row(label, _listed(names, len(names)), LONGEST_OWN) for label, names in held_up.items() if names),
     ]
 
 
-def _listed(names: Sequence[str]) -> str:
+def _listed(names: Sequence[str], total: int) -> str:
     """Return as many whole names as fit, and the number of the others."""
     text = ", ".join(names)
-    if len(text) <= LONGEST_OWN:
+    if len(text) <= LONGEST_OWN and len(names) == total:
         return text
     shown = text[: LONGEST_OWN - 10].split(", ")[:-1]
-    return f"{', '.join(shown)} + {len(names) - len(shown)}"
+    return f"{', '.join(shown)} + {total - len(shown)}"
 
 
 def _time(stamp: str) -> str:

@@ -176,6 +176,7 @@ def test_a_quick_retry_does_not_change_the_cause(office: Nesting, kind: str, fai
     if fails_again:
         fail(office, task_id, "another line")
     office.settle()
-    ((_, body),) = messages(office)
+    (_, body), *later = messages(office)
     assert body["data"].get("lastLine") == LINE
+    assert [again["data"]["lastLine"] for _, again in later] == ["another line"] * fails_again
     assert body["data"]["error"] == ("exit code 1" if kind == "tasks" else "failed: deploy")

@@ -1,0 +1,1 @@
+"""Failing jobs: what each receiver knows about them, and when it gets another message. Begin with rule.py."""

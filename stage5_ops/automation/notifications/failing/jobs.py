@@ -1,0 +1,133 @@
+"""Finds the jobs and schedules whose newest result is a failure. Internal.
+
+It reads their runs, because only those that have a receiver have a record.
+"""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import NamedTuple, TypedDict
+
+from common.domain.errors import CorruptTask
+from common.domain.status import Status
+from common.features.schedules.results import last_known_state, run_id_of
+from common.features.schedules.store import StoredSchedule
+from common.features.stage5.teams.names import Names
+from common.store.tasks import TaskStore
+from common.text.timestamps import to_seconds_or_zero
+from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.notifications.failing.record import Position, Record
+from stage5_ops.automation.notifications.failing.series import Series
+from stage5_ops.automation.notifications.plan import RECORD
+from stage5_ops.automation.notifications.store import FailureCounter, NotificationStore
+from stage5_ops.automation.notifications.streaks import RUN
+from stage5_ops.base.runs import Run
+from stage5_ops.history.archive.reading.source import ArchiveUnavailable
+from stage5_ops.history.runs.reader import RunReader
+
+RESULTS = (Status.FAILED, Status.SUCCESS)
+SEARCHED = 100
+"""How many entries of a schedule's history are searched for a result."""
+
+
+class FailingDocument(TypedDict):
+    """A failing job in REST, RPC and reminders."""
+
+    name: str
+    kind: str
+    run: str
+    finishedAt: str
+
+
+class FailingJob(NamedTuple):
+    """A job or schedule, with the name and the end of the run that has failed."""
+
+    series: Series
+    run: str
+    finished_at: str
+
+    def document(self) -> FailingDocument:
+        kind = "job" if self.series.is_job else "schedule"
+        return {"name": self.series.id, "kind": kind, "run": self.run, "finishedAt": self.finished_at}
+
+
+def find_failing(store: TaskStore, projects: frozenset[str] | None) -> list[FailingJob]:
+    """Return those of these projects, or of all, by name. Paused ones are left out. Raises Unavailable."""
+    names = Names(store, projects)
+    schedules = list(filter(None, store.schedules(names.listed(store.keys.schedules, "zset"))))
+    of_schedules = list(_failing_schedules(store, schedules, names))
+    found = [failing for failing in of_schedules if not failing.series.is_job]
+    of_own_schedule = {failing.series.id: failing for failing in of_schedules if failing.series.is_job}
+    own_schedules = {schedule.schedule_id: schedule for schedule in schedules if schedule.owned_by_job}
+    reader = RunReader(store, projects)
+    job_ids = sorted({*reader.suspects(JobStore(store).ids(projects)), *of_own_schedule})
+    for job_id, runs in zip(job_ids, reader.newest(job_ids, whole=False), strict=True):
+        series = Series(job_id, is_job=True, schedule=own_schedules.get(job_id))
+        run = next((run for run in runs if run.status in RESULTS and _counts_for_job(store, run)), None)
+        if run and run.status is Status.FAILED:
+            found.append(FailingJob(series, run.short_id, run.finished_at))
+        elif not run and job_id in of_own_schedule and not _has_recovered(store, series):
+            # Its newest runs were all cancelled, or belong to other schedules and jobs.
+            found.append(of_own_schedule[job_id])
+    now = store.now()
+    active = [failing for failing in found if not _is_paused(failing.series.schedule, now)]
+    return sorted(active, key=lambda failing: failing.series.id)
+
+
+def newest_result(store: TaskStore, series: Series, status: Status, before: float) -> Position:
+    """Return the newest run that had ended with this status by a time, for a record that names none yet.
+
+    Earlier releases did not store it, and the successes of a job that has never failed may leave no note.
+    """
+    with suppress(ArchiveUnavailable):
+        if series.is_job:
+            for run in RunReader(store).newest([series.id], whole=False)[0]:
+                if (
+                    run.status is status
+                    and to_seconds_or_zero(run.finished_at) <= before
+                    and _counts_for_job(store, run)
+                ):
+                    return Position(run.created_at, run.number, run.ref.id)
+        elif series.schedule and (last := store.last_results([series.schedule.fields])[0]):
+            has_ended = last.state.status is status and to_seconds_or_zero(last.state.finished_at) <= before
+            return Position(last.entry.get("at", "")) if has_ended else Position()
+    return Position()
+
+
+def _failing_schedules(store: TaskStore, schedules: Sequence[StoredSchedule], names: Names) -> Iterator[FailingJob]:
+    for schedule, last in zip(schedules, store.last_results([schedule.fields for schedule in schedules]), strict=True):
+        if not last:
+            continue
+        entry, state = last
+        if state.status not in RESULTS:
+            history = store.schedule_history(schedule.schedule_id, SEARCHED)
+            fired = [entry for entry in reversed(history) if entry.get("outcome") == "fired"]
+            states = store.run_states(map(run_id_of, fired))
+            for entry in fired:
+                state = last_known_state(states[run_id_of(entry)], entry, schedule.fields)
+                if state.status in RESULTS:
+                    break
+        if state.status is Status.FAILED and names.saw(schedule.schedule_id, entry.get("at", "")):
+            yield FailingJob(Series.of_schedule(schedule), run_id_of(entry), state.finished_at or "")
+
+
+def _counts_for_job(store: TaskStore, run: Run) -> bool:
+    """Return False for a step, a child run, and a run of a schedule that is no part of the job."""
+    if scheduled := RUN.fullmatch(run.ref.id):
+        return scheduled[1] == run.job_id and not scheduled[3]
+    with suppress(CorruptTask):
+        if run.ref.kind == "task":
+            task = store.get(run.ref.id)
+            return not (task and task.workflow)
+        (workflow,) = store.workflows([run.ref.id])
+        return not (workflow and workflow.parent)
+    return True
+
+
+def _has_recovered(store: TaskStore, series: Series) -> bool:
+    text = NotificationStore(store).counted(FailureCounter(series.key(store.keys), RECORD))
+    return text is not None and not Record.decode(text).failures
+
+
+def _is_paused(schedule: StoredSchedule | None, now: float) -> bool:
+    paused = schedule.paused if schedule else False
+    return paused if isinstance(paused, bool) else to_seconds_or_zero(paused) > now

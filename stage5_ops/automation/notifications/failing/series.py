@@ -1,0 +1,71 @@
+"""Series: the runs that count together, which are those of a job, or of a schedule that is no part of one. Internal."""
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+
+from common.domain.errors import InvalidSchedule
+from common.features.notifications.receivers import Notify
+from common.features.schedules.store import StoredSchedule
+from common.features.stage5.teams.stored_run import StoredRun
+from common.features.workflows.store import StoredWorkflow
+from common.store.keys import Keys
+from common.store.tasks import TaskStore
+from common.text.formatting import json_object
+from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.notifications.audience import parse_receivers
+from stage5_ops.automation.notifications.streaks import RUN
+from stage5_ops.base.job_keys import JobKeys
+
+
+@dataclass(frozen=True, slots=True)
+class Series:
+    """A job's own schedule has the id of the job, and belongs to its series."""
+
+    id: str
+    is_job: bool
+    schedule: StoredSchedule | None
+
+    @classmethod
+    def of_schedule(cls, schedule: StoredSchedule) -> "Series":
+        return cls(schedule.schedule_id, schedule.owned_by_job, schedule)
+
+    @property
+    def job_id(self) -> str:
+        """The job that it runs, or ''."""
+        if self.is_job or not self.schedule:
+            return self.id
+        return str(json_object(self.schedule.spec_json).get("job") or "")
+
+    def key(self, keys: Keys) -> str:
+        """Return the hash that has its record."""
+        return JobKeys(keys).job(self.id) if self.is_job else keys.schedule(self.id)
+
+    def receivers(self, store: TaskStore, defaults: list[Notify]) -> list[Notify]:
+        """Return those that a new run would have; none if the definition is missing or damaged."""
+        with suppress(InvalidJob, InvalidSchedule):
+            schedule = self.schedule.schedule if self.schedule else None
+            stored = JobStore(store).get(self.job_id) if self.job_id else None
+            definition = stored.job if stored else schedule
+            if definition and (runs := definition.task or definition.workflow):
+                return parse_receivers(runs.notify or (schedule.notify if schedule else None)) or defaults
+        return []
+
+
+def find_series(store: TaskStore, run_id: str, run: StoredRun, project_of: Callable[[str], str]) -> Series | None:
+    """Return the series of a whole run. Child runs and the runs that tasks submit have none."""
+    if run.submitted_by or (isinstance(run, StoredWorkflow) and run.parent):
+        return None
+    scheduled = RUN.fullmatch(run_id)
+    name = scheduled[1] if scheduled else run.job_id
+    # The earlier runs of an adopted job stay in `default`.
+    if not name or project_of(name) != run.project:
+        return None
+    (schedule,) = store.schedules([name])
+    if scheduled and schedule:
+        # Anybody can use the id of a scheduled run. That is no run of the job.
+        return Series(name, schedule.owned_by_job and name == run.job_id, schedule)
+    if name != run.job_id:
+        return None
+    return Series(name, is_job=True, schedule=schedule if schedule and schedule.owned_by_job else None)

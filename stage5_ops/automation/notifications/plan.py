@@ -1,0 +1,60 @@
+"""Plan: what follows from one note. Internal."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from stage5_ops.automation.notifications.failing.record import ANY_CAUSE, Address, Record
+from stage5_ops.automation.notifications.store import FailureCounter, NotificationStore
+from stage5_ops.automation.notifications.streaks import FailureStreak
+
+RECORD = "notified"
+"""The field of a job, schedule or run that has its Record. For a step, a dot and the step's name follow."""
+OLD_COUNT = "failing"
+"""Earlier releases had such a field for each place in the list of receivers, in the schedule or the run."""
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """Notifications and changed fields. They are valid while the fields that were read have the values in `assumed`."""
+
+    store: NotificationStore
+    notifications: list[Mapping[str, str]] = field(default_factory=list)
+    counts: list[FailureCounter] = field(default_factory=list)
+    assumed: dict[tuple[str, str], str] = field(default_factory=dict)
+
+    def is_outdated(self, written: Mapping[tuple[str, str], str]) -> bool:
+        places = {(count.owner, count.field) for count in self.counts} | self.assumed.keys()
+        return any(written[place] != self.assumed.get(place) for place in places & written.keys())
+
+    def read(self, key: str, name: str) -> str:
+        """Return a field of a hash as it was before this plan. Raises Unavailable."""
+        if (key, name) not in self.assumed:
+            self.assumed[key, name] = self.store.counted(FailureCounter(key, name)) or ""
+        return self.assumed[key, name]
+
+    def write(self, key: str, name: str, value: str) -> None:
+        """Change a field when the plan is stored, if its hash exists then. '' deletes the field."""
+        if value != self.read(key, name):
+            self.counts.append(FailureCounter(key, name, value))
+
+    def read_record(self, key: str, old_key: str, addresses: Sequence[Address], at: float, step: str = "") -> Record:
+        """Return the record in a hash. The caller must write it back.
+
+        Without one, the counts of an earlier release move here from `old_key`, as if they were reported at this time.
+        """
+        if text := self.read(key, RECORD + step):
+            return Record.decode(text)
+        record = Record()
+        for number, address in enumerate(addresses if old_key else ()):
+            name = f"{OLD_COUNT}{step}:{number}".removesuffix(":0")
+            streak = FailureStreak.parse(self.read(old_key, name))
+            if streak.failures:
+                record.failures = max(record.failures, streak.failures)
+                # It is not deleted, because ends.lua knows by this field that a task has failed before.
+                self.write(old_key, name, "0")
+            if streak.reported:
+                record.add_report(address, ANY_CAUSE, at)
+        return record
+
+    def write_record(self, key: str, record: Record, step: str = "") -> None:
+        self.write(key, RECORD + step, record.encode())
