@@ -31,15 +31,24 @@ def read_outcomes(store: TaskStore, journal: Journal) -> Iterator[Outcome]:
             repeated.add(task_id)
     for run_id, tasks in _runs(store).items():
         if event := _event(tasks, repeated):
-            first, ends = tasks[0], [to_seconds_or_zero(task.finished_at) for task in tasks]
+            first = tasks[0]
             job = f"job {first.job.job_id}" if first.job and not first.workflow and event != FAILED else ""
             outer = _outer_run(store, first) if event == FAILED else ""
             line = first.result.output.strip().rpartition("\n")[2] if outer and first.result else ""
-            yield Outcome(event, run_id, max(ends), first.spec.tags.get(TAG, job), min(ends), outer, line)
+            series = first.spec.tags.get(TAG, job)
+            ends = [stored_end(store, task) if series else to_seconds_or_zero(task.finished_at) for task in tasks]
+            created = to_seconds_or_zero(first.created_at)
+            yield Outcome(event, run_id, max(ends), series, min(ends), outer, line, created)
     for plan in read_schedules(store.redis, store.keys):
         for entry in plan.history if not plan.kept.schedule.notify else ():
             if entry.get("outcome") == MISSED:
                 yield Outcome(MISSED, plan.kept.fields["scheduleId"], to_seconds_or_zero(entry["at"]))
+
+
+def stored_end(store: TaskStore, task: Task) -> float:
+    """Return when the store learned of the end. After a late report, `finishedAt` is earlier than that."""
+    times = [entry["at"] for entry in store.history(task.task_id) if entry.get("finishedAt") == task.finished_at]
+    return to_seconds_or_zero(max(times, default=task.finished_at))
 
 
 def was_repeated(started: Collection[int], history: Sequence[Mapping[str, Any]]) -> bool:

@@ -42,6 +42,7 @@ class Outcome:
     event: str
     about: str
     at: float
+    """When it was stored, which is the order in which messages are decided."""
     series: str = ""
     """The schedule or job whose runs in a row share one message."""
     first_at: float = 0.0
@@ -50,6 +51,7 @@ class Outcome:
     """For a failed child run, the outermost run. Only that one has a message."""
     line: str = ""
     """The last line of output of such a child run."""
+    created: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,6 +160,10 @@ def _row_of(run: Outcome, outcomes: Sequence[Outcome]) -> Iterator[Outcome]:
     yield replace(run, about=run.outer or run.about)
     series = [other for other in outcomes if run.series and other.series == run.series]
     clean = [other for other in series if other.event == CLEAN and other.at < (run.first_at or run.at)]
+    if run.event == FAILED:
+        # A success ends no row if a newer run has failed before it.
+        failed = [other for other in series if other.event == FAILED]
+        clean = [good for good in clean if not any(bad.created > good.created and bad.at <= good.at for bad in failed)]
     since = max((other.first_at or other.at for other in clean), default=0.0)
     for other in series:
         if other.event == run.event and since <= other.at and (other.first_at or other.at) <= run.at:

@@ -89,3 +89,10 @@ def test_a_delay_counts_also_if_faults_interrupt_it() -> None:
     faults = FaultPeriods([(at, at + 5) for at in range(0, 600, 10)])
     assert verdict(Message("failed", "a", 0, 170), faults=faults) == ""
     assert "took 200 s" in verdict(Message("failed", "a", 0, 200), faults=faults)
+
+
+def test_the_success_of_an_older_run_ends_no_row_of_failures() -> None:
+    row = [Outcome("failed", f"n.{at}", at, "n", created=at) for at in (2, 5)]
+    sent = Message("failed", "n.2", 2, 3)
+    assert verdict(sent, outcomes=[*row, Outcome("clean", "n.1", 4, "n", created=1)]) == ""
+    assert verdict(sent, outcomes=[*row, Outcome("clean", "n.3", 4, "n", created=3)]).endswith("about n.5")
