@@ -8,8 +8,8 @@ from typing import Any
 
 from pydantic_core import to_json
 
-from common.domain.errors import QueueFull
-from common.text.phrases import Phrase, decode_phrase, decode_phrases, encode_phrases, id_of, values_of
+from common.domain.errors import InvalidTask, QueueFull
+from common.text.phrases import Phrase, decode_phrase, decode_phrases, encode_phrases, id_of, phrase, values_of
 
 
 def encode_choice_id(why: str) -> bytes:
@@ -57,7 +57,10 @@ def quota_reason(encoded: str) -> str:
 
 
 def within_quota(answer: str | list[str]) -> str:
-    """Return the answer of a script. Raises QueueFull if it comes with the reason of a quota."""
+    """Return the answer of a script. Raises QueueFull for a quota, and InvalidTask for a retry in a stopped step."""
+    if isinstance(answer, list) and answer[0] == "STOPPED":
+        english = "it would be skipped, because {0} has stopped its step. Retry the whole run, or: `dts retry {0}`"
+        raise InvalidTask(phrase("flow.stopped", english, answer[1]))
     if isinstance(answer, list):
         raise QueueFull(quota_reason(answer[1]))
     return answer

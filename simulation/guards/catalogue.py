@@ -207,7 +207,7 @@ GUARDS: Mapping[str, Guard] = {
     "approved-revision": Guard(
         stage=5,
         prevents="I48",
-        edits=[Edit(FLOWS, "machine or root.has_decisions", "machine")],
+        edits=[Edit(FLOWS, "pins := pins_of(self._store, steps)", "pins := machine and pins_of(self._store, steps)")],
         tasks=[TaskKind(0.1)],
         lists=2,
     ),

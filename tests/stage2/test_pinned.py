@@ -26,6 +26,22 @@ def test_a_task_fails_when_the_only_agent_for_it_is_lost(harness: LeaderHarness)
     assert harness.task(ours).status == "PENDING"
 
 
+def test_a_task_of_a_rollout_fails_when_its_agent_has_lost_the_label(harness: LeaderHarness) -> None:
+    harness.agent("agent-1")
+    harness.look()
+    rollout, plain = (harness.submit(labels={AGENT_LABEL: "agent-1", "role": "web"})[0] for _ in range(2))
+    harness.store.redis.hset(harness.store.keys.task(rollout), "inRollout", "1")
+    pinned = PinnedTaskScan(harness.store, harness.term, agents=harness.live.agents, clock=harness.clock)
+    harness.assigner.step()
+    pinned.step()
+    harness.clock.ahead += GRACE_PERIOD
+    pinned.step()
+    result = harness.task(rollout).result
+    assert result
+    assert result.error == "only agent-1 with role=web could run it, and that is gone"
+    assert harness.task(plain).status == "PENDING"
+
+
 def test_a_pinned_task_goes_to_its_agent(harness: LeaderHarness) -> None:
     for name in ("agent-1", "agent-2", "agent-3"):
         harness.agent(name)

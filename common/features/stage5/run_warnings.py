@@ -66,8 +66,8 @@ def clean_up_skipped(step: str, when: str) -> str:
 
 
 def newer_run(name: str) -> str:
-    """Return the message about the retry of a rollout after a newer one."""
-    english = "the newer run {} has reached its machines, so a retry of this run can put an older release on them"
+    """Return the message about a rollout that is about to run after a newer one."""
+    english = "the newer run {} has reached its machines, so this run can put an older release on them"
     return phrase("run-warning.newer", english, name)
 
 

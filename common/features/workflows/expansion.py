@@ -80,13 +80,18 @@ def select_agents(
                 found[name] = _all_agents(name, required, refusals)
             else:
                 raise InvalidWorkflow(f"{name}.onEach: only a job has parameters; give true or a list of agents")
+    check_task_count(workflow, found)
+    return found
+
+
+def check_task_count(workflow: Workflow, each: Mapping[str, AgentSelection]) -> None:
+    """Raise InvalidWorkflow if a workflow has too many tasks with these agents. Internal."""
     try:
         check_count(
-            sum(len(found[name].agents) if name in found else task.shards or 1 for name, task in workflow.tasks.items())
+            sum(len(each[name].agents) if name in each else task.shards or 1 for name, task in workflow.tasks.items())
         )
     except ValueError as error:
         raise InvalidWorkflow(str(error)) from None
-    return found
 
 
 def _named_agents(step: str, named: Sequence[str], refusals: Mapping[str, str]) -> AgentSelection:

@@ -30,6 +30,7 @@ from common.features.workflows.dependencies import WorkflowTaskState, workflow_s
 from common.features.workflows.expansion import (
     MACHINE,
     Agent,
+    AgentSelection,
     expand_tasks,
     expanded_names,
     fields_of_members,
@@ -98,6 +99,8 @@ class StoredWorkflow(StoredRun):
     has_decisions = Field("decisions", bool)
     pinned = mark_field("pinned")
     """Whether it is a child run with the revisions that its step has recorded. Internal."""
+    may_be_copied = mark_field("mayBeCopied")
+    """Whether such a child run was started without any approval around it. Internal."""
     added_machines = Field("addedMachines", lambda text: list[str](json.loads(text or "[]")))
     """The machines that it had left out, and that got their tasks later. Internal."""
 
@@ -187,15 +190,13 @@ class WorkflowOperations(TaskWriter):
         """Return the arguments that create a workflow (scripts/lib/new_workflow.lua). Raises InvalidWorkflow."""
         trust = workflow.trust or callers_trust()
         workflow = workflow.with_trust(trust)
-        agents, joined = self._machines_for(workflow)
+        agents, joined = self.machines_for(workflow)
         each = select_agents(workflow, agents, joined)
         members = list(expand_tasks(workflow, workflow_id, each))
         check_budget(len(members), self.run_budget)
         names = [name for group in expanded_names(workflow, each).values() for name in group]
-        placement = {name: {"agents": one.agents, "leftOut": one.left_out} for name, one in each.items()}
-        placement |= {name: placement[name] | {"reached": to} for name in each if (to := workflow.tasks[name].reached)}
         args: list[Any] = [workflow_id, workflow.digest(), json.dumps(workflow.document(), ensure_ascii=False)]
-        args += [json.dumps(placement) if placement else "", " ".join(names), len(members)]
+        args += [encode_each(workflow, each), " ".join(names), len(members)]
         own = encode_job(run) if (run := workflow.job_run) else []
         own += [*trust.workflow_fields(), *project_fields(workflow.project)]
         if warnings := left_out_warnings(self._redis, self.keys, workflow_id, workflow, each):
@@ -218,17 +219,13 @@ class WorkflowOperations(TaskWriter):
                 fields += [ROLLOUT, "1"]
             if step in each and workflow.tasks[step].job:
                 fields += ["machineLabels", json.dumps({**labels.get(member.labels[AGENT_LABEL], {}), **member.labels})]
-            if (size := size + sum(map(len, fields))) > ALL_FIELDS:
-                english = (
-                    "its tasks need more than 256 MiB, because each shard or machine has a copy of its step. "
-                    "Pass large scripts and constants as `files`, or let a step return them"
-                )
-                raise InvalidWorkflow(phrase("copies-large", english))
+            size += sum(map(len, fields))
+            check_size(size)
             args += [member.task_id, member.digest(), len(fields), *fields]
         return args
 
-    def _machines_for(self, workflow: Workflow) -> tuple[list[Agent], list[Agent]]:
-        """Return the agents that `onEach` can reach, and those that `requireAll` expects. Its project owns them."""
+    def machines_for(self, workflow: Workflow) -> tuple[list[Agent], list[Agent]]:
+        """Return its project's agents that `onEach` can reach, and those that `requireAll` expects. Internal."""
         steps = workflow.tasks.values()
         if not any(step.on_each for step in steps):
             return [], []
@@ -373,6 +370,23 @@ class WorkflowOperations(TaskWriter):
                 self._redis.hset(self.keys.workflow(workflow_id), "cancelled", "1")
             else:
                 self._redis.hdel(self.keys.workflow(workflow_id), "cancelled")
+
+
+def encode_each(workflow: Workflow, each: Mapping[str, AgentSelection]) -> str:
+    """Return the field that `StoredWorkflow.each` reads. Internal."""
+    placement = {name: {"agents": one.agents, "leftOut": one.left_out} for name, one in each.items()}
+    placement |= {name: placement[name] | {"reached": to} for name in each if (to := workflow.tasks[name].reached)}
+    return json.dumps(placement) if placement else ""
+
+
+def check_size(size: int) -> None:
+    """Raise InvalidWorkflow if the tasks of a workflow can't have so many characters. Internal."""
+    if size > ALL_FIELDS:
+        english = (
+            "its tasks need more than 256 MiB, because each shard or machine has a copy of its step. "
+            "Pass large scripts and constants as `files`, or let a step return them"
+        )
+        raise InvalidWorkflow(phrase("copies-large", english))
 
 
 def decode_members(kept: StoredWorkflow, hashes: Sequence[Mapping[str, str]]) -> list[WorkflowTaskState]:

@@ -210,6 +210,9 @@ function Hooks.created.step(task, workflow)
   if workflow.submittedBy then
     Descendants.open_descendant(task.id, workflow.submittedBy)
   end
+  if workflow.follows then
+    NewerRuns.warn_ahead(task)
+  end
 end
 
 -- A person has asked a schedule for runs.
@@ -691,7 +694,7 @@ function Hooks.retried.task(task, call)
   end
   task.unresolved = task.workflow and Steps.resolve_again(task.key)
   if task.job and task.workflow then
-    NewerRuns.on_retry(task)
+    NewerRuns.warn_ahead(task)
   end
   task.behind = task.job and RunOrder.enter(task)
   return task.group or task.behind

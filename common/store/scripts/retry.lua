@@ -39,6 +39,7 @@ local named = {}
 for n = 1, count do
   named[n] = request(n)
 end
+call.named = named
 local has_room = call.bound and RetryRoom.retry_room(call.bound, named)
 
 local function key_of(id)

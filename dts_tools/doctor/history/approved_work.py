@@ -27,13 +27,14 @@ class ApprovedWork:
         task = life.stored
         if not (task and task.job and (steps := self._steps_around(life.task_id, task.workflow, task.created))):
             return
-        # A child run that was being built during the decision was not a part of its request.
-        if steps[1:] and (approvals := self._approvals(steps[-1][1])):
+        if steps[1:]:
             whole, started = self._lookup(f"task:{steps[1][0]}", "itemOf", "startedAt")
             plan = json_object(self._lookup(f"task:{whole or steps[1][0]}", "step")[0])
             kept = plan.get("revisions", {}).get(task.job, {}).get("number", task.revision)
-            if kept != task.revision and approvals[0][1] < to_seconds_or_zero(started) <= task.created:
-                seen = f"it has revision {task.revision}, but {steps[1][0]} was approved with {kept}"
+            # Until 0.17.0, a child run was `pinned` only if it was built after a decision.
+            approved = any(at < to_seconds_or_zero(started) <= task.created for _, at in self._approvals(steps[-1][1]))
+            if kept != task.revision and (approved or self._lookup(f"workflow:{task.workflow}", "pinned")[0]):
+                seen = f"it has revision {task.revision}, but {steps[1][0]} has recorded {kept}"
                 yield Violation(I48, life.task_id, seen)
         retry = None
         for entry in life.entries if task.when not in ("failure", "always") else ():

@@ -22,6 +22,7 @@ from dts_tools.doctor.history.durability import check_durability
 from dts_tools.doctor.history.families import FamilyCheck
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.groups import GroupCheck
+from dts_tools.doctor.history.handlers import HandlerCheck
 from dts_tools.doctor.history.holds import HoldPeriod, check_held_schedule, check_held_task
 from dts_tools.doctor.history.hook_runs import Deliveries
 from dts_tools.doctor.history.invariants import I24, INVARIANTS, Invariant, RecordKind, Violation
@@ -135,6 +136,7 @@ class HistoryChecker:
         self._outermost = OutermostRuns(terms.lookup, terms.now) if terms.lookup else None
         self._families = FamilyCheck(terms.lookup, terms.now) if terms.lookup else None
         self._order = RunOrderCheck(terms.lookup, terms.now) if terms.lookup else None
+        self._handlers = HandlerCheck(terms.lookup, terms.now) if terms.lookup else None
         have = {RecordKind.STORE} | ({RecordKind.JOURNAL} if journal is not None else set())
         self._have = have | ({RecordKind.CLIENT_LOG} if client_log else set())
         self._outcomes = {one.name: self._outcome(one) for one in INVARIANTS}
@@ -152,6 +154,8 @@ class HistoryChecker:
             self._families.note(life)
         if self._order:
             self._order.note(life)
+        if self._handlers:
+            self._handlers.note(life)
         whole = self._whole(life)
         self._check(whole, journaled=self._journal is not None and (self._terms.all_journaled or bool(whole.lines)))
 
@@ -213,6 +217,7 @@ class HistoryChecker:
         self._note(self._outermost.violations() if self._outermost else ())
         self._note(self._families.violations() if self._families else ())
         self._note(self._order.violations() if self._order else ())
+        self._note(self._handlers.violations() if self._handlers else ())
         self._note(self._needs.violations(self._terms.now, self._terms.quiet))
         if left is not None:
             self._outcomes["I15"].checked, self._outcomes["I15"].unchecked = True, ""

@@ -1,4 +1,4 @@
-"""The invariants I1 to I49, and violations of them."""
+"""The invariants I1 to I50, and violations of them."""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -79,18 +79,19 @@ I42 = Invariant("I42", "no task ran on a machine that its project may not use")
 I43 = Invariant("I43", "a task submits others only while its attempt runs and is not being cancelled")
 I44 = Invariant("I44", "after the cancel of a task, none of its descendants is assigned, except for clean-ups")
 I45 = Invariant("I45", "the runs of a job with oneAtATime never overlap, and begin in their order")
-I46 = Invariant("I46", "a run that works on a machine after a newer run of its job has a warning")
+I46 = Invariant("I46", "a run that works on a machine after a newer run, or follows an older one, has a warning")
 I47 = Invariant("I47", "after a manual retry, a step behind an approved one begins only with a new approval")
-I48 = Invariant("I48", "after an approval, a child run has the revisions that its step has recorded")
+I48 = Invariant("I48", "a child run has the revisions that its step has recorded")
 I49 = Invariant(
     "I49", "only a running attempt stores progress; later ones get it, until a manual retry", more=RecordKind.JOURNAL
 )
+I50 = Invariant("I50", "if nothing has begun, no rollback with onEach runs, and after a retry no other one either")
 
 INVARIANTS = (
     *(I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12),
     *(I13, I14, I15, I16, I17, I18, I19, I20, I21, I22, I23, I24),
     *(I25, I26, I27, I28, I29, I30, I31, I32, I33, I34, I35, I36, I37, I38, I39, I40, I41, I42, I43, I44),
-    *(I45, I46, I47, I48, I49),
+    *(I45, I46, I47, I48, I49, I50),
 )
 """All invariants, in the order of the report."""
 

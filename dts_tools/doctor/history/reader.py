@@ -49,7 +49,7 @@ _FIELDS = (
     *("jobRevision", "approvalAfter", "trusted", "input", "maxLost", "progressInfo"),
     *("createdAt", "step", UNRESOLVED, "group", "atOnce", "stopAfter", "held", "itemOf", "follows"),
     *("child", "childRound", "stepRound", "when", "waves", "reached", "cause", "allowFailure", "project"),
-    *("ancestry", "submittedBy", "submittedIn", "trustedAttempts", "behind", "undoesSince"),
+    *("ancestry", "submittedBy", "submittedIn", "trustedAttempts", "behind", "undoesSince", "inLineSince"),
 )
 _TEXTS = {
     "request_id": "requestId",
@@ -69,6 +69,7 @@ _TEXTS = {
     "follows": "follows",
     "reached": "reached",
     "behind": "behind",
+    "in_line_since": "inLineSince",
     "undoes_since": "undoesSince",
     "when": "when",
     "project": "project",

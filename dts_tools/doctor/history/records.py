@@ -172,6 +172,8 @@ class StoredTask:
     """How many attempts it had before an operator's files made it untrusted."""
     behind: str = field(default="", kw_only=True)
     """With `oneAtATime`: the run that it waits for."""
+    in_line_since: str = field(default="", kw_only=True)
+    """If it is a whole run of a job with `oneAtATime`: since when it takes turns."""
     undoes_since: str = field(default="", kw_only=True)
     """For a rollback: when it has followed a retry."""
     progress_info: str = field(default="", kw_only=True)

@@ -36,35 +36,44 @@ class RunOrderCheck:
     def __init__(self, lookup: Lookup, now: float) -> None:
         self._lookup, self._now = lru_cache(maxsize=1000)(lookup), now
         self._periods = defaultdict[str, list[_Period]](list)
-        """By run, with those of its child runs."""
-        self._starts = defaultdict[tuple[str, str], list[_Start]](list)
-        """By job and machine."""
+        """By the key of a run, with those of its child runs."""
+        self._starts = defaultdict[tuple[str, str, str], list[_Start]](list)
+        """By job, the job whose numbers are compared, and machine."""
 
     def note(self, life: TaskRecords) -> None:
         """Record a task."""
         runs, machines = self._runs_around(life), set()
         starts = [entry for entry in life.entries if entry.verb is Verb.START and entry.at < self._now]
+        if life.stored and life.stored.in_line_since:
+            self._periods[f"task:{life.task_id}"] += self._periods_of(life)
         for run, step in runs.items():
-            fields = ("job", "jobNumber", "each", "inLineSince", "onMachinesSince")
-            job, number, each, in_line, since = self._lookup(f"workflow:{run}", *fields)
+            fields = ("job", "jobNumber", "each", "inLineSince", "onMachinesSince", "followsFirst")
+            job, number, each, in_line, since, first = self._lookup(f"workflow:{run}", *fields)
             if in_line:
-                self._periods[run] += self._periods_of(life)
+                self._periods[f"workflow:{run}"] += self._periods_of(life)
             if since and step.removeprefix(f"{run}.").partition(".")[0] in json_object(each):
                 machines.add(self._lookup(f"task:{step}", "title")[0])
             for entry in starts if since and number.isdecimal() else ():
                 if entry.boot[0] in machines and entry.at >= to_seconds_or_zero(since):
-                    self._starts[job, entry.boot[0]].append(_Start(entry.at, int(number), [*runs][-1], life.task_id))
+                    start = _Start(entry.at, int(number), [*runs][-1], life.task_id)
+                    self._starts[job, job, entry.boot[0]].append(start)
+                    followed, _, its_number = first.partition("#")
+                    if its_number.isdecimal():
+                        self._starts[job, followed, entry.boot[0]].append(start._replace(number=int(its_number)))
 
     def violations(self) -> Iterator[Violation]:
         """Compare the runs of each job."""
         lines = defaultdict[str, list[tuple[_Period, int, str]]](list)
-        for run, periods in self._periods.items():
-            job, number, since = self._lookup(f"workflow:{run}", "job", "jobNumber", "inLineSince")
+        for key, periods in self._periods.items():
+            job, number, since, is_step = self._lookup(key, "job", "jobNumber", "inLineSince", "workflow")
             in_line = (period for period in _merged(periods) if period.opened >= to_seconds_or_zero(since))
-            lines[job] += [(period, int(number), run) for period in in_line if number.isdecimal()]
+            if is_step:
+                # A step joins the line only when it could start, so its number says nothing about its place.
+                number = "0"
+            lines[job] += [(period, int(number), key.partition(":")[2]) for period in in_line if number.isdecimal()]
         for line in lines.values():
             yield from _check_line(sorted(line))
-        for (job, machine), starts in self._starts.items():
+        for (_, job, machine), starts in self._starts.items():
             newest = min(starts)
             for start in sorted(starts):
                 if start.number >= newest.number:
@@ -119,6 +128,6 @@ def _check_line(line: list[tuple[_Period, int, str]]) -> Iterator[Violation]:
         unfinished = [earlier for earlier in unfinished if earlier[0].ended > period.opened]
         for other, its_number, other_run in unfinished:
             overlaps = max(period.began, other.began) < min(period.ended, other.ended)
-            if overlaps or (its_number < number and other.opened < period.opened and period.began < other.ended):
+            if overlaps or (0 < its_number < number and other.opened < period.opened and period.began < other.ended):
                 yield Violation(I45, run, f"it began before {other_run} had ended")
         unfinished.append((period, number, run))

@@ -1,7 +1,7 @@
 """PinnedTaskScan: tasks that only one agent may run fail when that agent is lost."""
 
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from common.clock import Clock
 from common.contracts import Candidate
@@ -47,18 +47,14 @@ class PinnedTaskScan(Service):
 
     def step(self) -> float:
         waiting = self._store.unplaceable(per_project=100, per_line=1)
-        pinned = [(task, name) for task in waiting if (name := task.spec.labels.get(AGENT_LABEL))]
-        live, now = {one.agent: one.ownership for one in self._agents()}, self._clock.monotonic()
-        away = {
-            (name, task.project, task.trust.in_rollout)
-            for task, name in pinned
-            if not (name in live and _may_use(task, live[name]))
-        }
+        live, now = {one.agent: one for one in self._agents()}, self._clock.monotonic()
+        pinned = [(task, name) for task in waiting if (name := _missing_agent(task, live))]
+        away = {(name, task.project, task.trust.in_rollout) for task, name in pinned}
         self._gone = {key: self._gone.get(key, now) for key in away}
         late = [
             (task, name)
             for task, name in pinned
-            if now - self._gone.get((name, task.project, task.trust.in_rollout), now) >= self._grace_period
+            if now - self._gone[name, task.project, task.trust.in_rollout] >= self._grace_period
         ]
         if late:
             share = 1 + AT_ONCE // len(late)
@@ -68,6 +64,17 @@ class PinnedTaskScan(Service):
             log.warning("%d tasks failed: the only agents that could run them are lost", answers.count(Answer.OK))
         # Reading a thousand tasks each second would slow the leader's other work.
         return EVERY if late else EVERY * (1 + len(waiting) // 200)
+
+
+def _missing_agent(task: Task, live: Mapping[str, Candidate]) -> str:
+    """Return the agent that a pinned task waits for in vain, like "web1" or "web1 with role=web"; or ''."""
+    labels = dict(task.spec.labels)
+    name = labels.pop(AGENT_LABEL, "")
+    if name not in live or not _may_use(task, live[name].ownership):
+        return name
+    # A rollout has chosen the agent for its labels, and would block the runs behind it.
+    lost = sorted(labels.items() - live[name].labels.items()) if task.trust.in_rollout else []
+    return f"{name} with {', '.join(map('='.join, lost))}" if lost else ""
 
 
 def _may_use(task: Task, machine: Ownership) -> bool:

@@ -9,6 +9,10 @@ KEYS = {
     "after:due": ("zset", "`<follower> <run> <its creation>` of the runs that `after` must start, by next try (ms)"),
     "after:ends": ("hash", "member of after:due -> the parameters and people of the run that has ended (JSON)"),
     "after:troubles": ("hash", "member of after:due -> why its last try failed"),
+    "job:<id>:followed": (
+        "hash",
+        "`<job> <machine>` -> the newest run of that job that it followed there, and its own",
+    ),
     "job:<id>:followers": ("set", "ids of the jobs that name this one in `after`"),
     "job:<id>:line": ("zset", "ids of the unfinished runs with `oneAtATime`, by their numbers; 0 has the turn"),
     "job:<id>:machines": ("hash", "machine -> the number of the newest run that worked there, and its outermost run"),

@@ -36,8 +36,8 @@ class Pins:
     """The revisions that a step has recorded for its child runs."""
 
     revisions: Mapping[str, KeptRevision]
-    retried: bool
-    """Whether somebody has retried a step around the child run."""
+    guards_secrets: bool = False
+    """Whether old revisions with secrets are refused, because an operator may have retried or delayed the run."""
 
     def jobs(self, store: TaskStore) -> Lookup:
         """Return a lookup for these revisions. It raises InvalidWorkflow if one can't run any more."""
@@ -52,7 +52,7 @@ class Pins:
             if not earlier or earlier.job.digest() != kept["digest"]:
                 english = "this run uses revision {} of the job {}, which is no longer stored; start a new run"
                 raise InvalidWorkflow(phrase("nested.revision-gone", english, kept["number"], repr(job_id)))
-            if self.retried and any(task.secret_names for task in earlier.job.tasks.values()):
+            if self.guards_secrets and any(task.secret_names for task in earlier.job.tasks.values()):
                 english = "the job {} has secrets, and was changed since this run began; start a new run"
                 raise InvalidWorkflow(phrase("nested.revision-secrets", english, repr(job_id)))
             return replace(earlier.current, trusted=kept["trusted"])
@@ -148,10 +148,10 @@ def pins_of(store: TaskStore, steps: Sequence[StoredTask]) -> Pins | None:
 
 
 def jobs_of_step(store: TaskStore, step_id: str) -> Lookup:
-    """Return a lookup for the revisions that a new child run of this step would get after an approval."""
+    """Return a lookup for the revisions that a new child run of this step would get."""
     pins = pins_of(store, steps_around(store, step_id))
     # Also those that a retry may not start: the same request can cover machines that nobody has retried.
-    return replace(pins, retried=False).jobs(store) if pins else stored_jobs(store)
+    return replace(pins, guards_secrets=False).jobs(store) if pins else stored_jobs(store)
 
 
 def why_not_on_each(store: TaskStore, job_id: str, *, trusted: bool) -> str:

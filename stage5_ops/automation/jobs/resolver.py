@@ -88,7 +88,7 @@ class Resolver(ScheduleJobs, WorkflowJobs):
         run = stored.job
         request = replace(request, stored=run.params if run else ())
         revision = stored_jobs(self._store)(run.job_id) if run else None
-        if stored.pinned and not (revision and revision.job.approval):
+        if stored.pinned and not stored.may_be_copied and not (revision and revision.job.approval):
             english = "{} is a part of an approved run, and a copy would run without that approval; retry the outer run"
             raise InvalidWorkflow(phrase("nested.copy-approved", english, stored.workflow_id))
         if run is None or revision is None:

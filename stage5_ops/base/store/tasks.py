@@ -59,6 +59,8 @@ class StoredTask(StoredRun):
     started_at = text_field("startedAt")
     finished_at = text_field("finishedAt")
     cancel_requested = flag_field("cancelRequested")
+    is_in_archive = mark_field("revision")
+    """Whether one of its ends was handed to the archive."""
     retried_by = optional_field("retriedBy")
     waits_for = optional_field("waitsFor")
     """The task that it needs and waits for; None if it waits for no task."""

@@ -51,19 +51,23 @@ class StepPlan:
     rollout: Mapping[str, Any] = field(default_factory=dict)
     """`atOnce` and `stopAfter` for the items of `forEach`."""
     revisions: Mapping[str, KeptRevision] = field(default_factory=dict)
-    """The revisions of `job`, and of the jobs that it names at any depth. Rollouts and approved runs use them."""
+    """The revisions of `job`, and of the jobs that it names at any depth. All its child runs use them."""
     encoded: Sequence[int | str] = ()
     """The field `encoded` as it was sent. That of the task changes with the values that it gets."""
 
     def fields(self) -> list[str]:
         """Return the names and values for the hash of a new task."""
+        return ["step", self.text(), UNRESOLVED, VALUES, "stage5", "1"]
+
+    def text(self) -> str:
+        """Return the value of the field."""
         plain: dict[str, object] = {"kind": self.kind, "job": self.job, "named": self.named, "params": self.params}
         plain |= {"groups": self.groups, "rollout": self.rollout, "revisions": self.revisions, "encoded": self.encoded}
         document: dict[str, object] = {name: value for name, value in plain.items() if value}
         for name, value in (("onlyIf", self.only_if), ("forEach", self.for_each)):
             if value is not None:
                 document[name] = value.document() if isinstance(value, Reference) else value
-        return ["step", compact_json(document), UNRESOLVED, VALUES, "stage5", "1"]
+        return compact_json(document)
 
     @classmethod
     def parse(cls, text: str) -> Self:

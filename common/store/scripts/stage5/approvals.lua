@@ -219,7 +219,10 @@ local function on_retry(task, workflow, text, job, named, follows, with_step)
   redis.call('HSET', task, 'vouched', named, 'vouchedRevision', revision, 'retriedBy', by)
   Trust.guard_input(task, workflow, job)
   local gate = workflow and Used.uses_approvals() and Gates.rule_for(task, workflow, not with_step)
-  local rule = ApprovalRules.present_rule(task, workflow, text, nil, not with_step, gate)
+  -- Even a step that needs no approval in the present job has an old command, which some request must show.
+  local is_shown = workflow and Used.uses_approvals() and Gates.is_covered(task, workflow)
+  local step = is_shown and ApprovalRules.step_name(hmget(task, 'taskId'), workflow)
+  local rule = ApprovalRules.present_rule(task, workflow, text, step, not with_step, gate)
   if rule then
     ApprovalRules.require_approval(task, rule)
   end

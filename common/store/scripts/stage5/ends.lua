@@ -115,7 +115,8 @@ local function on_run_end(name, status)
       local cause = follower .. ' ' .. name .. ' ' .. created
       redis.call('HSET', space .. 'after:ends', cause,
         cjson.encode({ job = job, params = params, startedBy = started_by, at = Time.stamp, lineage = lineage_after(run),
-          untrusted = untrusted_params(run), name = number and job .. '#' .. number or nil }))
+          untrusted = untrusted_params(run), name = number and job .. '#' .. number or nil,
+          first = hmget(run, 'followsFirst') or nil }))
       redis.call('ZADD', space .. 'after:due', Time.now_text, cause)
     else
       left[#left + 1] = follower

@@ -32,7 +32,8 @@ local function link_run(run)
     return Steps.wake_step(run.parent)
   elseif run.follows then
     local ended = decoded(hmget(space .. 'after:ends', run.follows))
-    redis.call('HSET', run.key, 'lineage', ended.lineage or '{}', 'followsName', ended.name or '')
+    redis.call('HSET', run.key, 'lineage', ended.lineage or '{}', 'followsName', ended.name or '',
+      'followsFirst', ended.first or ended.name or '')
     drop_due_follower(run.follows)
   end
   local followers = redis.call('SMEMBERS', space .. 'job:' .. run.job .. ':followers')

@@ -79,6 +79,13 @@ local function rule_for(task, workflow, alone)
   return rule and { role = rule.role, within = rule.within, scope = scope, behindGate = true }
 end
 
+-- Returns whether a task that runs again can only start after the work before it, which asks for the decision.
+local function is_covered(task, workflow)
+  local needs, when = hmget(task, 'needs', 'when')
+  local before = examine(needs, workflow)
+  return when == 'failure' and before.waits or (when or 'success') == 'success' and before.asks
+end
+
 -- Called with the plan of a retry (retry.lua) before its first task is reopened.
 local function note_plan(plan)
   for n = 1, #plan.ids + #plan.followers do
@@ -86,4 +93,4 @@ local function note_plan(plan)
   end
 end
 
-return { again = again, note_plan = note_plan, rule_for = rule_for }
+return { again = again, note_plan = note_plan, rule_for = rule_for, is_covered = is_covered }

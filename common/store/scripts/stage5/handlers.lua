@@ -75,6 +75,7 @@ local NOTHING_BEGAN = 'none of the work that it guards has begun'
 -- Called with a handler or a task with `reached` whose needs have ended with these `causes` (lib/judging.lua). Returns
 -- the causes for which it is skipped, or nothing. A single command may be an alarm, so it runs with a warning.
 local function check(task, causes)
+  redis.call('HSETNX', task.key, 'checkedSince', Time.stamp) -- For the history checker.
   if task.when == 'failure' and follows_idle_retry(task) then
     return { why = 'nothing has begun since the retry' }
   elseif task.reached then

@@ -26,8 +26,24 @@ local function rejoin_group(task, call)
   end
 end
 
--- Returns the answer if a plan is refused: ARCHIVED if one of its tasks must be brought back first, STALE_STATE, or
--- {FULL, the reason} for a quota. `first` is the first task that the caller has named.
+-- Returns the member that has stopped the group of this cancelled or skipped task, unless it is retried too.
+local function stopping_member(id, plan, call)
+  local status, group, waves = hmget(space .. 'task:' .. id, 'status', 'group', 'waves')
+  if call.together or status ~= 'CANCELLED' or not group then
+    return
+  end
+  local _, earlier = Groups.wave_of(id, waves)
+  local number, has_ended = Groups.first_unproven(group, earlier)
+  local cause = Groups.stopped_by(group) or has_ended and group .. '.' .. number
+  for _, other in ipairs(call.named) do
+    cause = cause ~= other and cause
+  end
+  return cause and not (plan.afresh or {})[cause] and hmget(space .. 'task:' .. cause, 'reason') ~= 'SKIPPED' and cause
+end
+
+-- Returns the answer if a plan is refused: ARCHIVED if one of its tasks must be brought back first, STALE_STATE,
+-- {STOPPED, the cause} if it would only be skipped again, or {FULL, the reason} for a quota.
+-- `first` is the first task that the caller has named.
 local function refusal(plan, first, call)
   for n = 1, #plan.ids + #plan.followers do
     local id = plan.ids[n] or plan.followers[n - #plan.ids].id
@@ -46,6 +62,10 @@ local function refusal(plan, first, call)
   local over_quota = not (call.bound or call.round) and Quotas.over_max_waiting(Quotas.project_of_task(first), 1)
   if Ends.parent_refuses(space .. 'task:' .. plan.ids[1], call.round) then
     return 'STALE_STATE'
+  end
+  local cause = stopping_member(first, plan, call)
+  if cause then
+    return call.bound and 'STALE_STATE' or { 'STOPPED', cause }
   end
   return over_quota and { 'FULL', over_quota }
 end

@@ -8,6 +8,7 @@ local Nesting = require 'stage5.nesting'
 local NewerRuns = require 'stage5.newer_runs'
 local Queue = require 'lib.queue'
 local Status = require 'lib.status'
+local Steps = require 'stage5.steps'
 local Time = require 'lib.time'
 local Workflows = require 'lib.workflows'
 
@@ -49,11 +50,13 @@ end
 
 local function give_turn(run)
   redis.call('ZADD', line_of(hmget(key_of(run), 'job')), 0, run)
+  redis.call('HSETNX', key_of(run), 'firstTurnAt', Time.stamp)
   for _, id in ipairs(tasks_of(run)) do
     local task = space .. 'task:' .. id
-    if hmget(task, 'status') == 'PENDING' and redis.call('HDEL', task, 'behind') == 1 then
+    local status, waits = hmget(task, 'status', 'waitsFor')
+    if status == 'PENDING' and redis.call('HDEL', task, 'behind') == 1 and waits then
       if not single_task(run) then
-        NewerRuns.on_retry({ id = id, key = task, workflow = run }) -- A retry may have waited for a newer run.
+        NewerRuns.warn_ahead({ id = id, key = task, workflow = run }) -- It may have waited for a newer run.
       end
       redis.call('ZADD', space .. 'queue:delayed', Time.now_text, id)
       Queue.ring('bell:needs')
@@ -61,13 +64,49 @@ local function give_turn(run)
   end
 end
 
+-- If a run has waited and has never begun, a task-manager must choose its machines again before it gets the turn
+-- (begin_run.lua). Returns the waiting step by which to ask for that.
+local new_runs = {}
+local function step_to_begin(run)
+  local each, had_turn, decisions = hmget(key_of(run), 'each', 'firstTurnAt', 'decisions')
+  if (each or '') == '' or new_runs[run] or had_turn or decisions then
+    return
+  end
+  local step
+  for _, id in ipairs(tasks_of(run)) do
+    local status, attempt, behind = hmget(space .. 'task:' .. id, 'status', 'attempt', 'behind')
+    -- It has begun without `firstTurnAt` if it is older than that field, or than the job's `oneAtATime`.
+    if attempt ~= '0' or status == 'PENDING' and not behind then
+      return
+    end
+    step = step or status == 'PENDING' and id
+  end
+  return step
+end
+
+local asked = {}
+local function offer_turn(run)
+  asked[run] = asked[run] or step_to_begin(run)
+  if asked[run] then
+    Steps.queue_step(asked[run])
+  else
+    give_turn(run)
+  end
+end
+
+-- Returns whether a run is the first of its line, and is about to get the turn.
+local function is_next(run)
+  local first, score = unpack(redis.call('ZRANGE', line_of(hmget(key_of(run), 'job') or ''), 0, 0, 'WITHSCORES'))
+  return first == run and tonumber(score) > 0 and not CalledOff.causes_of(run)
+end
+
 -- Passes the turn on if its run has ended, and returns the first run of the line.
 local function advance(job)
   while true do
-    local run, score = unpack(redis.call('ZRANGE', line_of(job), 0, 0, 'WITHSCORES'))
+    local run = unpack(redis.call('ZRANGE', line_of(job), 0, 0))
     if not run or hmget(key_of(run), 'job') == job and goes_on(run) then
-      if run and tonumber(score) > 0 and not CalledOff.causes_of(run) then
-        give_turn(run)
+      if run and is_next(run) then
+        offer_turn(run)
       end
       return run
     end
@@ -86,6 +125,7 @@ local function must_wait(task, run)
   if job and since then
     redis.call('ZADD', line_of(job), 'NX', number or 1, run)
   end
+  redis.call('HSETNX', task.key, 'behind', '')
   local first = job and since and advance(job)
   if not (first and is_waiting(run)) then
     redis.call('HDEL', task.key, 'behind')
@@ -126,6 +166,7 @@ local function enter(task)
   elseif with_run then
     redis.call('HSET', task.key, 'followed', 1)
     CalledOff.reset(task.workflow)
+    new_runs[task.workflow] = not task.status
   end
   -- A step joins the line of its own job only when it could start. Otherwise it would keep the turn from its needs.
   return with_run and must_wait(task, task.workflow) or alone
@@ -202,4 +243,5 @@ end
 
 return {
   must_wait = must_wait, enter = enter, hold_back = hold_back, leave = leave, on_end = on_end, on_put_job = on_put_job,
+  is_next = is_next, give_turn = give_turn,
 }

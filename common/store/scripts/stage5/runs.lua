@@ -53,7 +53,7 @@ local function refuse_workflow(run)
   if run.job and (redis.call('EXISTS', space .. 'task:' .. id) == 1 or Followers.cause_is_gone(run)) then
     return { 'CONFLICT', id }
   elseif run.parent and (run.machine or run.pinned) then
-    -- A rollout or an approved run keeps the revisions with which it began.
+    -- A child run has the revisions of its outermost run.
     return Borders.has_moved(run.job, run) and { 'STALE_STATE', id }
   elseif not run.job and Borders.ids_are_foreign(run) then
     return { is_fired(run) and Borders.has_moved(id, run) and 'STALE_STATE' or 'CONFLICT', id }

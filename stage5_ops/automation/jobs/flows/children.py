@@ -141,8 +141,13 @@ class ChildRuns:
         fields = [StoredWorkflow.parent.name, step.task_id, StoredWorkflow.parent_round.name, str(step.round)]
         if machine := machine_of(steps):
             fields += [StoredWorkflow.machine.name, machine.agent_id]
-        if pins := pins_of(self._store, steps) if machine or root.has_decisions else None:
+        if pins := pins_of(self._store, steps):
             fields += [StoredWorkflow.pinned.name, "1"]
+        if pins and not (machine or root.has_decisions):
+            fields += [StoredWorkflow.may_be_copied.name, "1"]
+            # As at the start gate, an operator's workflow can't keep an old revision with secrets waiting.
+            if not (parent.trusted and all(self._workflow(outer.workflow_id).trusted for outer in steps[1:])):
+                pins = replace(pins, guards_secrets=True)
         untrusted = () if self._has_trusted_values(step, parent) else list(step.values)
         cause = Cause(
             tuple(fields),

@@ -79,7 +79,7 @@ class MachineTasks:
 
     def _check_revisions(self, plan: StepPlan) -> None:
         """Refuse a child run that could not start. It would fail the run, and no retry could repair that."""
-        lookup = Pins(plan.revisions, retried=True).jobs(self._store)
+        lookup = Pins(plan.revisions, guards_secrets=True).jobs(self._store)
         for job_id in plan.revisions:
             find(lookup, job_id)
 

@@ -17,6 +17,7 @@ from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal
 from common.text.formatting import compact_json
 from common.text.phrases import phrase
+from stage5_ops.automation.jobs.flows.beginning import begin_run
 from stage5_ops.automation.jobs.flows.binding import Binder, admit_bound
 from stage5_ops.automation.jobs.flows.item_list import ItemList
 from stage5_ops.automation.jobs.flows.sharing import Sharing
@@ -46,6 +47,7 @@ class StepResolver(Service):
     def __init__(self, store: TaskStore, by: str, kinds: Mapping[str, Kind], bell: WakeupSignal | None = None) -> None:
         """Without a bell, `step` never blocks."""
         self._store, self._steps, self._kinds = store, StepStore(store, by), kinds
+        self._by = by
         self._bell, self._busy = bell, True
         self._sharing, self._skips = Sharing(store), Skips(store)
         self.clock: Clock = SystemClock()
@@ -67,7 +69,7 @@ class StepResolver(Service):
     def resolve_due(self, *, only_small: bool = False) -> bool:
         """Decide on some of the steps that are due. Returns whether there may be more."""
         began = self.clock.monotonic()
-        steps, more, in_the_way = self._steps.take(BATCH, only_small=only_small)
+        steps, more, in_the_way, beginning = self._steps.take(BATCH, only_small=only_small)
         values = Values(self._store, self._sharing)
         for step in steps:
             try:
@@ -77,6 +79,8 @@ class StepResolver(Service):
                 outcome = Wait(str(error), interrupted=True)
             failpoint("step-decided")
             self._steps.commit(step, outcome)
+        for run_id in beginning:
+            begin_run(self._store, run_id, self._by)
         if in_the_way:
             now = self.clock.monotonic()
             self._large_from = now + min(LONGEST_PAUSE, GIVE_WAY * (now - began))

@@ -44,6 +44,8 @@ class Turn(NamedTuple):
     """Whether other steps may be due."""
     in_the_way: bool
     """Whether it is the turn of a large run, and other work is active."""
+    beginning: list[str]
+    """The runs that need their machines, because their turn has come."""
 
 
 class StepStore:
@@ -58,11 +60,11 @@ class StepStore:
         """Return steps to decide on. Without a `commit`, a step is due again after 5 s."""
         keys = [self._due, self._keys.delayed, self._taken]
         args = (limit, int(only_small), self._keys.control_prefix)
-        left, ids, in_the_way = self._scripts.call("take_steps", self._by, keys, args)
+        left, ids, in_the_way, beginning = self._scripts.call("take_steps", self._by, keys, args)
         hashes = read_hashes(self._redis, [self._keys.task(task_id) for task_id in ids]) if ids else []
         # A step may have been cancelled or retried between the two requests.
         steps = [Step(task_id, fields) for task_id, fields in zip(ids, hashes, strict=True)]
-        return Turn([step for step in steps if _is_due(step.stored)], bool(left), bool(in_the_way))
+        return Turn([step for step in steps if _is_due(step.stored)], bool(left), bool(in_the_way), beginning)
 
     def read(self, task_id: str) -> Step | None:
         """Return a step that is PENDING; None for any other task."""

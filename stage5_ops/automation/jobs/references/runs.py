@@ -201,14 +201,18 @@ def _on_each(lookup: Lookup, revision: Revision, named: WorkflowTaskSpec, step: 
                 )
         step = step.model_copy(update={"labels": named.labels | step.labels})
         return step.with_job_on_each(JobOnEach(revision.job_id, [step.type]))
+    return step.with_job_on_each(JobOnEach(revision.job_id, types_on_machine(lookup, revision.job_id, named)))
 
-    def staying(job_id: str) -> list[TaskSpec]:
-        tasks = find(lookup, job_id).job.tasks.values()
+
+def types_on_machine(lookup: Lookup, job_id: str, named: WorkflowTaskSpec) -> list[str]:
+    """Return the types of those tasks in the child runs of a step with `onEach` that stay on their machine."""
+
+    def staying(inner: str) -> list[TaskSpec]:
+        tasks = find(lookup, inner).job.tasks.values()
         return [task for task in tasks if task.labels.items() <= named.labels.items() and not vars(task).get("on_each")]
 
-    deeper = paths_from(revision.job_id, lambda at: [job for task in staying(at) if (job := vars(task).get("job"))])
-    types = {task.type for job_id in (revision.job_id, *deeper) for task in staying(job_id) if task.content}
-    return step.with_job_on_each(JobOnEach(revision.job_id, sorted(types)))
+    deeper = paths_from(job_id, lambda at: [job for task in staying(at) if (job := vars(task).get("job"))])
+    return sorted({task.type for inner in (job_id, *deeper) for task in staying(inner) if task.content})
 
 
 def check_labels_known(revision: Revision, named: WorkflowTaskSpec) -> None:

@@ -204,7 +204,8 @@ def test_there_is_a_bad_history_for_each_invariant() -> None:
     # Those for I45 and I46 are in tests/stage5/automation/jobs/flows/test_run_order.py.
     # Those for I47 and I48 are in tests/stage5/automation/approvals/test_gates.py.
     # Those for I49 are in tests/common/store/test_progress.py.
-    elsewhere = {"I16", "I17", *(f"I{number}" for number in range(19, 50))}
+    # Those for I50 are in tests/stage5/automation/jobs/flows/test_handlers.py.
+    elsewhere = {"I16", "I17", *(f"I{number}" for number in range(19, 51))}
     assert shown | elsewhere == {invariant.name for invariant in INVARIANTS}
 
 

@@ -2,7 +2,8 @@
 -- passes cancels on to items and child runs.
 -- If the caller dies, `promote` brings them back after LOOK_AGAIN.
 -- The ids come from the store, so the script builds the keys of the tasks.
--- Returns {0 if there was nothing to do, the ids, 1 if a large run has had this turn while other work is active, else 0}
+-- Returns {0 if there was nothing to do, the ids, 1 if a large run has had this turn while other work is active, else 0,
+--         the runs that wait for begin_run.lua}
 local Agents = require 'lib.agents'
 local ApprovalRules = require 'stage5.approval_rules'
 local Attempts = require 'lib.attempts'
@@ -15,6 +16,7 @@ local History = require 'lib.history'
 local Items = require 'stage5.items'
 local Lanes = require 'stage5.lanes'
 local Queue = require 'lib.queue'
+local RunOrder = require 'stage5.run_order'
 local Status = require 'lib.status'
 local Steps = require 'stage5.steps'
 local Time = require 'lib.time'
@@ -150,7 +152,7 @@ local function cancel_child(id, task)
   return true
 end
 
-local taken, large = {}, false
+local taken, beginning, large = {}, {}, false
 while work < BATCH do
   local id = next_step()
   if not id then
@@ -159,9 +161,12 @@ while work < BATCH do
   large, work = large or Lanes.lane_of(id) > 0, work + 1
   redis.call('SET', last_taken, Time.now_text, 'PX', 600000)
   local task = space .. 'task:' .. id
-  local status, waits, phase, cancelled, plan =
-    hmget(task, 'status', 'waitsFor', 'unresolved', 'cancelRequested', 'step')
-  if status == 'PENDING' and phase and not waits and (cancelled or not Cancels.leave_to_cancel(id)) then
+  local status, waits, phase, cancelled, plan, behind, workflow =
+    hmget(task, 'status', 'waitsFor', 'unresolved', 'cancelRequested', 'step', 'behind', 'workflow')
+  if behind and not stopped and RunOrder.is_next(workflow) then
+    beginning[1] = workflow
+    break
+  elseif status == 'PENDING' and phase and not waits and (cancelled or not Cancels.leave_to_cancel(id)) then
     redis.call('ZADD', delayed, Time.now + Queue.LOOK_AGAIN, id)
     if cancelled and Items.skip_waiting_items(id, 'CANCELLED', Ending.settle, BATCH) then
       Steps.queue_step(id)
@@ -179,4 +184,4 @@ while work < BATCH do
     end
   end
 end
-return { work > 0 and 1 or redis.call('ZCARD', due_steps), taken, large and others_are_active() and 1 or 0 }
+return { work > 0 and 1 or redis.call('ZCARD', due_steps), taken, large and others_are_active() and 1 or 0, beginning }

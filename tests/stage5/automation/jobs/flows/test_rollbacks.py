@@ -4,13 +4,14 @@ from typing import Any
 
 import pytest
 
-from common.domain.errors import InvalidWorkflow
+from common.domain.errors import InvalidTask, InvalidWorkflow
 from common.domain.status import Answer
 from dts_tools.cli.workflows import print_agents
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows
 
 MACHINES = ["web3", "web1", "web2"]
 DEPLOY = {"onEach": MACHINES, "atOnce": 1, "stopAfter": 1}
+WAVES = {"atOnce": [1, 2], "stopAfter": None}
 UNDO = {"onEach": {"reached": "deploy"}, "when": "failure"}
 
 
@@ -80,6 +81,17 @@ def test_the_rollback_waits_for_the_machines_that_still_run(flows: Flows) -> Non
     assert play(flows, "deploy.0") == "deploy.0"
     flows.backend.ends(running)
     assert play(flows) == "undo.0 undo.1"
+
+
+@pytest.mark.parametrize("deploy", [DEPLOY, {"forEach": [1, 2, 3], "atOnce": 1, "stopAfter": 1}, DEPLOY | WAVES])
+def test_a_task_that_would_be_skipped_again_is_not_retried(flows: Flows, deploy: dict[str, Any]) -> None:
+    flows.submit({"deploy": deploy})
+    assert play(flows, "deploy.0") == "deploy.0"
+    with pytest.raises(InvalidTask, match=r"`dts retry w\.deploy\.0`"):
+        flows.service.retry(["w.deploy.2"], ANN)
+    assert flows.service.retry(["w.deploy.1", "w.deploy.2"], ANN) == [Answer.STALE_STATE] * 2
+    assert flows.service.retry(["w.deploy.2", "w.deploy.0"], ANN) == [Answer.OK] * 2
+    assert play(flows) == "deploy.0 deploy.1 deploy.2"
 
 
 def test_the_command_names_no_machines_for_a_rollback(flows: Flows, capsys: pytest.CaptureFixture[str]) -> None:

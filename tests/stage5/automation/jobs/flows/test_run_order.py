@@ -149,6 +149,42 @@ def test_child_runs_take_turns(flows: Flows) -> None:
     assert order(flows) == "1122"
 
 
+def test_the_runs_of_a_single_command_take_turns(flows: Flows) -> None:
+    job = {"jobId": "backup", "task": {"content": "true"}}
+    flows.put_job(job)
+    first = flows.run("backup")
+    flows.put_job(job | {"oneAtATime": True})
+    second, third, _ = (flows.run("backup") for _ in range(3))
+    assert "waits for the run backup#1" in flows.store.waiting(second)
+    flows.service.cancel([third], ANN)
+    flows.finish(first, ok=False)
+    flows.service.retry([first], ANN)
+    assert order(flows) == "214"
+    assert not flows.redis.keys("*:line")
+
+
+@pytest.mark.parametrize("many", [{"forEach": ["a", "b"]}, {"onEach": ["web1", "web2"], "atOnce": 2}])
+def test_a_single_command_takes_turns_as_a_step_once_it_could_start(flows: Flows, many: dict[str, Any]) -> None:
+    job = {"jobId": "backup", "params": {"item": {"default": ""}}, "task": {"content": "true"}, "oneAtATime": True}
+    flows.put_job(job)
+    put_ordered(flows, {"a": {}, "b": {"job": "backup", "needs": "a", **many}})
+    run, alone = flows.run("release"), flows.run("backup")
+    flows.finish(f"{run}.a")
+    for task_id in (alone, f"{run}.b.0", f"{run}.b.1"):
+        assert flows.ready() == [task_id]
+        flows.finish(task_id)
+    assert (flows.store.workflow_status(run), flows.violations()) == ("SUCCESS", [])
+
+
+def test_the_checker_finds_single_commands_that_overlap(flows: Flows) -> None:
+    flows.put_job({"jobId": "backup", "task": {"content": "true"}})
+    for run in [flows.run("backup") for _ in range(2)]:
+        flows.backend.run(run)
+        flows.redis.hset(flows.keys.task(run), "inLineSince", "2000-01-01T00:00:00.000Z")
+    next_millisecond(flows.redis)
+    assert {violation[:3] for violation in flows.violations()} == {"I45"}
+
+
 def test_runs_that_would_wait_for_each_other_end(flows: Flows) -> None:
     put_ordered(flows, {"a": {}}, "two")
     put_ordered(flows, {"a": {}, "b": {"job": "two", "needs": "a"}}, "one")

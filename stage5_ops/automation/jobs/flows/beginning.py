@@ -1,0 +1,104 @@
+"""A run that has waited for its turn (`oneAtATime`) takes its machines when it begins, as a new run would. Internal."""
+
+import logging
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from common.domain.errors import InvalidWorkflow, Rejected, Unavailable
+from common.domain.status import Status
+from common.features.queries.overview import AGENT_LABEL
+from common.features.stage5.flows.steps import JobOnEach, StepPlan
+from common.features.workflows.expansion import Agent, AgentSelection, check_task_count, select_agents
+from common.features.workflows.store import StoredWorkflow
+from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.store.tasks import TaskStore
+from common.text.phrases import phrase
+from stage5_ops.automation.jobs.flows.beginning_store import WaitingRun
+from stage5_ops.automation.jobs.inputs import listed
+from stage5_ops.automation.jobs.machines import Pins
+from stage5_ops.automation.jobs.references.runs import types_on_machine
+
+log = logging.getLogger("dts.steps")
+
+
+def begin_run(store: TaskStore, run_id: str, by: str) -> None:
+    """Give a run its machines and its turn, or fail it. Repeating the call is safe. Raises Unavailable."""
+    (run,) = store.workflows([run_id])
+    if run is None:
+        return
+    waiting, step = WaitingRun(store, run, by), ""
+    try:
+        workflow = _as_resolved(store, waiting)
+        agents, joined = store.machines_for(workflow)
+        each = {name: AgentSelection(old["agents"], old["leftOut"]) for name, old in run.each.items()}
+        for step in [name for name in each if not workflow.tasks[name].reached]:
+            each |= _choose(waiting, workflow, step, agents, joined)
+        check_task_count(workflow, each)
+        waiting.begin(workflow, each, agents)
+    except Unavailable:
+        raise
+    except Rejected as error:
+        waiting.refuse(step, str(error))
+    except Exception:
+        # Otherwise it would hold up its line for ever.
+        log.exception("the machines of the run %s can't be chosen", run_id)
+        english = "the task-manager could not resolve this step; its log has the error"
+        waiting.refuse(step, phrase("flow.unresolved", english))
+
+
+def _as_resolved(store: TaskStore, waiting: WaitingRun) -> Workflow:
+    """Return the run's workflow. It is stored as it was written, so its tasks supply what named jobs have added."""
+    run = waiting.run
+    workflow, job = run.workflow, run.job
+    steps = dict(workflow.tasks)
+    for name, old in run.each.items():
+        step, task = steps[name], waiting.sample_task(name)
+        labels = {label: value for label, value in task.spec.labels.items() if label != AGENT_LABEL}
+        changes: dict[str, object] = {"labels": labels | step.labels, "type": task.spec.type}
+        if not step.reached and (step.on_each is not True or old["agents"] == [run.machine]):
+            changes["on_each"] = old["agents"]
+        steps[name] = step.model_copy(update=changes).with_trust(task.trust)
+        plan = StepPlan.parse(waiting.samples[name].plan_json or "{}")
+        if plan.job:
+            steps[name] = steps[name].with_job_on_each(JobOnEach(plan.job, _types(store, plan, step)))
+    if job and run.parent:
+        job = replace(job, cause=(StoredWorkflow.parent.name, run.parent))
+    return workflow.model_copy(update={"tasks": steps}).as_run(job).with_trust(run.trust)
+
+
+def _types(store: TaskStore, plan: StepPlan, step: WorkflowTaskSpec) -> list[str]:
+    # If the job is gone, only its step fails, and that may never be needed.
+    with suppress(Rejected):
+        return types_on_machine(Pins(plan.revisions).jobs(store), plan.job, step)
+    return []
+
+
+def _choose(
+    waiting: WaitingRun, workflow: Workflow, name: str, agents: Sequence[Agent], joined: Sequence[Agent]
+) -> dict[str, AgentSelection]:
+    """Return the machines of a step and of its rollbacks. Raises InvalidWorkflow.
+
+    A machine keeps its number if one of its tasks has ended, for example because somebody has cancelled it.
+    """
+    steps = {other: step for other, step in workflow.tasks.items() if name in (other, step.reached)}
+    if any(waiting.samples[step].status != Status.PENDING for step in steps):
+        return {}
+    before = waiting.run.each[name]["agents"]
+    tasks = [(number, waiting.states[f"{step}.{number}"]) for number in range(len(before)) for step in steps]
+    ended = {before[number]: number for number, task in tasks if task.status != Status.PENDING}
+    if isinstance(named := steps[name].on_each, list):
+        wanted = [machine for machine in named if machine not in ended]
+        steps[name] = steps[name].model_copy(update={"on_each": wanted or named})
+    required = [agent for agent in joined if agent.agent_id not in ended]
+    chosen = select_agents(workflow.model_copy(update={"tasks": steps}), agents, required)[name]
+    machines = [machine for machine in chosen.agents if machine not in ended]
+    for machine, number in ended.items():
+        machines.insert(number, machine)
+    # The numbers have no gaps, and only a task that has never ended can be removed.
+    if any(number >= len(machines) and (task.is_in_archive or before[number] in ended) for number, task in tasks):
+        english = "{}: {} can't run it any more; start a new run"
+        lost = listed([machine for machine in before if machine not in machines])
+        raise InvalidWorkflow(phrase("flow.machines-lost", english, name, lost))
+    left_out = {machine: why for machine, why in chosen.left_out.items() if machine not in ended}
+    return dict.fromkeys(steps, AgentSelection(machines, {})) | {name: AgentSelection(machines, left_out)}

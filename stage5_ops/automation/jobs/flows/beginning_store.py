@@ -1,0 +1,136 @@
+"""Fits the tasks of a run that has waited in line to the machines that it gets at its turn. Internal."""
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from common.domain.errors import InvalidWorkflow
+from common.domain.ids import task_id_of
+from common.domain.status import Status
+from common.domain.task import Task
+from common.features.queries.overview import AGENT_LABEL
+from common.features.stage5.flows.budget import check_budget, within_budget
+from common.features.stage5.flows.steps import StepPlan
+from common.features.workflows.expansion import MACHINE, Agent, AgentSelection, expanded_names
+from common.features.workflows.left_out import left_out_warnings
+from common.features.workflows.rollouts import turn_fields
+from common.features.workflows.store import StoredWorkflow, check_size, encode_each
+from common.features.workflows.workflow import Workflow
+from common.store.codec import decode_task
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.text.formatting import compact_json
+from common.text.phrases import encode_phrases, phrase
+from common.transports.redis.hashes import read_hashes
+from stage5_ops.base.store.tasks import StoredTask, read_tasks
+
+
+class WaitingRun:
+    """A run as it was read. If it has changed since, nothing is stored, and it is due again. Raises Unavailable."""
+
+    def __init__(self, store: TaskStore, run: StoredWorkflow, by: str) -> None:
+        self._store, self._by = store, by
+        self.run = run
+        states = read_tasks(store, run.task_ids, StoredTask.status, StoredTask.is_in_archive)
+        self.states = dict(zip(run.names, states, strict=True))
+        self._waiting = [name for name, task in self.states.items() if task.status == Status.PENDING]
+        # The first task of each step, but a waiting one if there is any.
+        self._samples = {_step_of(name): name for name in reversed([*self._waiting, *run.names])}
+        hashes = read_hashes(store.redis, [store.keys.task(self._id(name)) for name in self._samples.values()])
+        self.samples = dict(zip(self._samples, map(StoredTask, hashes), strict=True))
+        """One task of each step. New machines get copies of it."""
+
+    def sample_task(self, step: str) -> Task:
+        """Return the sample of a step with its request. Raises CorruptTask."""
+        return decode_task(dict(self.samples[step].fields))
+
+    def refuse(self, step: str, why: str) -> None:
+        """Fail a waiting task of this step, or else of any step. All others are then skipped."""
+        if names := [name for name in self._waiting if _step_of(name) == step] or self._waiting:
+            fields = {StoredTask.error.name: why, StoredTask.error_ids.name: encode_phrases([why])}
+            self._commit({"failed": names[0], "why": fields})
+
+    def begin(self, workflow: Workflow, each: Mapping[str, AgentSelection], agents: Sequence[Agent]) -> None:
+        """Give the run its turn with these machines. Raises InvalidWorkflow if it can't have their tasks."""
+        members = expanded_names(workflow, each)
+        names = [name for step in members for name in members[step]]
+        copies = {name: self._samples[_step_of(name)] for name in names if name not in self.states}
+        if copies:
+            self._check_growth(members, list(copies))
+        sizes = {step: len(each[step].agents) for step in each}
+        resized = {step: sizes[step] for step, before in self.run.each.items() if len(before["agents"]) != sizes[step]}
+        labels = {agent.agent_id: agent.labels for agent in agents}
+        of_tasks: dict[str, dict[str, str]] = {}
+        for step, chosen in each.items():
+            of_tasks |= self._machine_fields(step, workflow.tasks[step].reached, chosen.agents, labels)
+        self._commit(
+            {
+                "names": names,
+                "copies": copies,
+                "removed": sorted(self.states.keys() - set(names)),
+                "steps": {step: self._step_fields(workflow, step, members, resized) for step in members},
+                "tasks": of_tasks,
+                "each": encode_each(workflow, each),
+                "warnings": left_out_warnings(
+                    self._store.redis, self._store.keys, self.run.workflow_id, workflow, each
+                ),
+            }
+        )
+
+    def _check_growth(self, members: Mapping[str, Sequence[str]], new: Sequence[str]) -> None:
+        check_budget(sum(map(len, members.values())), self._store.run_budget)
+        check_size(sum(len(members[step]) * sum(map(len, task.fields.values())) for step, task in self.samples.items()))
+        for other in read_tasks(self._store, map(self._id, new), StoredTask.task_id):
+            if other.task_id:
+                english = "a new machine needs the id {}, which another task has; start a new run"
+                raise InvalidWorkflow(phrase("flow.id-taken", english, other.task_id))
+
+    def _step_fields(
+        self, workflow: Workflow, name: str, members: Mapping[str, Sequence[str]], resized: Mapping[str, int]
+    ) -> dict[str, str]:
+        """Return those fields of a step's tasks that depend on a number of machines that has changed."""
+        step = workflow.tasks[name]
+        fields = turn_fields(step.at_once, resized[name]) if name in resized else {}
+        if resized.keys().isdisjoint(step.needs):
+            return fields
+        needs = [self._id(member) for need in step.needs for member in members[need]]
+        fields[StoredTask.needs_json.name] = compact_json(needs)
+        if text := self.samples[name].plan_json:
+            plan = StepPlan.parse(text)
+            groups = {source: resized.get(source, size) for source, size in plan.groups.items()}
+            fields[StoredTask.plan_json.name] = replace(plan, groups=groups).text()
+        return fields
+
+    def _machine_fields(
+        self, step: str, reached: str, machines: Sequence[str], labels: Mapping[str, Mapping[str, str]]
+    ) -> dict[str, dict[str, str]]:
+        """Return the fields in which the tasks of a step differ from each other, by their names."""
+        sample, spec = self.samples[step], self.sample_task(step).spec
+        found = {}
+        for number, machine in enumerate(machines):
+            name = f"{step}.{number}"
+            if name in self.states and self.states[name].status != Status.PENDING:
+                continue
+            pinned = {**spec.labels, AGENT_LABEL: machine}
+            fields = found[name] = {StoredTask.title.name: machine, "labels": compact_json(pinned)}
+            if MACHINE in spec.env and spec.env[MACHINE] == sample.title:
+                fields["env"] = compact_json(spec.env | {MACHINE: machine})
+            if sample.machine_labels_json:
+                fields[StoredTask.machine_labels_json.name] = json.dumps({**labels.get(machine, {}), **pinned})
+            if reached:
+                fields[StoredTask.reached.name] = self._id(f"{reached}.{number}")
+        return found
+
+    def _commit(self, plan: Mapping[str, object]) -> None:
+        run, keys, budget = self.run, self._store.keys, self._store.run_budget
+        shared = [keys.workflow(run.workflow_id), keys.all, keys.delayed, keys.expiring]
+        args = [run.workflow_id, run.created_at, " ".join(self._waiting), str(budget), compact_json(plan)]
+        scripts = Scripts(self._store.redis, keys, f"{__package__}.scripts")
+        within_budget(scripts.call("begin_run", self._by, shared, args), budget)
+
+    def _id(self, name: str) -> str:
+        return task_id_of(self.run.workflow_id, name)
+
+
+def _step_of(name: str) -> str:
+    return name.partition(".")[0]
