@@ -14,7 +14,7 @@ CHILD = "smoke"
 def rollout_job(random: Random) -> Job:
     """Return a rollout in which some attempts of the machines fail, or the first check after them.
 
-    Half of them begin with an approval, and have a child run of `CHILD`.
+    Half of them begin with an approval, and have a child run of `CHILD`. Some others miss their deadline.
     """
     failing = [f"{number}/{attempt}" for number in range(3) for attempt in (1, 2) if random.random() < 0.25]
     deploy = {
@@ -33,6 +33,9 @@ def rollout_job(random: Random) -> Job:
         tasks["deploy"]["needs"] = ["gate"]
         tasks["gate"] = {"content": "run 0 0", "timeout": 8, "approval": True}
         tasks["child"] = {"job": CHILD, "needs": ["gate"]}
+    elif not failing:
+        tasks["deploy"]["startBy"] = "2000-01-01T00:00:00Z"
+        tasks["undo"]["onEach"] = True
     return Job.of({"workflow": {"tasks": tasks}, "oneAtATime": random.random() < 0.5})
 
 

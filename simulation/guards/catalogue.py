@@ -190,6 +190,13 @@ GUARDS: Mapping[str, Guard] = {
         tasks=[TaskKind(0.1)],
         lists=2,
     ),
+    "never-began": Guard(
+        stage=5,
+        prevents="I50",
+        edits=[Edit(SCRIPTS, "elseif guarded_work_began(before, on_machines) then", "elseif true then")],
+        tasks=[TaskKind(0.1)],
+        lists=2,
+    ),
     "newer-run": Guard(
         stage=5,
         prevents="I46",

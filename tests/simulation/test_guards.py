@@ -78,6 +78,7 @@ def test_random_tasks_and_faults_find_a_missing_guard_too(name: str, first: int)
         ("items", "submit after SUCCESS"),
         ("list", "is not from its list"),
         ("one-at-a-time", "I45"),
+        ("never-began", "I50"),
         ("newer-run", "I46"),
         ("ask-again", "I47"),
         ("approved-revision", "I48"),

@@ -1,7 +1,7 @@
 """The operations on workflows."""
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from typing import Any, NamedTuple
@@ -192,11 +192,10 @@ class WorkflowOperations(TaskWriter):
         workflow = workflow.with_trust(trust)
         agents, joined = self.machines_for(workflow)
         each = select_agents(workflow, agents, joined)
-        members = list(expand_tasks(workflow, workflow_id, each))
-        check_budget(len(members), self.run_budget)
         names = [name for group in expanded_names(workflow, each).values() for name in group]
+        check_budget(len(names), self.run_budget)
         args: list[Any] = [workflow_id, workflow.digest(), json.dumps(workflow.document(), ensure_ascii=False)]
-        args += [encode_each(workflow, each), " ".join(names), len(members)]
+        args += [encode_each(workflow, each), " ".join(names), len(names)]
         own = encode_job(run) if (run := workflow.job_run) else []
         own += [*trust.workflow_fields(), *project_fields(workflow.project)]
         if warnings := left_out_warnings(self._redis, self.keys, workflow_id, workflow, each):
@@ -204,13 +203,21 @@ class WorkflowOperations(TaskWriter):
             own += ["warnings", dict(zip(own[::2], own[1::2], strict=True)).get("warnings", "") + warnings]
         own += ["lateAfter", str(workflow.late_after)] if workflow.late_after else []
         args += [len(own), *own]
+        for task_id, digest, fields in self.new_tasks(workflow_id, workflow, each, agents):
+            args += [task_id, digest, len(fields), *fields]
+        return args
+
+    def new_tasks(
+        self, workflow_id: str, workflow: Workflow, each: Mapping[str, AgentSelection], agents: Sequence[Agent]
+    ) -> Iterator[tuple[str, str, list[str]]]:
+        """Yield the id, the digest, and the fields and values of each task. Raises InvalidWorkflow. Internal."""
         reported = workflow.notify or self._limits.notified or project_fields(workflow.project)
         noted = [*NOTIFIES, "workflow"] if reported else []
         of_members = fields_of_members(workflow, workflow_id, each)
         of_steps = step_fields(workflow, each)
         labels = {agent.agent_id: agent.labels for agent in agents}
         size = 0
-        for member in members:
+        for member in expand_tasks(workflow, workflow_id, each):
             fields = [*encode_submission(member), "workflow", workflow_id, *noted]
             fields += of_members.get(member.task_id or "", ())
             step = name_of(member.task_id or "", workflow_id).partition(".")[0]
@@ -221,8 +228,7 @@ class WorkflowOperations(TaskWriter):
                 fields += ["machineLabels", json.dumps({**labels.get(member.labels[AGENT_LABEL], {}), **member.labels})]
             size += sum(map(len, fields))
             check_size(size)
-            args += [member.task_id, member.digest(), len(fields), *fields]
-        return args
+            yield member.task_id or "", member.digest(), fields
 
     def machines_for(self, workflow: Workflow) -> tuple[list[Agent], list[Agent]]:
         """Return its project's agents that `onEach` can reach, and those that `requireAll` expects. Internal."""

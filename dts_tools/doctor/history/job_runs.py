@@ -28,7 +28,7 @@ Fields = Mapping[str, str]
 _TEXTS, _JSON = ("cwd", "user", "files", "dependencies"), ("args", "secrets", "secretFiles")
 _READ = (
     *("job", "jobRevision", "jobParams", "createdAt", "workflow", "content", "argv", "type", "env", "kwargs"),
-    *(*_TEXTS, *_JSON, "approval", "step", "attempt", "followed", UNRESOLVED, SHARED),
+    *(*_TEXTS, *_JSON, "approval", "step", "attempt", "followed", "builtAt", UNRESOLVED, SHARED),
 )
 _CONTENT = _READ.index("content")
 """A task that has just left Redis for the archive has none."""
@@ -51,6 +51,8 @@ def job_run_check(redis: Redis, keys: Keys) -> Callable[[str, Fields], Iterator[
     revision_of = lru_cache(maxsize=1000)(partial(_revision, redis, keys))
 
     def check(task_id: str, task: Fields) -> Iterator[Violation]:
+        if "builtAt" in task:
+            task = {**task, "createdAt": task["builtAt"]}
         try:
             revision = revision_of(task["job"], int(task["jobRevision"]))
             if "" < revision["until"] < task["createdAt"] and _may_be_pinned(redis, keys, task):

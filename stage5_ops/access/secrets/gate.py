@@ -78,7 +78,8 @@ class SecretGate:
                 "`dts docs secrets` says where it is needed"
             )
         origin = Origin.of(task.trust.origin)
-        run, created_at = (origin.job, origin.runs[0].created_at) if origin.runs else (task.job, task.created_at)
+        built_at = StoredTask(fields).built_at or task.created_at
+        run, created_at = (origin.job, origin.runs[0].created_at) if origin.runs else (task.job, built_at)
         why = why_outdated(self._store, task.task_id, task.spec, run, created_at)
         if why and not self._may_be_outdated(task, StoredTask(fields)):
             raise SecretError(why)

@@ -21,7 +21,7 @@ _SECRET = re.compile(rf"{ATTEMPT_PREFIX}[A-Za-z0-9_-]{{43}}((?:[2-7][0-9a-f])+)"
 """256 random bits, and the id of the task in hex."""
 KEPT = 16
 """How many earlier tokens of a task keep their hashes."""
-_OF_RUN = StoredTask.job_id, StoredTask.job_revision, StoredTask.created_at
+_OF_RUN = StoredTask.job_id, StoredTask.job_revision, StoredTask.created_at, StoredTask.built_at
 _OF_TASK = (
     *(StoredTask.task_id, StoredTask.workflow_id, StoredTask.project_text, StoredTask.origin_json, *_OF_RUN),
     *(StoredTask.status, StoredTask.attempt, StoredTask.cancel_requested, StoredTask.tokens, StoredTask.approval_json),
@@ -86,7 +86,7 @@ class AttemptTokens:
     def runs_behind(self, task: StoredTask) -> list[OriginRun]:
         """Return the runs of jobs that the task or its first ancestor is a part of, the nearest first."""
         return Origin.of(task.origin_json).runs or [
-            OriginRun(run.job_id, run.job_revision, run.created_at, _step_name(step))
+            OriginRun(run.job_id, run.job_revision, run.built_at or run.created_at, _step_name(step))
             for step, workflow in self.steps_around(task)
             for run in (step, workflow)
             if run and run.job_id

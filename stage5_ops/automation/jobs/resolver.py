@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
+from typing import NamedTuple
 
 from common.domain.errors import InvalidSchedule, InvalidWorkflow, Unavailable
 from common.domain.status import Answer
@@ -33,6 +34,22 @@ JOB_CHANGES = 10
 """How often to try again if a job is changed while a workflow that names it is submitted."""
 SCHEDULED = re.compile(r"(.+)\.(\d{8}T\d{6}Z)(?:\.run)?(?:-\d{1,9})*")
 """The id of a scheduled run, or of a copy of one. Only the server chooses the ids of a job's runs."""
+
+
+class ScheduledTime(NamedTuple):
+    """The time for which a schedule has started a run. The time zone is '' if the schedule was removed."""
+
+    schedule_id: str
+    turn: PendingRun
+    timezone: str
+
+
+def scheduled_time(store: TaskStore, run_id: str) -> ScheduledTime | None:
+    """Return the time of a scheduled run, or None for any other run of a job. Raises Unavailable."""
+    if not (found := SCHEDULED.fullmatch(run_id)):
+        return None
+    (stored,) = store.schedules([found[1]])
+    return ScheduledTime(found[1], PendingRun.parse(found[2]), stored.schedule.timezone if stored else "")
 
 
 class Resolver(ScheduleJobs, WorkflowJobs):

@@ -32,6 +32,8 @@ class StoredRun:
     job_number = number_field("jobNumber")
     job_number_text = text_field("jobNumber")
     job_revision = number_field("jobRevision")
+    built_at = text_field("builtAt")
+    """When a step got a newer revision of its job, if its run has waited in line."""
     job_params_json = text_field("jobParams")
     job_started_by = text_field("jobStartedBy")
     job_request = text_field("jobRequest")

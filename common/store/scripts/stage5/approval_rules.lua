@@ -45,8 +45,8 @@ end
 
 -- Like rule_since, for the task or workflow with the key `run`.
 local function newer_rule(run, step)
-  local job, revision, created = hmget(run, 'job', 'jobRevision', 'createdAt')
-  return rule_since(job, revision, created, step)
+  local job, revision, created, built = hmget(run, 'job', 'jobRevision', 'createdAt', 'builtAt')
+  return rule_since(job, revision, built or created, step)
 end
 
 -- Returns how strict a rule is: 0 without one, 1 if an operator may decide, and 2 if only an admin may.

@@ -28,8 +28,11 @@ end
 
 -- Returns the member that has stopped the group of this cancelled or skipped task, unless it is retried too.
 local function stopping_member(id, plan, call)
-  local status, group, waves = hmget(space .. 'task:' .. id, 'status', 'group', 'waves')
-  if call.together or status ~= 'CANCELLED' or not group then
+  local status, group, waves, reason, parent =
+    hmget(space .. 'task:' .. id, 'status', 'group', 'waves', 'reason', 'submittedBy')
+  -- A retried parent resumes its cancelled subtasks, and would repeat a refused request for ever.
+  local is_resumed = parent and reason ~= 'SKIPPED'
+  if call.together or is_resumed or status ~= 'CANCELLED' or not group then
     return
   end
   local _, earlier = Groups.wave_of(id, waves)

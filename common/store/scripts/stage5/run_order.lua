@@ -64,12 +64,13 @@ local function give_turn(run)
   end
 end
 
--- If a run has waited and has never begun, a task-manager must choose its machines again before it gets the turn
--- (begin_run.lua). Returns the waiting step by which to ask for that.
+-- If a run has waited and has never begun, a task-manager must choose its machines and revisions again before it gets
+-- the turn (begin_run.lua). Returns the waiting step by which to ask for that.
 local new_runs = {}
 local function step_to_begin(run)
-  local each, had_turn, decisions = hmget(key_of(run), 'each', 'firstTurnAt', 'decisions')
-  if (each or '') == '' or new_runs[run] or had_turn or decisions then
+  local each, spec, had_turn, decisions = hmget(key_of(run), 'each', 'spec', 'firstTurnAt', 'decisions')
+  local has_choices = (each or '') ~= '' or string.find(spec or '', '"job"', 1, true)
+  if not has_choices or new_runs[run] or had_turn or decisions then
     return
   end
   local step
@@ -125,15 +126,17 @@ local function must_wait(task, run)
   if job and since then
     redis.call('ZADD', line_of(job), 'NX', number or 1, run)
   end
-  redis.call('HSETNX', task.key, 'behind', '')
+  redis.call('HSETNX', task.key, 'behind', '') -- It stays empty if the run waits only for a task-manager.
   local first = job and since and advance(job)
   if not (first and is_waiting(run)) then
     redis.call('HDEL', task.key, 'behind')
     return false
   end
-  local its_number = hmget(key_of(first), 'jobNumber')
-  local name = its_number and job .. '#' .. its_number or first
-  redis.call('HSET', task.key, 'behind', first == run and '' or name, 'waitsFor', '')
+  if first ~= run then
+    local its_number = hmget(key_of(first), 'jobNumber')
+    redis.call('HSET', task.key, 'behind', its_number and job .. '#' .. its_number or first)
+  end
+  redis.call('HSET', task.key, 'waitsFor', '')
   return true
 end
 

@@ -1,4 +1,4 @@
-"""A run that has waited for its turn (`oneAtATime`) takes its machines when it begins, as a new run would. Internal."""
+"""A run that has waited for its turn (`oneAtATime`) takes its machines and revisions when it begins. Internal."""
 
 import logging
 from collections.abc import Sequence
@@ -15,6 +15,7 @@ from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.flows.beginning_store import WaitingRun
+from stage5_ops.automation.jobs.flows.newest_revisions import with_newest_revisions
 from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.machines import Pins
 from stage5_ops.automation.jobs.references.runs import types_on_machine
@@ -23,26 +24,29 @@ log = logging.getLogger("dts.steps")
 
 
 def begin_run(store: TaskStore, run_id: str, by: str) -> None:
-    """Give a run its machines and its turn, or fail it. Repeating the call is safe. Raises Unavailable."""
+    """Give a run its machines, its revisions and its turn, or fail it. Repeating the call is safe. Raises Unavailable."""
     (run,) = store.workflows([run_id])
     if run is None:
         return
     waiting, step = WaitingRun(store, run, by), ""
     try:
-        workflow = _as_resolved(store, waiting)
+        # A child run has the revisions of its outermost run, and a retry those of its first try.
+        may_change = waiting.is_untouched and not run.parent
+        rebuilt = with_newest_revisions(store, run, waiting.samples) if may_change else None
+        workflow, changed = rebuilt or (_as_resolved(store, waiting), [])
         agents, joined = store.machines_for(workflow)
         each = {name: AgentSelection(old["agents"], old["leftOut"]) for name, old in run.each.items()}
         for step in [name for name in each if not workflow.tasks[name].reached]:
             each |= _choose(waiting, workflow, step, agents, joined)
         check_task_count(workflow, each)
-        waiting.begin(workflow, each, agents)
+        waiting.begin(workflow, each, agents, changed)
     except Unavailable:
         raise
     except Rejected as error:
         waiting.refuse(step, str(error))
     except Exception:
         # Otherwise it would hold up its line for ever.
-        log.exception("the machines of the run %s can't be chosen", run_id)
+        log.exception("the run %s can't begin", run_id)
         english = "the task-manager could not resolve this step; its log has the error"
         waiting.refuse(step, phrase("flow.unresolved", english))
 

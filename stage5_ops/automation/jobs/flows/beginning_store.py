@@ -1,21 +1,22 @@
-"""Fits the tasks of a run that has waited in line to the machines that it gets at its turn. Internal."""
+"""Fits the tasks of a run that has waited in line to the machines and revisions of its turn. Internal."""
 
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from common.domain.errors import InvalidWorkflow
-from common.domain.ids import task_id_of
+from common.domain.ids import name_of, task_id_of
 from common.domain.status import Status
 from common.domain.task import Task
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.flows.budget import check_budget, within_budget
 from common.features.stage5.flows.steps import StepPlan
+from common.features.stage5.trust import UNTRUSTED, WITHHELD
 from common.features.workflows.expansion import MACHINE, Agent, AgentSelection, expanded_names
 from common.features.workflows.left_out import left_out_warnings
 from common.features.workflows.rollouts import turn_fields
 from common.features.workflows.store import StoredWorkflow, check_size, encode_each
-from common.features.workflows.workflow import Workflow
+from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.store.codec import decode_task
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
@@ -31,9 +32,11 @@ class WaitingRun:
     def __init__(self, store: TaskStore, run: StoredWorkflow, by: str) -> None:
         self._store, self._by = store, by
         self.run = run
-        states = read_tasks(store, run.task_ids, StoredTask.status, StoredTask.is_in_archive)
+        states = read_tasks(store, run.task_ids, StoredTask.status, StoredTask.is_in_archive, StoredTask.retried_by)
         self.states = dict(zip(run.names, states, strict=True))
         self._waiting = [name for name, task in self.states.items() if task.status == Status.PENDING]
+        self.is_untouched = all(task.status == Status.PENDING and task.retried_by is None for task in states)
+        """Whether none of its tasks has ever ended."""
         # The first task of each step, but a waiting one if there is any.
         self._samples = {_step_of(name): name for name in reversed([*self._waiting, *run.names])}
         hashes = read_hashes(store.redis, [store.keys.task(self._id(name)) for name in self._samples.values()])
@@ -50,8 +53,10 @@ class WaitingRun:
             fields = {StoredTask.error.name: why, StoredTask.error_ids.name: encode_phrases([why])}
             self._commit({"failed": names[0], "why": fields})
 
-    def begin(self, workflow: Workflow, each: Mapping[str, AgentSelection], agents: Sequence[Agent]) -> None:
-        """Give the run its turn with these machines. Raises InvalidWorkflow if it can't have their tasks."""
+    def begin(
+        self, workflow: Workflow, each: Mapping[str, AgentSelection], agents: Sequence[Agent], changed: Sequence[str]
+    ) -> None:
+        """Give the run its turn with these machines, and new tasks for its `changed` steps. Raises InvalidWorkflow."""
         members = expanded_names(workflow, each)
         names = [name for step in members for name in members[step]]
         copies = {name: self._samples[_step_of(name)] for name in names if name not in self.states}
@@ -63,19 +68,27 @@ class WaitingRun:
         of_tasks: dict[str, dict[str, str]] = {}
         for step, chosen in each.items():
             of_tasks |= self._machine_fields(step, workflow.tasks[step].reached, chosen.agents, labels)
-        self._commit(
-            {
-                "names": names,
-                "copies": copies,
-                "removed": sorted(self.states.keys() - set(names)),
-                "steps": {step: self._step_fields(workflow, step, members, resized) for step in members},
-                "tasks": of_tasks,
-                "each": encode_each(workflow, each),
-                "warnings": left_out_warnings(
-                    self._store.redis, self._store.keys, self.run.workflow_id, workflow, each
-                ),
-            }
-        )
+        of_steps = {step: self._step_fields(workflow, step, members, resized) for step in members}
+        # A changed job can also change which results the steps after it may trust.
+        for step in members if changed else ():
+            of_steps[step] |= _trust_fields(workflow.tasks[step])
+        run_id = self.run.workflow_id
+        plan = {
+            "names": names,
+            "copies": copies,
+            "removed": sorted(self.states.keys() - set(names)),
+            "steps": of_steps,
+            "tasks": of_tasks,
+            "each": encode_each(workflow, each),
+            "authors": (workflow.trust or UNTRUSTED).written_by if changed else [],
+            "warnings": left_out_warnings(self._store.redis, self._store.keys, run_id, workflow, each),
+        }
+        rebuilt = []
+        for task_id, digest, fields in self._store.new_tasks(run_id, workflow, each, agents) if changed else ():
+            name = name_of(task_id, run_id)
+            if _step_of(name) in changed:
+                rebuilt += [name, digest, str(len(fields)), *fields]
+        self._commit(plan, rebuilt)
 
     def _check_growth(self, members: Mapping[str, Sequence[str]], new: Sequence[str]) -> None:
         check_budget(sum(map(len, members.values())), self._store.run_budget)
@@ -121,15 +134,21 @@ class WaitingRun:
                 fields[StoredTask.reached.name] = self._id(f"{reached}.{number}")
         return found
 
-    def _commit(self, plan: Mapping[str, object]) -> None:
+    def _commit(self, plan: Mapping[str, object], rebuilt: Sequence[str] = ()) -> None:
         run, keys, budget = self.run, self._store.keys, self._store.run_budget
-        shared = [keys.workflow(run.workflow_id), keys.all, keys.delayed, keys.expiring]
-        args = [run.workflow_id, run.created_at, " ".join(self._waiting), str(budget), compact_json(plan)]
+        shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring, keys.workflow(run.workflow_id)]
+        args = [run.workflow_id, run.created_at, " ".join(self._waiting), str(budget), compact_json(plan), *rebuilt]
         scripts = Scripts(self._store.redis, keys, f"{__package__}.scripts")
         within_budget(scripts.call("begin_run", self._by, shared, args), budget)
 
     def _id(self, name: str) -> str:
         return task_id_of(self.run.workflow_id, name)
+
+
+def _trust_fields(step: WorkflowTaskSpec) -> dict[str, str]:
+    flat = (step.trust or UNTRUSTED).task_fields(needs=bool(step.needs))
+    unset = dict.fromkeys((StoredTask.trusted.name, StoredTask.input.name, WITHHELD), "")
+    return unset | dict(zip(flat[::2], flat[1::2], strict=True))
 
 
 def _step_of(name: str) -> str:

@@ -11,7 +11,6 @@ from dataclasses import replace
 from common.domain.errors import InvalidWorkflow, NeedsAdmin, QueueFull
 from common.domain.status import Answer, Status
 from common.domain.tracing import acting_as
-from common.features.schedules.runs import PendingRun
 from common.features.stage5.flows.references import Reference, reference_in
 from common.features.stage5.flows.steps import StepPlan
 from common.features.workflows.dependencies import workflow_status
@@ -29,7 +28,7 @@ from stage5_ops.automation.jobs.flows.steps import End, Step, Wait
 from stage5_ops.automation.jobs.flows.usage import drop_value, read_plans
 from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.machines import machine_of, pins_of, steps_around
-from stage5_ops.automation.jobs.resolver import SCHEDULED
+from stage5_ops.automation.jobs.resolver import scheduled_time
 from stage5_ops.automation.jobs.starting import Cause, JobStarter, Start
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.runs import read_workflows
@@ -159,10 +158,9 @@ class ChildRuns:
             project=step.stored.project,
             pins=pins,
         )
-        if scheduled := root.job_started_by and SCHEDULED.fullmatch(root_id):
-            (stored,), turn = self._store.schedules([scheduled[1]]), PendingRun.parse(scheduled[2])
-            zone = stored.schedule.timezone if stored else ""
-            return replace(cause, time=turn.time, timezone=zone, scheduled=(scheduled[1], turn))
+        if root.job_started_by and (scheduled := scheduled_time(self._store, root_id)):
+            schedule_id, turn, zone = scheduled
+            return replace(cause, time=turn.time, timezone=zone, scheduled=(schedule_id, turn))
         return cause
 
     def _has_trusted_values(self, step: Step, parent: StoredWorkflow) -> bool:

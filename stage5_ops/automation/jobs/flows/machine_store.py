@@ -22,7 +22,7 @@ from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.jobs.machines import Pins
 from stage5_ops.automation.jobs.references.runs import find
 
-_COPIED = ("workflow", "notifies", "notifiesSuccess", "scheduledBy", "stage5", "allowFailure")
+_COPIED = ("workflow", "notifies", "notifiesSuccess", "scheduledBy", "stage5", "allowFailure", "builtAt")
 """The fields that a copy gets beside those of its request. Without `group`, it takes no turns."""
 
 

@@ -45,7 +45,7 @@ class Turn(NamedTuple):
     in_the_way: bool
     """Whether it is the turn of a large run, and other work is active."""
     beginning: list[str]
-    """The runs that need their machines, because their turn has come."""
+    """The runs that need their machines and revisions, because their turn has come."""
 
 
 class StepStore:

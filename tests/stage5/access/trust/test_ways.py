@@ -2,7 +2,8 @@
 
 role       the lowest one that gets in. Neither the leader nor a writer to Redis is a caller of the API
 secrets    the task has lost its right to a secret: it is refused, or fails at the start gate
-revision   its job, which has a secret, was changed: the new revision runs, or the old one is refused
+revision   its job, which has a secret, was changed: the new revision runs, or the old one is refused.
+           `old`: it is a part of an admin's run that has begun
 files      which ones it gets after those of its job were changed. Work without a job keeps its own
 receivers  it has lost its right to a receiver that is a secret
 approval   its job has got an approval
@@ -39,10 +40,10 @@ run             job   runner     refused  new       new    not-sent   asks      
 run_steps       job   runner     refused  new       new    not-sent   asks      no-job  earlier   refused  author
 hook            job   signature  refused  new       new    not-sent   asks      no-job  earlier   refused  always
 after           job   no-caller  refused  new       new    not-sent   asks      runs    earlier   waits    author
-child           job   no-caller  refused  new       new    not-sent   asks      no-job  earlier   waits    author
-grandchild      job   no-caller  refused  new       new    not-sent   asks      asks    earlier   waits    author
-item_child      job   no-caller  refused  new       new    not-sent   asks      asks    earlier   waits    author
-after_child     job   no-caller  refused  new       new    not-sent   asks      asks    earlier   waits    author
+child           job   no-caller  refused  old       old    not-sent   asks      no-job  earlier   waits    author
+grandchild      job   no-caller  refused  old       old    not-sent   asks      asks    earlier   waits    author
+item_child      job   no-caller  refused  old       old    not-sent   asks      asks    earlier   waits    author
+after_child     job   no-caller  refused  old       old    not-sent   asks      asks    earlier   waits    author
 item            task  no-caller  fails    no-job    old    not-sent   no-job    no-job  earlier   exempt   author
 item            job   no-caller  fails    old       old    not-sent   asks      no-job  earlier   exempt   author
 schedule_time   task  no-caller  fails    no-job    old    not-sent   no-job    no-job  earlier   waits    author

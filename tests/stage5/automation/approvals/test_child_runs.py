@@ -196,9 +196,10 @@ def test_an_operator_who_edits_a_nested_job_cannot_approve_what_takes_its_value(
     office.flow("middle", {"down": {"job": "inner"}})
     office.put("root", "jobs/use", task=PLAIN, params=TAG, approval=True, anyInput=True)
     use = {"job": "use", "params": {"tag": {"task": "go", "at": "/a" if job == "inner" else "/down/a"}}}
-    office.flow("outer", {"first": {}, "go": {"job": job, "needs": ["first"]}, "use": use})
-    run = office.start("outer")
+    office.flow("outer", {"first": {}, "go": {"job": job, "needs": ["first"]}, "use": use}, oneAtATime=True)
+    earlier, run = office.start("outer"), office.start("outer")
     office.flow("inner", {"a": RETURNS | {"content": "./of-bob"}}, "bob")
+    office.store.cancel_workflow(earlier, "ann")
     office.finish(f"{run}.first")
     office.finish(f"{office.runs_of('inner')[0]}.a", "chosen by bob")
 

@@ -59,11 +59,15 @@ local function release(id)
   end
 end
 
+local built_at = hmget(step, 'builtAt')
 local function create_item(id, item)
   local task = space .. 'task:' .. id
   item.id, item.key, item.history, item.digest = id, task, task .. ':history', digest
   NewTask.create(item)
   Shared.backdate(task, id, item.job, created_at)
+  if built_at then
+    redis.call('HSET', task, 'builtAt', built_at)
+  end
   -- Only for their results: the step has waited for these tasks.
   if needs then
     redis.call('HSET', task, 'needs', needs)

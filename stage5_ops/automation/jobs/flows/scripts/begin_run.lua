@@ -1,4 +1,4 @@
--- begin_run: gives its first turn to a run that has waited in line, with the machines that a task-manager has chosen now.
+-- begin_run: gives its first turn to a run that has waited in line, with the machines and revisions of this moment.
 -- None of its tasks has started or asked for an approval. They are named by their ids, so the script builds their keys.
 -- Returns OK; STALE_STATE: the run has changed, or it is not its turn; OVER_BUDGET: the run around it would be too large
 local Archive = require 'stage5.archive'
@@ -8,6 +8,8 @@ local Ending = require 'lib.ending'
 local Groups = require 'stage5.groups'
 local History = require 'lib.history'
 local Needs = require 'lib.needs'
+local NewTask = require 'lib.new_task'
+local People = require 'stage5.people'
 local ProjectIndexes = require 'stage5.project_indexes'
 local RunOrder = require 'stage5.run_order'
 local Runs = require 'stage5.runs'
@@ -18,12 +20,18 @@ local Warnings = require 'stage5.warnings'
 local Watches = require 'lib.watches'
 
 -- The caller has read the run's createdAt, and the names of its PENDING tasks. `plan` is JSON; see beginning_store.py.
-local run, all_tasks, delayed, expiring = unpack(KEYS, 8, 11)
+-- lib/new_task.lua names the first keys. The last arguments are the tasks that are built from new revisions.
+local run, all_tasks, delayed, expiring = KEYS[13], NewTask.keys.all, NewTask.keys.delayed, NewTask.keys.expiring
 local workflow, seen_created_at, seen_waiting = unpack(ARGV, 3, 5)
 local budget, plan = tonumber(ARGV[6]), cjson.decode(ARGV[7])
+local rebuilt, at = {}, 8
+while ARGV[at] do
+  local new = { replaces = ARGV[at], digest = ARGV[at + 1] }
+  rebuilt[#rebuilt + 1], at = new, NewTask.parse_fields(new, at + 2)
+end
 
 local watched = space .. 'late:watched'
-local created_at, old_names, parent = hmget(run, 'createdAt', 'tasks', 'parent')
+local created_at, old_names, parent, own_job = hmget(run, 'createdAt', 'tasks', 'parent', 'job')
 
 local function task_named(name)
   local id = workflow .. '.' .. name
@@ -89,7 +97,7 @@ local function copy(original, name)
   end
 end
 
-local function remove(task)
+local function delete(task)
   ProjectIndexes.unindex_by_project(task.key, task.id, Status.index.PENDING, all_tasks)
   local held = task.group and Groups.group_keys(task.group)
   for _, index in ipairs({ Status.index.PENDING, all_tasks, delayed, expiring, held }) do
@@ -100,10 +108,37 @@ local function remove(task)
     redis.call('ZREM', index, 'task:' .. task.id)
   end
   redis.call('SREM', space .. 'task:' .. (hmget(task.key, 'waitsFor') or '') .. ':needed', task.id)
+  redis.call('UNLINK', task.key, task.history)
+end
+
+local function remove(task)
   if task.watches then
     Watches.wake(task.id, task.key, task.watches, true)
   end
-  redis.call('UNLINK', task.key, task.history, task.key .. ':needed')
+  delete(task)
+  redis.call('UNLINK', task.key .. ':needed')
+end
+
+local KEPT = { 'watches', 'scheduledBy', 'notifies', 'traceparent', 'tracestate' }
+local function rebuild(new)
+  local old = task_named(new.replaces)
+  local kept = Status.read(old.id, old.key, nil, KEPT)
+  delete(old)
+  for _, field in ipairs(KEPT) do
+    update(old.key, { [field] = kept[field] })
+  end
+  new.id, new.key, new.history = old.id, old.key, old.history
+  NewTask.create(new)
+  Shared.backdate(new.key, new.id, new.job, created_at)
+  if new.job ~= own_job then
+    redis.call('HSET', new.key, 'builtAt', Time.stamp)
+  end
+end
+
+-- Returns whether a task can't be rebuilt, because it was retried or its job was changed since the caller read them.
+local function is_stale(new)
+  return hmget(task_named(new.replaces).key, 'retriedBy')
+    or new.job ~= own_job and hmget(space .. 'job:' .. new.job, 'revision') ~= new.jobRevision
 end
 
 local function replace_left_out(warnings)
@@ -123,6 +158,11 @@ elseif plan.failed then
 end
 for _, name in ipairs(plan.names) do
   if plan.copies[name] and redis.call('EXISTS', task_named(name).key) == 1 then
+    return 'STALE_STATE'
+  end
+end
+for _, new in ipairs(rebuilt) do
+  if is_stale(new) then
     return 'STALE_STATE'
   end
 end
@@ -151,5 +191,11 @@ for _, name in ipairs(plan.names) do
 end
 redis.call('HSET', run, 'tasks', table.concat(plan.names, ' '), 'each', plan.each)
 replace_left_out(plan.warnings)
+if plan.authors[1] then
+  redis.call('HSET', run, 'writtenBy', cjson.encode(People.union(decoded(hmget(run, 'writtenBy')), plan.authors)))
+end
 RunOrder.give_turn(workflow)
+for _, new in ipairs(rebuilt) do
+  rebuild(new)
+end
 return 'OK'

@@ -84,6 +84,41 @@ def test_a_retry_from_the_archive_waits_for_its_turn(office: Nesting) -> None:
     office.finish(f"{first}.a")
 
 
+def test_a_step_that_was_rebuilt_at_its_turn_gets_its_secret_also_after_a_retry(office: Nesting) -> None:
+    office.put("root", "jobs/release", task=SHIP)
+    office.flow("outer", {"go": {"job": "release", "onEach": True}}, oneAtATime=True)
+    first, run = office.start("outer"), office.start("outer")
+    office.put("root", "jobs/release", task=MENDED)
+    office.store.cancel_workflow(first, "ann")
+    for _ in range(2):
+        assert office.now(f"{run}.go.0")["content"] == MENDED["content"]
+        assert office.given(f"{run}.go.0", fails=True).secrets
+        office.settle()
+        office.post("ann", f"workflows/{run}/retry")
+
+
+def test_a_run_that_was_archived_before_its_turn_gets_a_new_machine(office: Nesting) -> None:
+    office.flow("release", {"go": {"onEach": True}}, oneAtATime=True)
+    first, run = office.start("release"), office.start("release")
+    office.store.cancel_workflow(run, "ann")
+    office.finish(f"{first}.go.0")
+    office.backend.agent("web2")
+    office.post("ann", f"workflows/{run}/retry")
+    for number in range(2):
+        office.finish(f"{run}.go.{number}")
+    office.settle()
+    assert not office.store.redis.hexists(f"workflow:{run}", "spec")
+    assert office.get(f"workflows/{run}")["counts"] == {"SUCCESS": 2}
+
+
+def test_an_operator_cannot_keep_an_old_child_job_with_a_secret_waiting(office: Nesting) -> None:
+    office.flow("release", {"a": SHIP})
+    office.post("ann", "workflows", workflowId="w", tasks={"a": PLAIN, "go": {"job": "release", "needs": ["a"]}})
+    office.flow("release", {"a": MENDED})
+    office.finish("w.a")
+    assert office.now("w.go")["error"].endswith("was changed since this run began; start a new run")
+
+
 def test_a_retried_child_run_asks_again_before_it_gets_its_secret(office: Nesting) -> None:
     office.flow("release", {"a": SHIP}, approval={})
     office.post("ann", "workflows", workflowId="w", tasks={"go": {"job": "release"}})

@@ -1,4 +1,4 @@
-"""A run takes its machines when it begins, and uses one revision of each job."""
+"""A run takes its machines and revisions when it begins, and uses one revision of each job."""
 
 import json
 from typing import Any
@@ -158,15 +158,39 @@ def test_a_waiting_child_run_begins_although_a_task_manager_dies(flows: Flows) -
 
 
 @pytest.mark.parametrize("staging", [{"job": "ship"}, {"job": "middle"}, {"job": "ship", "forEach": ["eu"]}])
-def test_all_steps_get_the_same_revision(flows: Flows, staging: dict[str, Any]) -> None:
+def test_all_steps_get_the_revision_of_the_turn(flows: Flows, staging: dict[str, Any]) -> None:
     flows.put_flow("ship", {"old": {}}, item={"default": ""})
     flows.put_flow("middle", {"go": {"job": "ship"}})
     production = {"job": "ship", "needs": "staging", "approval": True}
     first, run = in_line(flows, {"a": {}, "staging": staging | {"needs": "a"}, "production": production})
     flows.put_flow("ship", {"new": {}}, item={"default": ""})
     flows.finish(first)
-    assert rounds(flows) == ["a", "old"]
+    flows.put_flow("ship", {"too_late": {}}, item={"default": ""})
+    assert rounds(flows) == ["a", "new"]
     flows.approvals.approve_task(f"{run}.production", BOB)
+    assert rounds(flows) == ["new"]
+
+
+@pytest.mark.parametrize("old", [{"task": {"content": "./old"}}, {"workflow": workflow({"old": {}})}])
+@pytest.mark.parametrize("many", [DEPLOY | {"atOnce": 1}, {"forEach": ["a", "b", "c"]}])
+def test_a_named_command_has_the_revision_and_the_trust_of_the_turn(flows: Flows, old: Any, many: Any) -> None:
+    job = {"jobId": "ship", "params": {"item": {"default": ""}}}
+    flows.put_job(job | old)
+    first, run = in_line(flows, {"go": {"job": "ship", **many}, "check": {"needs": "go"}})
+    flows.put_job(job | {"task": {"content": "./new"}}, admin=False)
+    label(flows, "web", "web4")
+    flows.finish(first)
+    assert play(flows) == "go.0 go.1 go.2 check"
+    assert {flows.task(f"{run}.go.{number}").spec.content for number in range(3)} == {"./new"}
+    assert not any(flows.task(f"{run}.{name}").trust.trusted for name in ("go.0", "check"))
+
+
+def test_a_run_keeps_its_revisions_if_the_new_ones_do_not_fit(flows: Flows) -> None:
+    flows.put_flow("ship", {"old": {}})
+    first, _ = in_line(flows, {"go": {"job": "ship"}})
+    put_ordered(flows, {"a": {}})
+    flows.put_flow("ship", {"new": {}}, required={})
+    flows.finish(first)
     assert rounds(flows) == ["old"]
 
 

@@ -7,6 +7,7 @@ import pytest
 from redis import Redis
 
 from common.domain.attempt import Attempt
+from common.domain.errors import InvalidTask
 from common.domain.status import Answer
 from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.store.assign import Assignment
@@ -47,6 +48,10 @@ class Rollout(WorkflowHarness):
 
     def retries(self, name: str) -> None:
         assert self.service.retry([f"nightly.{name}"], "tester") == [Answer.OK]
+
+    def is_refused(self, name: str) -> None:
+        with pytest.raises(InvalidTask, match="has stopped its step"):
+            self.retries(name)
 
 
 @pytest.fixture

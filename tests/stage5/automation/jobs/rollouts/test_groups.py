@@ -91,7 +91,7 @@ def test_the_rest_follows_only_when_enough_failed_tasks_were_retried(rollout: Ro
     for name in rollout.takes():
         rollout.ends(name, well=False)
     rollout.judges()
-    rollout.retries("s.2")
+    rollout.is_refused("s.2")
     assert rollout.takes() == []
     rollout.retries("s.0")
     assert rollout.takes() == ["s.0"]

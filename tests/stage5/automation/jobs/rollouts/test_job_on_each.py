@@ -278,6 +278,7 @@ def test_the_checker_finds_a_task_on_another_machine_or_with_another_revision(fl
         "I40 attempt 1 was given to web2, but its machine is web1",
         "I40 attempt 1 was given to web3, but its machine is web2",
         f"I40 it has revision 1, but {step} began with 7",
+        f"I48 it has revision 1, but {step} has recorded 7",
     ]
 
 

@@ -54,7 +54,7 @@ def test_a_failed_first_task_skips_the_rest_until_it_has_succeeded(rollout: Roll
         assert rollout.takes() == ["s.0"]
         rollout.ends("s.0", well=False)
     assert rollout.statuses() == "FAILED SKIPPED SKIPPED"
-    rollout.retries("s.2")
+    rollout.is_refused("s.2")
     assert rollout.statuses() == "FAILED SKIPPED SKIPPED"
     rollout.retries("s.0")
     assert widths(rollout) == [1, 2]
