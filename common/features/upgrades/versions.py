@@ -84,8 +84,10 @@ _FOR_SERVERS = {to_camel(name): name for name, since in LATER_FIELDS.items() if 
 NOTIFY_0_3, NOTIFY_0_5, NOTIFY_0_6 = "notify-0.3", "notify-0.5", "notify-0.6"
 AGENT_LABELS = "agent-labels"
 LONG_LEASES = "long-leases"
-"""It is only checked, and never marked as used."""
+REMINDERS = "reminders"
+"""These two are only checked, and never marked as used."""
 FEATURES = {
+    REMINDERS: "reminders of failing jobs",
     NOTIFY_0_3: "notify: several receivers, headers, the event `succeeded` and the chats of version 0.3.0",
     NOTIFY_0_5: "notify: the events `late` and `approval`",
     NOTIFY_0_6: "notify: the events `warning`, `problem` and `resolved`",

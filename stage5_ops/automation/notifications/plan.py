@@ -50,6 +50,7 @@ class Plan:
             streak = FailureStreak.parse(self.read(old_key, name))
             if streak.failures:
                 record.failures = max(record.failures, streak.failures)
+                record.failed_at = at
                 # It is not deleted, because ends.lua knows by this field that a task has failed before.
                 self.write(old_key, name, "0")
             if streak.reported:

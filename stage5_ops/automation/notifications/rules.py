@@ -59,8 +59,6 @@ log = logging.getLogger("dts.notifications")
 
 NOTICED = "noticed"
 """The field of a workflow with the end that was noticed last."""
-MOST_REMINDED = 200
-"""How many jobs a reminder names."""
 LAST = 100
 """How many entries of a schedule's history are searched for a missed time."""
 PAYLOAD_FIELDS = ("taskId", "name", "workflow", "status", "attempt", "agent", "reason", "exitCode", "error")
@@ -186,8 +184,11 @@ class NotificationRules:
         if not series or end.step or series.job_id != end.job:
             return []
         known = {self._defaults.address_of(receiver).exact for receiver in end.receivers}
-        present = series.receivers(self._store, self._defaults.of(end.project))
-        return [receiver for receiver in present if self._defaults.address_of(receiver).exact not in known]
+        present = series.definition(self._store, self._defaults.of(end.project))
+        if present.trusted and not end.whole.trusted:
+            # Somebody else wrote this run, and must not use an admin's headers or secret.
+            return []
+        return [receiver for receiver in present.receivers if self._defaults.address_of(receiver).exact not in known]
 
     def _apply_rule(
         self, end: EndEvent, series: Series | None, result: Result, receivers: Receivers, plan: Plan
@@ -231,9 +232,8 @@ class NotificationRules:
             # The next check leaves another note. This one must not hold up those behind it.
             return Plan(self._notifications)
         for reminder in reminders:
-            jobs = [{**failing.document(), "failures": record.failures} for failing, record, _ in reminder.jobs]
-            body = webhook_body(REMINDER, "", payload["at"], {"count": len(jobs), "failing": jobs[:MOST_REMINDED]})
-            first = reminder.jobs[0][0].series
+            first = reminder.jobs[0].failing.series
+            body = webhook_body(REMINDER, "", payload["at"], {"scheduleId": first.id, **reminder.document()})
             plan.notifications.extend(self._notification(reminder.receiver, first.id, body, first.job_id, project))
         return plan
 

@@ -165,6 +165,11 @@ class NotificationStore:
             found = self._redis.hget(count.owner, count.field)
         return None if found is None else str(found)
 
+    def field_suffixes(self, key: str, prefix: str) -> list[str]:
+        """Return the rest of each field's name in a hash that begins with this prefix. Internal."""
+        with redis_errors():
+            return [name.removeprefix(prefix) for name in map(str, self._redis.hkeys(key)) if name.startswith(prefix)]
+
     def job_of(self, key: str) -> str:
         """Return the id of the job whose receivers the task or workflow with this key has, or ''."""
         with redis_errors():

@@ -1,6 +1,6 @@
 """Finds the jobs and schedules whose newest result is a failure. Internal.
 
-It reads their runs, because only those that have a receiver have a record.
+It reads their runs, because only those that have a receiver have a record. The record adds what a retry has undone.
 """
 
 from collections.abc import Iterator, Sequence
@@ -13,14 +13,15 @@ from common.features.schedules.results import last_known_state, run_id_of
 from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
-from common.text.timestamps import to_seconds_or_zero
+from common.text.timestamps import from_seconds, to_seconds_or_zero
+from common.transports.redis.fields import text_field
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.failing.record import Position, Record
 from stage5_ops.automation.notifications.failing.series import Series
 from stage5_ops.automation.notifications.plan import RECORD
-from stage5_ops.automation.notifications.store import FailureCounter, NotificationStore
 from stage5_ops.automation.notifications.streaks import RUN
 from stage5_ops.base.runs import Run
+from stage5_ops.base.store.jobs import read_jobs
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.reader import RunReader
 
@@ -50,26 +51,39 @@ class FailingJob(NamedTuple):
         return {"name": self.series.id, "kind": kind, "run": self.run, "finishedAt": self.finished_at}
 
 
+class _Result(NamedTuple):
+    created_at: str = ""
+    failure: FailingJob | None = None
+
+
 def find_failing(store: TaskStore, projects: frozenset[str] | None) -> list[FailingJob]:
     """Return those of these projects, or of all, by name. Paused ones are left out. Raises Unavailable."""
     names = Names(store, projects)
     schedules = list(filter(None, store.schedules(names.listed(store.keys.schedules, "zset"))))
-    of_schedules = list(_failing_schedules(store, schedules, names))
-    found = [failing for failing in of_schedules if not failing.series.is_job]
-    of_own_schedule = {failing.series.id: failing for failing in of_schedules if failing.series.is_job}
-    own_schedules = {schedule.schedule_id: schedule for schedule in schedules if schedule.owned_by_job}
+    results = dict(_results_of_schedules(store, schedules, names))
+    found = []
+    own_schedules = {}
+    for schedule in schedules:
+        if schedule.owned_by_job:
+            own_schedules[schedule.schedule_id] = schedule
+        else:
+            last = results.get(schedule.schedule_id, _Result())
+            found.append(_failure(Series.of_schedule(schedule), last, schedule.fields.get(RECORD, ""), names))
+
     reader = RunReader(store, projects)
-    job_ids = sorted({*reader.suspects(JobStore(store).ids(projects)), *of_own_schedule})
+    of_own_schedule = {name: result for name, result in results.items() if result.failure and name in own_schedules}
+    all_ids = JobStore(store).ids(projects)
+    jobs = zip(all_ids, read_jobs(store, all_ids, text_field(RECORD), strict=False), strict=True)
+    records = {job_id: job.fields.get(RECORD, "") for job_id, job in jobs}
+    recorded = (job_id for job_id, text in records.items() if text and Record.decode(text).failures)
+    job_ids = sorted({*reader.suspects(all_ids), *of_own_schedule, *recorded})
     for job_id, runs in zip(job_ids, reader.newest(job_ids, whole=False), strict=True):
         series = Series(job_id, is_job=True, schedule=own_schedules.get(job_id))
-        run = next((run for run in runs if run.status in RESULTS and _counts_for_job(store, run)), None)
-        if run and run.status is Status.FAILED:
-            found.append(FailingJob(series, run.short_id, run.finished_at))
-        elif not run and job_id in of_own_schedule and not _has_recovered(store, series):
-            # Its newest runs were all cancelled, or belong to other schedules and jobs.
-            found.append(of_own_schedule[job_id])
+        # Its newest runs may all be cancelled, or belong to other schedules and jobs.
+        last = _result_of_job(store, series, runs) or of_own_schedule.get(job_id, _Result())
+        found.append(_failure(series, last, records.get(job_id, ""), names))
     now = store.now()
-    active = [failing for failing in found if not _is_paused(failing.series.schedule, now)]
+    active = [failing for failing in found if failing and not _is_paused(failing.series.schedule, now)]
     return sorted(active, key=lambda failing: failing.series.id)
 
 
@@ -93,7 +107,29 @@ def newest_result(store: TaskStore, series: Series, status: Status, before: floa
     return Position()
 
 
-def _failing_schedules(store: TaskStore, schedules: Sequence[StoredSchedule], names: Names) -> Iterator[FailingJob]:
+def _failure(series: Series, last: _Result, record_text: str, names: Names) -> FailingJob | None:
+    """Return the failure of the last result, unless the record knows a newer one."""
+    record = Record.decode(record_text)
+    newest = record.newest
+    if newest.created_at <= last.created_at or not names.saw(series.id, newest.created_at):
+        return last.failure
+    if not record.failures:
+        return None
+    run = f"{series.job_id}#{newest.number}" if newest.number else newest.run_id
+    return FailingJob(series, run or series.id, from_seconds(record.failed_at))
+
+
+def _result_of_job(store: TaskStore, series: Series, runs: Sequence[Run]) -> _Result | None:
+    for run in runs:
+        if run.status in RESULTS and _counts_for_job(store, run):
+            failure = FailingJob(series, run.short_id, run.finished_at)
+            return _Result(run.created_at or run.finished_at, failure if run.status is Status.FAILED else None)
+    return None
+
+
+def _results_of_schedules(
+    store: TaskStore, schedules: Sequence[StoredSchedule], names: Names
+) -> Iterator[tuple[str, _Result]]:
     for schedule, last in zip(schedules, store.last_results([schedule.fields for schedule in schedules]), strict=True):
         if not last:
             continue
@@ -106,8 +142,9 @@ def _failing_schedules(store: TaskStore, schedules: Sequence[StoredSchedule], na
                 state = last_known_state(states[run_id_of(entry)], entry, schedule.fields)
                 if state.status in RESULTS:
                     break
-        if state.status is Status.FAILED and names.saw(schedule.schedule_id, entry.get("at", "")):
-            yield FailingJob(Series.of_schedule(schedule), run_id_of(entry), state.finished_at or "")
+        if state.status in RESULTS and names.saw(schedule.schedule_id, entry.get("at", "")):
+            failure = FailingJob(Series.of_schedule(schedule), run_id_of(entry), state.finished_at or "")
+            yield schedule.schedule_id, _Result(entry.get("at", ""), failure if state.status is Status.FAILED else None)
 
 
 def _counts_for_job(store: TaskStore, run: Run) -> bool:
@@ -121,11 +158,6 @@ def _counts_for_job(store: TaskStore, run: Run) -> bool:
         (workflow,) = store.workflows([run.ref.id])
         return not (workflow and workflow.parent)
     return True
-
-
-def _has_recovered(store: TaskStore, series: Series) -> bool:
-    text = NotificationStore(store).counted(FailureCounter(series.key(store.keys), RECORD))
-    return text is not None and not Record.decode(text).failures
 
 
 def _is_paused(schedule: StoredSchedule | None, now: float) -> bool:

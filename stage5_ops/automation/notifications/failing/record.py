@@ -52,6 +52,8 @@ class Record:
     """For a job, the newest run that has failed or succeeded."""
     reports: dict[str, Report] = field(default_factory=dict)
     """By `Address.exact`, oldest first."""
+    failed_at: float = 0.0
+    """For a job, when it failed last, in seconds since 1970."""
 
     @classmethod
     def decode(cls, text: str) -> Self:
@@ -59,7 +61,9 @@ class Record:
         try:
             stored = json.loads(text)
             reports = {exact: Report(*report) for exact, report in stored["reports"].items()}
-            return cls(int(stored["failures"]), stored["cause"], Position(*stored["newest"]), reports)
+            return cls(
+                int(stored["failures"]), stored["cause"], Position(*stored["newest"]), reports, stored["failedAt"]
+            )
         except (ValueError, TypeError, KeyError, AttributeError):
             return cls()
 
@@ -68,7 +72,8 @@ class Record:
         if self == Record():
             return ""
         reports = dict(list(self.reports.items())[-KEPT_RECEIVERS:])
-        return compact_json({"failures": self.failures, "cause": self.cause, "newest": self.newest, "reports": reports})
+        row = {"failures": self.failures, "failedAt": self.failed_at, "cause": self.cause}
+        return compact_json({**row, "newest": self.newest, "reports": reports})
 
     def causes_sent_to(self, address: Address) -> list[str]:
         """Return an empty list unless the receiver knows of the present row of failures."""
@@ -86,6 +91,7 @@ class Record:
     def end_row(self, informed: list[Address]) -> None:
         """Note a success. The receivers that are not `informed` of it get `recovered` with a later one."""
         self.failures = 0
+        self.failed_at = 0.0
         self.cause = ""
         self.reports = {
             exact: report._replace(causes=[])

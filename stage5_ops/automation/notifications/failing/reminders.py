@@ -5,10 +5,14 @@ ReminderTimer only leaves a note. So the planner decides on reminders in order w
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from common.clock import Clock
+from common.domain.errors import Rejected
 from common.features.notifications.receivers import Notify
 from common.features.stage5.teams.names import Names
+from common.features.upgrades.store import only_checking
+from common.features.upgrades.versions import REMINDERS
 from common.process.service import Service, next_tick
 from common.startup.waker import LONGEST_REST
 from common.store.tasks import TaskStore
@@ -18,11 +22,13 @@ from stage5_ops.automation.notifications.defaults import DefaultReceivers
 from stage5_ops.automation.notifications.failing.jobs import FailingJob, find_failing
 from stage5_ops.automation.notifications.failing.record import ANY_CAUSE, Address, Record
 from stage5_ops.automation.notifications.keys import NotificationKeys
-from stage5_ops.automation.notifications.plan import Plan
+from stage5_ops.automation.notifications.plan import RECORD, Plan
 from stage5_ops.automation.notifications.store import NotificationStore
 
 DAY = 86_400.0
 CHECK_EVERY = 900.0
+MOST_NAMED = 200
+"""How many jobs a reminder names."""
 
 
 class ReminderTimer(Service):
@@ -39,10 +45,19 @@ class ReminderTimer(Service):
     def step(self) -> float:
         # The monotonic clock stands still while a machine is suspended.
         now = self._clock.time()
-        if abs(now - self._checked_at) >= CHECK_EVERY:
+        if abs(now - self._checked_at) >= CHECK_EVERY and self._all_are_upgraded():
             self._checked_at = now
             self.check()
         return next_tick(LONGEST_REST)
+
+    def _all_are_upgraded(self) -> bool:
+        """An older task-manager would send a reminder to a chat as a test."""
+        try:
+            with only_checking():
+                self._store.require([REMINDERS], Rejected)
+        except Rejected:
+            return False
+        return True
 
     def check(self) -> None:
         """Leave a note for each project in which a scheduled job fails."""
@@ -53,65 +68,81 @@ class ReminderTimer(Service):
             NotificationStore(self._store).request_reminders(project, self._by)
 
 
+class Subscription(NamedTuple):
+    """A receiver of a failing job or of one of its steps, with the record of that job or step."""
+
+    failing: FailingJob
+    step: str
+    record: Record
+    receiver: Notify
+    address: Address
+
+    def has_news(self, now: float) -> bool:
+        """Return whether the receiver has had no message about it for a day, or none at all."""
+        if not self.record.causes_sent_to(self.address):
+            return True
+        return abs(now - self.record.reports[self.address.exact].at) >= DAY
+
+
 @dataclass(slots=True)
 class Reminder:
     """The failing jobs of one receiver in one project."""
 
     receiver: Notify
-    jobs: list[tuple[FailingJob, Record, Address]] = field(default_factory=list)
+    jobs: list[Subscription] = field(default_factory=list)
 
-    def has_news(self, now: float) -> bool:
-        """Return whether the receiver has had no message about one of the jobs for a day, or none at all."""
-        return any(
-            not record.causes_sent_to(address) or abs(now - record.reports[address.exact].at) >= DAY
-            for _, record, address in self.jobs
-        )
+    def document(self) -> dict[str, object]:
+        by_name = {job.failing.series.id: job for job in self.jobs}
+        named = [{**job.failing.document(), "failures": job.record.failures} for job in by_name.values()]
+        return {"count": len(named), "failing": named[:MOST_NAMED]}
 
 
 def plan_reminders(store: TaskStore, defaults: DefaultReceivers, project: str, at: str, plan: Plan) -> list[Reminder]:
     """Return the reminders that are due at this timestamp, and record them in the plan. Raises Unavailable."""
     now = to_seconds(at)
-    reminders = _by_receiver(store, defaults, project, now, plan)
     times_key = NotificationKeys(store.keys).reminded
     times = json_object(plan.read(times_key, project))
     recent = {exact: last for exact, last in times.items() if abs(now - last) < DAY}
-    due = {exact: reminder for exact, reminder in reminders.items() if exact not in recent and reminder.has_news(now)}
+    reminders: dict[str, Reminder] = {}
+    for failing in _scheduled(store, frozenset([project])):
+        # The note about a later end is still unread.
+        if 0 < to_seconds_or_zero(failing.finished_at) - now < DAY:
+            continue
+        for job in _subscriptions(store, defaults, project, failing, plan):
+            if job.address.exact not in recent and defaults.may_use(job.receiver, failing.series.job_id, project):
+                reminders.setdefault(job.address.exact, Reminder(job.receiver)).jobs.append(job)
+
+    due = {exact: found for exact, found in reminders.items() if any(job.has_news(now) for job in found.jobs)}
     plan.write(times_key, project, compact_json(recent | dict.fromkeys(due, now)))
     for reminder in due.values():
-        for failing, record, address in reminder.jobs:
-            record.add_report(address, min(record.causes_sent_to(address), default=ANY_CAUSE), now)
-            plan.write_record(failing.series.key(store.keys), record)
+        for job in reminder.jobs:
+            job.record.add_report(job.address, min(job.record.causes_sent_to(job.address), default=ANY_CAUSE), now)
+            plan.write_record(job.failing.series.key(store.keys), job.record, job.step)
     return list(due.values())
 
 
-def _by_receiver(
-    store: TaskStore, defaults: DefaultReceivers, project: str, now: float, plan: Plan
-) -> dict[str, Reminder]:
-    """Return the failing jobs of each receiver by its address, whether or not a reminder is due."""
-    reminders: dict[str, Reminder] = {}
-    for failing in _scheduled(store, frozenset([project])):
-        series = failing.series
-        receivers = series.receivers(store, defaults.of(project))
-        ended = to_seconds_or_zero(failing.finished_at)
-        # The note about a later end is still unread.
-        if not receivers or 0 < ended - now < DAY:
-            continue
+def _subscriptions(
+    store: TaskStore, defaults: DefaultReceivers, project: str, failing: FailingJob, plan: Plan
+) -> Iterator[Subscription]:
+    """Yield those who have asked for the failures of this job, or of one of its failing steps."""
+    series = failing.series
+    key = series.key(store.keys)
+    definition = series.definition(store, defaults.of(project))
+    steps = plan.store.field_suffixes(key, f"{RECORD}.") if definition.of_steps else []
+    # A shard or an item has the name of its step, and a number.
+    parts = {f".{step}": definition.of_steps.get(step.partition(".")[0], []) for step in steps}
+    for step, receivers in (parts | {"": definition.receivers}).items():
         addresses = list(map(defaults.address_of, receivers))
-        record = plan.read_record(series.key(store.keys), store.keys.schedule(series.id), addresses, ended)
-        if not record.failures and record.newest.created_at > failing.finished_at:
-            # A newer run has succeeded, and is being retried.
-            continue
-        record.failures = max(1, record.failures)
-        plan.write_record(series.key(store.keys), record)
-        wanted = {
-            address: receiver
-            for receiver, address in zip(receivers, addresses, strict=True)
-            if "failed" in receiver.on and (record.failures >= receiver.after or record.causes_sent_to(address))
-        }
-        for address, receiver in wanted.items():
-            if defaults.may_use(receiver, series.job_id, project):
-                reminders.setdefault(address.exact, Reminder(receiver)).jobs.append((failing, record, address))
-    return reminders
+        ended = to_seconds_or_zero(failing.finished_at)
+        record = plan.read_record(key, store.keys.schedule(series.id), addresses, ended, step)
+        if receivers and not step and not record.failures:
+            # A failure leaves no note if the job has no receiver at that time.
+            record.failures = 1
+            record.failed_at = ended
+        plan.write_record(key, record, step)
+        for receiver, address in zip(receivers, addresses, strict=True):
+            if "failed" in receiver.on and (record.failures >= receiver.after or record.causes_sent_to(address)):
+                yield Subscription(failing, step, record, receiver, address)
 
 
 def _scheduled(store: TaskStore, projects: frozenset[str] | None) -> Iterator[FailingJob]:

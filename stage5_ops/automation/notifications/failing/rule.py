@@ -49,6 +49,7 @@ def on_failure(job: Record, run: Record, failure: Result, receivers: Receivers) 
     run.cause = failure.cause.detail
     if counts_for_job:
         job.failures += 1
+        job.failed_at = failure.at
         job.newest = max(job.newest, failure.position)
     return events
 

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from common.domain.errors import InvalidSchedule
 from common.features.notifications.receivers import Notify
@@ -17,6 +18,14 @@ from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.audience import parse_receivers
 from stage5_ops.automation.notifications.streaks import RUN
 from stage5_ops.base.job_keys import JobKeys
+
+
+class Definition(NamedTuple):
+    """The present receivers of a series and of its steps, and whether an admin has stored them."""
+
+    receivers: list[Notify]
+    of_steps: dict[str, list[Notify]]
+    trusted: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,15 +51,21 @@ class Series:
         """Return the hash that has its record."""
         return JobKeys(keys).job(self.id) if self.is_job else keys.schedule(self.id)
 
-    def receivers(self, store: TaskStore, defaults: list[Notify]) -> list[Notify]:
-        """Return those that a new run would have; none if the definition is missing or damaged."""
+    def definition(self, store: TaskStore, defaults: list[Notify]) -> Definition:
+        """Return what a new run would have. It has no receivers if the job or schedule is missing or damaged."""
         with suppress(InvalidJob, InvalidSchedule):
             schedule = self.schedule.schedule if self.schedule else None
             stored = JobStore(store).get(self.job_id) if self.job_id else None
-            definition = stored.job if stored else schedule
-            if definition and (runs := definition.task or definition.workflow):
-                return parse_receivers(runs.notify or (schedule.notify if schedule else None)) or defaults
-        return []
+            written = stored.job if stored else schedule
+            if written and (runs := written.task or written.workflow):
+                own = runs.notify or (schedule.notify if schedule else None)
+                steps = written.workflow.tasks if written.workflow else {}
+                return Definition(
+                    parse_receivers(own) or defaults,
+                    {name: parse_receivers(step.notify) for name, step in steps.items() if step.notify},
+                    trusted=any(part and part.trusted for part in (stored, self.schedule)),
+                )
+        return Definition([], {}, trusted=False)
 
 
 def find_series(store: TaskStore, run_id: str, run: StoredRun, project_of: Callable[[str], str]) -> Series | None:

@@ -127,7 +127,7 @@ class Office(Team):
         """Send the notifications that are due, and return the event and the state of all so far, oldest first."""
         settings = Settings.load({}, notify_networks=("127.0.0.1",))
         resources = Resources(settings, lambda: self.store.redis, "m1")
-        service, _ = manager_services(resources, self.store)
+        service, *_ = manager_services(resources, self.store)
         service.step()
         until(lambda: all(one["triedAt"] for one in self.get("notifications")["notifications"]), within=60)
         service.close()

@@ -126,7 +126,7 @@ class Site(Team):
         self._start_caused_runs()
         settings = Settings.load({}, notify_networks=("127.0.0.1",))
         resources = Resources(settings, lambda: self.store.redis, "m1")
-        service, _ = manager_services(resources, self.store)
+        service, *_ = manager_services(resources, self.store)
 
         def listed() -> list[Any]:
             service.step()

@@ -15,8 +15,9 @@ from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.features.workflows.operations import StoreWorkflows
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
 from stage5_ops.access.secrets.keys import SecretKeys
-from stage5_ops.automation.notifications import rules
+from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.notifications.delivery.lines import message_lines
+from stage5_ops.automation.notifications.failing import reminders
 from stage5_ops.automation.notifications.failing.reminders import DAY, ReminderTimer
 from stage5_ops.automation.notifications.store import NotificationStore
 from stage5_ops.system.problems.operations import StoreProblems
@@ -199,7 +200,7 @@ def test_changing_errors_do_not_flood_a_chat(site: Site, kind: str) -> None:
 
 
 def test_a_receiver_gets_one_reminder_a_day_for_all_its_jobs(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rules, "MOST_REMINDED", 3)
+    monkeypatch.setattr(reminders, "MOST_NAMED", 3)
     for name in ("backup", "paused", "removed", "report", "sync"):
         site.job(name)
     site.job("patient", notify={"url": OPS, "after": 2})
@@ -292,3 +293,40 @@ def test_projects_that_share_a_receiver_see_only_their_own_jobs(site: Site) -> N
     for project, name in (("default", "backup"), ("shop", "shop-backup")):
         seen = StoreProblems.on(member(site.service, **{project: "viewer"})).failing_jobs()
         assert [job["name"] for job in seen] == [name]
+
+
+def test_the_receiver_of_a_step_is_reminded_while_that_step_fails(site: Site) -> None:
+    site.put("backup", workflow=steps(a={"notify": TEAM}, b={"notify": OPS, "shards": 2}), schedule=HOURLY)
+    good, *bad = site.fire()
+    assert (site.end(success(), good), site.end(broken(), *bad), site.reminded(60)) == ([], FAILED * 2, [])
+    assert (site.reminded(), site.body["data"]["count"]) == (REMINDED, 1)
+    assert (site.by_hand(success()), site.reminded()) == (RECOVERED * 2, [])
+
+
+def test_an_operators_run_does_not_reach_the_receiver_that_an_admin_adds(site: Site) -> None:
+    site.jobs.put_job("backup", Job.of({"task": {"content": "x"}, "notify": TEAM}), ANN)
+    site.start("backup")
+    site.job()
+    assert site.end(broken()) == [("failed", TEAM)]
+
+
+def test_a_retry_that_waits_or_is_cancelled_ends_no_failure(site: Site) -> None:
+    site.job()
+    site.service.put_schedule("plain", Schedule.of({**HOURLY, "task": {"content": "x"}, "notify": OPS}), ANN)
+    site.scheduled(success())
+    runs = site.fire()
+    site.end(broken())
+    for change in (site.store.retry, site.store.cancel):
+        change(runs, ANN)
+        assert (site.failing(), site.reminded()) == (["backup", "plain"], REMINDED)
+
+
+def test_reminders_wait_until_all_task_managers_are_upgraded(site: Site) -> None:
+    site.job()
+    site.scheduled(broken())
+    site.harness.now += DAY
+    timer = ReminderTimer(site.store, SystemClock(), "m1")
+    for features, expected in (({}, []), (FEATURES, REMINDED)):
+        site.store.announce("manager m2", [*STAGE_5_FEATURES, *features], [], 600)
+        timer.step()
+        assert site.news() == expected

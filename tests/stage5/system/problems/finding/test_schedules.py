@@ -48,20 +48,24 @@ def test_a_run_that_waits_for_an_approval_is_no_problem(system: Watched) -> None
     assert (system.store.counts()[Status.PENDING], system.problems()) == (1, [])
 
 
-def test_a_scheduled_run_waits_for_its_turn_and_is_no_problem(system: Watched) -> None:
+@pytest.mark.parametrize("overlap", ["skip", "replace"])
+def test_a_schedule_is_stuck_while_its_run_waits_long_for_its_turn(system: Watched, overlap: str) -> None:
     add_keyring(system.store, None)
     jobs, steps = StoreJobs.on(system.service), {"a": PLAIN, "b": {"forEach": [1], **PLAIN}}
     with acting_as(admin=True):
         jobs.put_job("ship", Job.of({"workflow": {"tasks": {"a": PLAIN}}, "oneAtATime": True}), "admin", admin=True)
         jobs.run_job("ship", {}, "admin")
         jobs.put_job("ship", Job.of({"workflow": {"tasks": steps}, "oneAtATime": True}), "admin", admin=True)
-    skip_a_time(system, job="ship")
+    skip_a_time(system, job="ship", overlap=overlap)
     (first,) = system.start(ready_ids(system), "db1", "b")
-    for system.ahead in (0, 1800):
+    if overlap == "skip":
         assert (ready_ids(system), system.problems()) == ([], [])
+        system.ahead = 1800
+    assert "`dts cancel ship#1`" in system.only("schedule-stuck:sync").advice
     system.end(first, Result(Status.SUCCESS))
     system.store.promote("leader")
     assert [task_id[:4] for task_id in ready_ids(system)] == ["sync"]
+    assert "schedule-stuck:sync" not in system.problems()
 
 
 @pytest.mark.parametrize("case", ["task", "later step", "replaced"])
@@ -109,18 +113,4 @@ def test_three_replaced_runs_in_a_row_are_a_problem_until_one_ends(system: Watch
     system.end(*system.start(ready_ids(system), "db1", "b"), Result(Status.SUCCESS))
     assert system.problems() == []
     system.fire("sync")
-    assert system.problems() == []
-
-
-@pytest.mark.parametrize("overlap", ["skip", "replace"])
-def test_a_schedule_that_waits_for_its_turn_is_stuck(system: Watched, overlap: str) -> None:
-    jobs = StoreJobs.on(system.service)
-    jobs.put_job("release", Job.of({"workflow": {"tasks": {"a": PLAIN}}, "oneAtATime": True}), "test")
-    jobs.run_job("release", {}, "test")
-    system.store.promote("leader")
-    (holder,) = system.start(ready_ids(system), "db1", "b")
-    skip_a_time(system, job="release", overlap=overlap)
-    system.ahead = 600 if overlap == "skip" else 0
-    assert "`dts cancel release#1`" in system.only("schedule-stuck:sync").advice
-    system.end(holder, Result(Status.SUCCESS))
     assert system.problems() == []
