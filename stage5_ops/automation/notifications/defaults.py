@@ -10,7 +10,7 @@ from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.checks import why_refused
 from stage5_ops.access.secrets.store import Secret, SecretStore
 from stage5_ops.automation.notifications.audience import parse_receivers
-from stage5_ops.automation.notifications.failing.record import Address
+from stage5_ops.automation.notifications.record import Address
 from stage5_ops.automation.notifications.streaks import digest
 
 

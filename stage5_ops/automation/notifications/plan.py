@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from stage5_ops.automation.notifications.failing.record import ANY_CAUSE, Address, Record
+from stage5_ops.automation.notifications.record import ANY_CAUSE, Address, Record
 from stage5_ops.automation.notifications.store import FailureCounter, NotificationStore
 from stage5_ops.automation.notifications.streaks import FailureStreak
 

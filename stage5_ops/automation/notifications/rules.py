@@ -36,12 +36,12 @@ from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.audience import find_subject, parse_receivers
 from stage5_ops.automation.notifications.defaults import DefaultReceivers
 from stage5_ops.automation.notifications.failing.jobs import newest_result
-from stage5_ops.automation.notifications.failing.record import Position, Record
 from stage5_ops.automation.notifications.failing.reminders import plan_reminders
 from stage5_ops.automation.notifications.failing.rule import Receivers, Result, on_failure, on_success
 from stage5_ops.automation.notifications.failing.series import Series, find_series
 from stage5_ops.automation.notifications.failures import cause_fields, cause_of, outer_receivers, tasks_at
 from stage5_ops.automation.notifications.plan import Plan
+from stage5_ops.automation.notifications.record import Position, Record
 from stage5_ops.automation.notifications.store import (
     TRIED_FOR,
     FailureCounter,

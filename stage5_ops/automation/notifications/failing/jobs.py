@@ -16,9 +16,9 @@ from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds, to_seconds_or_zero
 from common.transports.redis.fields import text_field
 from stage5_ops.automation.jobs.store import JobStore
-from stage5_ops.automation.notifications.failing.record import Position, Record
 from stage5_ops.automation.notifications.failing.series import Series
 from stage5_ops.automation.notifications.plan import RECORD
+from stage5_ops.automation.notifications.record import Position, Record
 from stage5_ops.automation.notifications.streaks import RUN
 from stage5_ops.base.runs import Run
 from stage5_ops.base.store.jobs import read_jobs

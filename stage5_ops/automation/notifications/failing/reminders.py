@@ -20,9 +20,9 @@ from common.text.formatting import compact_json, json_object
 from common.text.timestamps import to_seconds, to_seconds_or_zero
 from stage5_ops.automation.notifications.defaults import DefaultReceivers
 from stage5_ops.automation.notifications.failing.jobs import FailingJob, find_failing
-from stage5_ops.automation.notifications.failing.record import ANY_CAUSE, Address, Record
 from stage5_ops.automation.notifications.keys import NotificationKeys
 from stage5_ops.automation.notifications.plan import RECORD, Plan
+from stage5_ops.automation.notifications.record import ANY_CAUSE, Address, Record
 from stage5_ops.automation.notifications.store import NotificationStore
 
 DAY = 86_400.0

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from common.features.notifications.receivers import Notify
-from stage5_ops.automation.notifications.failing.record import ANY_CAUSE, Address, Position, Record
+from stage5_ops.automation.notifications.record import ANY_CAUSE, Address, Position, Record
 
 MOST_CAUSES = 3
 """How many kinds of cause a schedule reports in one row of failures."""
