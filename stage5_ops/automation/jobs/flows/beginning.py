@@ -24,7 +24,7 @@ log = logging.getLogger("dts.steps")
 
 
 def begin_run(store: TaskStore, run_id: str, by: str) -> None:
-    """Give a run its machines, its revisions and its turn, or fail it. Repeating the call is safe. Raises Unavailable."""
+    """Give a run its machines, revisions and turn, or fail it. Repeating the call is safe. Raises Unavailable."""
     (run,) = store.workflows([run_id])
     if run is None:
         return
