@@ -83,7 +83,7 @@ class EndEvent:
     outer: Sequence[Notify] = ()
     """For a child run, the receivers of the runs around it."""
     project: str = DEFAULT_PROJECT
-    whole: StoredRun = field(default_factory=lambda: StoredRun({}))
+    whole: StoredRun = field(default_factory=lambda: StoredRun({}), kw_only=True)
     """The run itself, or for a step its workflow."""
 
     @property
@@ -351,7 +351,9 @@ class NotificationRules:
             warnings = (*_left_out(payload, workflow), *task_warnings(payload)) if status is Status.SUCCESS else ()
             job = payload.get("job", "")
             whole = workflow or StoredRun(payload)
-            yield EndEvent("task", payload["taskId"], status, receivers, data, (), warnings, job, (), project, whole)
+            yield EndEvent(
+                "task", payload["taskId"], status, receivers, data, (), warnings, job, (), project, whole=whole
+            )
         if payload.get("notifies") == "workflow":
             yield from self._workflow(payload)
 
@@ -386,7 +388,7 @@ class NotificationRules:
         shown = data if failed else data | {"error": None}
         outer = list(outer_receivers(self._store, stored, self._defaults.of(stored.project)))
         yield EndEvent(
-            "workflow", workflow_id, status, receivers, shown, marks, warnings, job, outer, stored.project, stored
+            "workflow", workflow_id, status, receivers, shown, marks, warnings, job, outer, stored.project, whole=stored
         )
 
 
