@@ -33,7 +33,7 @@ def rollout_job(random: Random) -> Job:
         tasks["deploy"]["needs"] = ["gate"]
         tasks["gate"] = {"content": "run 0 0", "timeout": 8, "approval": True}
         tasks["child"] = {"job": CHILD, "needs": ["gate"]}
-    elif not failing:
+    elif len(failing) == 1:
         tasks["deploy"]["startBy"] = "2000-01-01T00:00:00Z"
         tasks["undo"]["onEach"] = True
     return Job.of({"workflow": {"tasks": tasks}, "oneAtATime": random.random() < 0.5})

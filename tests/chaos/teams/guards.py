@@ -35,7 +35,7 @@ GUARDS = (
         ("trust: no secret for an old retry", GATE, 'stored.vouched == "0"', "False"),
         ("trust: no secret after a long wait", GATE, "(workflow.trust.trusted or", "(True or"),
         ("trust: an admin names only one run", APPROVALS, "    named = '0'\n", ""),
-        ("trust: a reused number is another revision", GATE, ", task.created_at)", ")"),
+        ("trust: a reused number is another revision", GATE, "(task.job, built_at)", "(task.job, '')"),
     ),
     *tested_by(
         "stage5/access/trust/test_protected_jobs.py",
