@@ -186,7 +186,14 @@ GUARDS: Mapping[str, Guard] = {
     "one-at-a-time": Guard(
         stage=5,
         prevents="I45",
-        edits=[Edit(SCRIPTS, "task.behind and RunOrder.must_wait(task)", "false")],
+        edits=[Edit(SCRIPTS, "task.behind and RunOrder.must_wait(task, task.workflow)", "false")],
+        tasks=[TaskKind(0.1)],
+        lists=2,
+    ),
+    "never-began": Guard(
+        stage=5,
+        prevents="I50",
+        edits=[Edit(SCRIPTS, "elseif guarded_work_began(before, on_machines) then", "elseif true then")],
         tasks=[TaskKind(0.1)],
         lists=2,
     ),
@@ -207,7 +214,7 @@ GUARDS: Mapping[str, Guard] = {
     "approved-revision": Guard(
         stage=5,
         prevents="I48",
-        edits=[Edit(FLOWS, "machine or root.has_decisions", "machine")],
+        edits=[Edit(FLOWS, "pins := pins_of(self._store, steps)", "pins := machine and pins_of(self._store, steps)")],
         tasks=[TaskKind(0.1)],
         lists=2,
     ),

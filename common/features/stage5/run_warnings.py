@@ -19,7 +19,11 @@ OTHER_MACHINE, GUEST, SUBTASK_FAILED = "other-machine", "guest", "subtask-failed
 SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
 CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
 ALLOWED_FAILURE = "allowed-failure"
+NOTHING_BEGUN = "nothing-begun"
 ROLLED_BACK, NEWER_RUN, RESTORED = "rolled-back", "newer-run", "restored"
+OVERLAP, NOT_SCHEDULED = "overlap", "not-scheduled"
+AT_START = (OVERLAP, NOT_SCHEDULED)
+"""The kinds that a run gets when it is started or retried, so that there is still time to cancel it."""
 Warnings = tuple[RunWarning, ...]
 
 
@@ -39,11 +43,11 @@ def decode_warnings(text: str | None) -> Warnings:
 
 
 def task_warnings(fields: Mapping[str, str]) -> Warnings:
-    """Return the warnings in a task's hash. They count once it has succeeded, but one about progress at once."""
+    """Return the warnings in a task's hash. Most kinds count only once it has succeeded."""
     warnings = decode_warnings(fields.get("warnings"))
     if fields.get("status") == "SUCCESS" or not warnings:
         return warnings
-    return tuple(warning for warning in warnings if warning.kind == DROPPED)
+    return tuple(warning for warning in warnings if warning.kind in (DROPPED, *AT_START))
 
 
 def upload_lost(agent: str) -> str:
@@ -62,8 +66,8 @@ def clean_up_skipped(step: str, when: str) -> str:
 
 
 def newer_run(name: str) -> str:
-    """Return the message about the retry of a rollout after a newer one."""
-    english = "the newer run {} has reached its machines, so a retry of this run can put an older release on them"
+    """Return the message about a rollout that is about to run after a newer one."""
+    english = "the newer run {} has reached its machines, so this run can put an older release on them"
     return phrase("run-warning.newer", english, name)
 
 
@@ -71,6 +75,15 @@ def restored() -> str:
     """Return the message about a rollout that was unfinished in a backup."""
     english = "it was unfinished in a restored backup, and its machines may have changed since; start a new run"
     return phrase("run-warning.restored", english)
+
+
+def not_scheduled() -> str:
+    """Return the message about a run that relies on a scheduled time, and has none."""
+    english = (
+        "it reads TASK_SCHEDULED_AT, which is empty because no schedule has started this run; "
+        "take the day from a parameter with `type: date` instead"
+    )
+    return phrase("run-warning.not-scheduled", english)
 
 
 def without_advice(message: str) -> str:
@@ -84,10 +97,12 @@ def _message(record: Mapping[str, Any]) -> str:
         return phrase("in-field", "{}: {}", record["inner"], _message({**record, "inner": ""}))
     if record["kind"] == CLEAN_UP_SKIPPED:
         return clean_up_skipped(record["step"], record.get("when", "always"))
-    if record["kind"] in (ALLOWED_FAILURE, SUBTASK_FAILED):
+    if record["kind"] in (ALLOWED_FAILURE, NOTHING_BEGUN, SUBTASK_FAILED):
         return _about_failure(record)
     if record["kind"] in (STALE_VALUE, ROLLED_BACK, NEWER_RUN, RESTORED):
         return _about_old_work(record)
+    if record["kind"] in AT_START:
+        return _about_start(record)
     if "message" in record:
         message = str(record["message"])
         phrases = {
@@ -99,9 +114,22 @@ def _message(record: Mapping[str, Any]) -> str:
     return _about_agent(record)
 
 
+def _about_start(record: Mapping[str, Any]) -> str:
+    if record["kind"] == NOT_SCHEDULED:
+        return not_scheduled()
+    english = (
+        "it was started before {} had ended, which a schedule's `overlap` does not prevent. "
+        "Give the job `oneAtATime: true`, or `oneAtATime: false` if its runs may overlap"
+    )
+    return phrase("run-warning.overlap", english, record["other"])
+
+
 def _about_failure(record: Mapping[str, Any]) -> str:
     if record["kind"] == ALLOWED_FAILURE:
         return phrase("run-warning.allowed", "{} failed, which its allowFailure permits", record["step"])
+    if record["kind"] == NOTHING_BEGUN:
+        english = "{} ran although none of the work that it guards had begun; if it is a rollback, check what it undid"
+        return phrase("run-warning.nothing-begun", english, record["step"])
     count, ids = record["count"], record["ids"]
     english = "{} of its subtasks did not succeed: {}. `dts retry ID` runs one again"
     return phrase("family.failed", english, count, ", ".join([*ids, "…"][:count]))

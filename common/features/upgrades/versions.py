@@ -52,6 +52,8 @@ PROJECTS = "projects"
 GUESTS = "guests"
 """An agent lists this among its fields if it keeps the tasks of other projects apart from those of its owner."""
 PARAMS_0_7 = "params-0.7"
+TASKS_IN_LINE = "oneAtATime:task"
+"""`oneAtATime` in a job with a single task."""
 NOTIFY_SECRET = "notify:secret"  # noqa: S105
 STAGE_5_FEATURES = frozenset(
     {
@@ -65,6 +67,7 @@ STAGE_5_FEATURES = frozenset(
         HOOK,
         ALLOW_EMPTY,
         PARAMS_0_7,
+        TASKS_IN_LINE,
     }
 ) | {STEPS, RELEASES, DEFAULT, LISTS, SHARED, FROM_PARAMETER, PROJECTS}
 """The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""
@@ -81,8 +84,10 @@ _FOR_SERVERS = {to_camel(name): name for name, since in LATER_FIELDS.items() if 
 NOTIFY_0_3, NOTIFY_0_5, NOTIFY_0_6 = "notify-0.3", "notify-0.5", "notify-0.6"
 AGENT_LABELS = "agent-labels"
 LONG_LEASES = "long-leases"
-"""It is only checked, and never marked as used."""
+REMINDERS = "reminders"
+"""These two are only checked, and never marked as used."""
 FEATURES = {
+    REMINDERS: "reminders of failing jobs",
     NOTIFY_0_3: "notify: several receivers, headers, the event `succeeded` and the chats of version 0.3.0",
     NOTIFY_0_5: "notify: the events `late` and `approval`",
     NOTIFY_0_6: "notify: the events `warning`, `problem` and `resolved`",

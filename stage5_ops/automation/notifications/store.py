@@ -155,11 +155,20 @@ class NotificationStore:
         """Return the oldest notes on which nobody has decided, as JSON. In a backlog, projects take turns."""
         return list(self._scripts.call("next_notes", "", [self._notes], [limit]))
 
+    def request_reminders(self, project: str, by: str) -> None:
+        """Leave the note from which a project's reminders follow. Internal."""
+        self._scripts.call("request_reminders", by, [self._keys.reminded], [project])
+
     def counted(self, count: FailureCounter) -> str | None:
         """Return the value of a count."""
         with redis_errors():
             found = self._redis.hget(count.owner, count.field)
         return None if found is None else str(found)
+
+    def field_suffixes(self, key: str, prefix: str) -> list[str]:
+        """Return the rest of each field's name in a hash that begins with this prefix. Internal."""
+        with redis_errors():
+            return [name.removeprefix(prefix) for name in map(str, self._redis.hkeys(key)) if name.startswith(prefix)]
 
     def job_of(self, key: str) -> str:
         """Return the id of the job whose receivers the task or workflow with this key has, or ''."""

@@ -22,7 +22,7 @@ from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.jobs.machines import Pins
 from stage5_ops.automation.jobs.references.runs import find
 
-_COPIED = ("workflow", "notifies", "notifiesSuccess", "scheduledBy", "stage5", "allowFailure")
+_COPIED = ("workflow", "notifies", "notifiesSuccess", "scheduledBy", "stage5", "allowFailure", "builtAt")
 """The fields that a copy gets beside those of its request. Without `group`, it takes no turns."""
 
 
@@ -79,7 +79,7 @@ class MachineTasks:
 
     def _check_revisions(self, plan: StepPlan) -> None:
         """Refuse a child run that could not start. It would fail the run, and no retry could repair that."""
-        lookup = Pins(plan.revisions, retried=True).jobs(self._store)
+        lookup = Pins(plan.revisions, guards_secrets=True).jobs(self._store)
         for job_id in plan.revisions:
             find(lookup, job_id)
 

@@ -1,0 +1,152 @@
+"""The daily reminder of the scheduled jobs that still fail. Internal.
+
+ReminderTimer only leaves a note. So the planner decides on reminders in order with the ends of runs, and exactly once.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from common.clock import Clock
+from common.domain.errors import Rejected
+from common.features.notifications.receivers import Notify
+from common.features.stage5.teams.names import Names
+from common.features.upgrades.store import only_checking
+from common.features.upgrades.versions import REMINDERS
+from common.process.service import Service, next_tick
+from common.startup.waker import LONGEST_REST
+from common.store.tasks import TaskStore
+from common.text.formatting import compact_json, json_object
+from common.text.timestamps import to_seconds, to_seconds_or_zero
+from stage5_ops.automation.notifications.defaults import DefaultReceivers
+from stage5_ops.automation.notifications.failing.jobs import FailingJob, find_failing
+from stage5_ops.automation.notifications.keys import NotificationKeys
+from stage5_ops.automation.notifications.plan import RECORD, Plan
+from stage5_ops.automation.notifications.record import ANY_CAUSE, Address, Record
+from stage5_ops.automation.notifications.store import NotificationStore
+
+DAY = 86_400.0
+CHECK_EVERY = 900.0
+MOST_NAMED = 200
+"""How many jobs a reminder names."""
+
+
+class ReminderTimer(Service):
+    """Every task-manager runs it. Between two checks, it sends no command to the store."""
+
+    name = "reminders"
+
+    def __init__(self, store: TaskStore, clock: Clock, by: str) -> None:
+        self._store = store
+        self._clock = clock
+        self._by = by
+        self._checked_at = 0.0
+
+    def step(self) -> float:
+        # The monotonic clock stands still while a machine is suspended.
+        now = self._clock.time()
+        if abs(now - self._checked_at) >= CHECK_EVERY and self._all_are_upgraded():
+            self._checked_at = now
+            self.check()
+        return next_tick(LONGEST_REST)
+
+    def _all_are_upgraded(self) -> bool:
+        """An older task-manager would send a reminder to a chat as a test."""
+        try:
+            with only_checking():
+                self._store.require([REMINDERS], Rejected)
+        except Rejected:
+            return False
+        return True
+
+    def check(self) -> None:
+        """Leave a note for each project in which a scheduled job fails."""
+        if self._store.hold():
+            return
+        names = Names(self._store)
+        for project in sorted({names.project(failing.series.id) for failing in _scheduled(self._store, None)}):
+            NotificationStore(self._store).request_reminders(project, self._by)
+
+
+class Subscription(NamedTuple):
+    """A receiver of a failing job or of one of its steps, with the record of that job or step."""
+
+    failing: FailingJob
+    step: str
+    record: Record
+    receiver: Notify
+    address: Address
+
+    def has_news(self, now: float) -> bool:
+        """Return whether the receiver has had no message about it for a day, or none at all."""
+        if not self.record.causes_sent_to(self.address):
+            return True
+        return abs(now - self.record.reports[self.address.exact].at) >= DAY
+
+
+@dataclass(slots=True)
+class Reminder:
+    """The failing jobs of one receiver in one project."""
+
+    receiver: Notify
+    jobs: list[Subscription] = field(default_factory=list)
+
+    def document(self) -> dict[str, object]:
+        by_name = {job.failing.series.id: job for job in self.jobs}
+        named = [{**job.failing.document(), "failures": job.record.failures} for job in by_name.values()]
+        return {"count": len(named), "failing": named[:MOST_NAMED]}
+
+
+def plan_reminders(store: TaskStore, defaults: DefaultReceivers, project: str, at: str, plan: Plan) -> list[Reminder]:
+    """Return the reminders that are due at this timestamp, and record them in the plan. Raises Unavailable."""
+    now = to_seconds(at)
+    times_key = NotificationKeys(store.keys).reminded
+    times = json_object(plan.read(times_key, project))
+    recent = {exact: last for exact, last in times.items() if abs(now - last) < DAY}
+    reminders: dict[str, Reminder] = {}
+    for failing in _scheduled(store, frozenset([project])):
+        # The note about a later end is still unread.
+        if 0 < to_seconds_or_zero(failing.finished_at) - now < DAY:
+            continue
+        for job in _subscriptions(store, defaults, project, failing, plan):
+            if job.address.exact not in recent and defaults.may_use(job.receiver, failing.series.job_id, project):
+                reminders.setdefault(job.address.exact, Reminder(job.receiver)).jobs.append(job)
+
+    due = {exact: found for exact, found in reminders.items() if any(job.has_news(now) for job in found.jobs)}
+    plan.write(times_key, project, compact_json(recent | dict.fromkeys(due, now)))
+    for reminder in due.values():
+        for job in reminder.jobs:
+            job.record.add_report(job.address, min(job.record.causes_sent_to(job.address), default=ANY_CAUSE), now)
+            plan.write_record(job.failing.series.key(store.keys), job.record, job.step)
+    return list(due.values())
+
+
+def _subscriptions(
+    store: TaskStore, defaults: DefaultReceivers, project: str, failing: FailingJob, plan: Plan
+) -> Iterator[Subscription]:
+    """Yield those who have asked for the failures of this job, or of one of its failing steps."""
+    series = failing.series
+    key = series.key(store.keys)
+    definition = series.definition(store, defaults.of(project))
+    steps = plan.store.field_suffixes(key, f"{RECORD}.") if definition.of_steps else []
+    # A shard or an item has the name of its step, and a number.
+    parts = {f".{step}": definition.of_steps.get(step.partition(".")[0], []) for step in steps}
+    for step, receivers in (parts | {"": definition.receivers}).items():
+        addresses = list(map(defaults.address_of, receivers))
+        ended = to_seconds_or_zero(failing.finished_at)
+        record = plan.read_record(key, store.keys.schedule(series.id), addresses, ended, step)
+        if receivers and not step and not record.failures:
+            # A failure leaves no note if the job has no receiver at that time.
+            record.failures = 1
+            record.failed_at = ended
+        plan.write_record(key, record, step)
+        for receiver, address in zip(receivers, addresses, strict=True):
+            if "failed" in receiver.on and (record.failures >= receiver.after or record.causes_sent_to(address)):
+                yield Subscription(failing, step, record, receiver, address)
+
+
+def _scheduled(store: TaskStore, projects: frozenset[str] | None) -> Iterator[FailingJob]:
+    """Other jobs report each failed run, and may never run again."""
+    for failing in find_failing(store, projects):
+        if failing.series.schedule and failing.series.schedule.next:
+            yield failing
