@@ -53,7 +53,7 @@ local function inspect(id, state)
   elseif not Status.final[status] then
     state.open, state.running = state.open + 1, status ~= 'PENDING'
     state.approval = state.approval or unapproved and not waits_for
-    state.behind = state.behind or behind
+    state.behind = state.behind or behind ~= '' and behind
     state.limit = state.limit or full_limit(id, limits, limited_by)
     inner = items_made and redis.call('SRANDMEMBER', select(2, Groups.group_keys(id)), MOST_OPEN) or { child or nil }
   end
