@@ -69,11 +69,13 @@ class TaskProgress:
         }
 
 
-def progress(value: str | int) -> None:
+def progress(value: str | int | None) -> None:
     """Report how far this task is, like "30/200 orders". Call it after the work that the value describes.
 
-    It only writes a local file, and is thread-safe. Outside of a task it does nothing. Raises OSError.
+    It only writes a local file, and is thread-safe. With None, or outside of a task, it does nothing. Raises OSError.
     """
+    if value is None:
+        return
     line = str(value).rstrip("\r\n")
     if (path := _file()) and line.strip():
         _overwrite(path, f"{line}\n".encode(errors="surrogatepass"))

@@ -4,10 +4,11 @@ import re
 
 from common.text.phrases import Phrase, phrase
 
-_OPTIONS = r"(?: ++-\S++(?: ++(?!-|run\b|up\b)[^\s;&|]++)?){0,8}"
+_OPTIONS = r"(?: ++-\S++(?: ++(?!-|run\b|up\b|start\b)[^\s;&|]++)?){0,8}"
 _START = re.compile(
     rf"(?<![\w.-])(?P<client>docker(?:-compose)?|nerdctl|podman(?:-remote)?)(?P<options>{_OPTIONS})"
-    rf"(?: ++(?:container|compose){_OPTIONS})? ++(?P<verb>run|up)(?![^\s;&|])(?P<rest>[^\n;&|]*+)"
+    rf"(?: ++(?:container|compose){_OPTIONS})? ++(?P<verb>run|up|start ++(?:-i?ai?|--attach))"
+    r"(?![^\s;&|])(?P<rest>[^\n;&|]*+)"
 )
 _REMOTE = re.compile(r" (?:--remote(?!=false)|-r|--url|--connection|-c)\b")
 _DETACHED = re.compile(r" (?:-[it]*d[it]*|--detach|--wait)(?!\S)")

@@ -61,6 +61,8 @@ def test_a_variable_gets_a_warning_if_it_seems_to_be_written_for_a_shell() -> No
         (["/usr/bin/docker", "run", "etl"], "docker"),
         ('sudo docker -H "$HOST" \\\n  container run etl', "docker"),
         ("docker compose -f a.yaml run etl", "docker"),
+        ("docker start -a etl", "docker"),
+        ("docker start web", ""),
         ("docker-compose up", "docker-compose"),
         ("id=$(docker run -d etl); docker wait $id; docker rm $id", "docker"),
         ("podman --remote run etl", "podman"),

@@ -135,7 +135,11 @@ class BootRecords:
         kill_groups(groups)
         kill_marked({"DTS_BOOT": boot}, spare=os.getpid())
         if abandoned := abandoned_processes(began):
-            log.warning("processes of an earlier boot's tasks may still run: pid %s", ", ".join(map(str, abandoned)))
+            log.warning(
+                "processes of an earlier boot's tasks, like containers, may still run: pid %s. "
+                "End them, so that the tasks of that boot can start again",
+                ", ".join(map(str, abandoned)),
+            )
             return ""
         return "" if any(map(_has_attempts, groups)) else "recovery"
 
