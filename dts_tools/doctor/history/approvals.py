@@ -24,7 +24,7 @@ def check_approvals(life: TaskRecords) -> Iterator[Violation]:
     asked: Entry | None = None
     approved = False
     # A retry adds the approval that the job has got meanwhile. Earlier attempts needed none.
-    first = next((at for at, entry in enumerate(life.entries) if entry.more.get("approvalAdded")), 0)
+    first = max((at for at, entry in enumerate(life.entries) if entry.more.get("approvalAdded")), default=0)
     since_retry: set[Verb] = set()
     # With a retry, a step can get more people from the runs around it or inside it. They could approve it before.
     retries = [at for at, entry in enumerate(life.entries) if entry.verb is Verb.RETRY]

@@ -223,6 +223,14 @@ local function on_retry(task, workflow, text, job, named, follows, with_step)
   local is_shown = workflow and Used.uses_approvals() and Gates.is_covered(task, workflow)
   local step = is_shown and ApprovalRules.step_name(hmget(task, 'taskId'), workflow)
   local rule = ApprovalRules.present_rule(task, workflow, text, step, not with_step, gate)
+  -- A rollback that had to ask when it was retried alone does not ask when it follows its work again.
+  if rule and not text and hmget(task, 'when') == 'failure' then
+    redis.call('HSET', task, 'askedForRetry', 1)
+  elseif is_shown and hmget(task, 'askedForRetry')
+    and not ApprovalRules.present_rule(task, workflow, nil, step, not with_step, gate) then
+    redis.call('HDEL', task, 'approval', 'unapproved', 'approvalAfter', 'askedForRetry')
+    return nil, ''
+  end
   if rule then
     ApprovalRules.require_approval(task, rule)
   end

@@ -226,3 +226,12 @@ def test_one_decision_covers_the_retry_of_an_older_revision(flows: Flows) -> Non
     assert play(flows, "check", "undo.1") == "deploy.0 deploy.1 check undo.0 undo.1"
     flows.service.retry([f"{run}.undo.1"], ANN)
     assert flows.ready() == []
+    flows.approvals.approve_task(f"{run}.undo.1", BOB)
+    assert play(flows) == "undo.1"
+    flows.service.retry_workflow(run, ANN)
+    assert flows.ready() == []
+    flows.approvals.approve_task(f"{run}.deploy.0", BOB)
+    assert play(flows, "check", "undo.1") == "deploy.0 deploy.1 check undo.0 undo.1"
+    flows.service.retry([f"{run}.undo.1"], ANN)
+    assert flows.ready() == []
+    assert flows.violations() == []
