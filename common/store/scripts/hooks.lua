@@ -711,8 +711,8 @@ function Hooks.retried.plan(plan, reopened)
   if plan.kept[1] then
     Warnings.warn_of_stale_values(plan.kept, reopened)
   end
-  if plan.followers[1] then
-    Rollbacks.check_plain_rollbacks(plan.followers)
+  if plan.clean_ups then
+    Rollbacks.check_plain_rollbacks(plan)
   end
 end
 

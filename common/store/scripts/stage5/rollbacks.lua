@@ -104,14 +104,15 @@ local function on_retried(plan, reopened)
   end
 end
 
--- Called with the reopened followers of a retry. Looks for rollbacks with `onEach` but without `reached` that had begun.
+-- Called after a retry. Looks for rollbacks with `onEach` but without `reached` that had begun.
 -- Warns of their machines on which earlier tasks stay SUCCESS. A machine whose child run would go on gets a new one.
-local function check_plain_rollbacks(followers)
+local function check_plain_rollbacks(plan)
   local rollbacks, by_step = {}, {}
-  for _, follower in ipairs(followers) do
-    local id = follower.id
+  for n = 1, #plan.ids + #plan.followers do
+    local id = plan.ids[n] or plan.followers[n - #plan.ids].id
     local when, reached, began, workflow = hmget(space .. 'task:' .. id, 'when', 'reached', 'began', 'workflow')
-    if when == 'failure' and began and not reached and machine_and_step(id, workflow) then
+    local follows_work = n > #plan.ids or (plan.clean_ups or {})[id]
+    if follows_work and when == 'failure' and began and not reached and machine_and_step(id, workflow) then
       local machine, step = machine_and_step(id, workflow)
       local name = workflow .. '.' .. step
       if not by_step[name] then

@@ -63,9 +63,12 @@ def test_a_child_run_that_is_still_open_does_not_go_on_after_its_rollback(flows:
 
 
 @BOTH_COMMANDS
-def test_a_warning_names_the_machines_that_a_plain_rollback_has_undone(flows: Flows, step: str) -> None:
+@pytest.mark.parametrize("failing", [(), ("undo.0", "undo.1", "undo.2")])
+def test_a_warning_names_the_machines_that_a_plain_rollback_has_undone(
+    flows: Flows, step: str, failing: tuple[str, ...]
+) -> None:
     flows.submit({"deploy": DEPLOY, "check": {"needs": "deploy"}, "undo": PLAIN | {"needs": "check"}})
-    play(flows, "deploy.1")
+    play(flows, "deploy.1", *failing)
     assert "Warning: undo ran on web3, and" in retry_command(flows, "w", step)
     assert play(flows) == "deploy.1 deploy.2 check"
     (warning,) = warnings(flows)
