@@ -6,12 +6,12 @@ from typing import Any
 from redis import Redis
 
 from common.contracts import Candidate
+from common.domain.attempt import Attempt
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.domain.term import Term
 from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.store.assign import Assignment, Wake
-from common.store.start import Attempt
 from stage2_zk.scheduler.placement import Placement
 from stage2_zk.scheduler.scans.pinned import PinnedTaskScan
 from stage5_ops.automation.jobs.flows.followers import Followers

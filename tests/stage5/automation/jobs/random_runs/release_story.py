@@ -3,13 +3,14 @@
 import json
 from collections import Counter
 from contextlib import suppress
+from dataclasses import replace
 from random import Random
 from typing import Any
 
+from common.domain.attempt import Attempt
 from common.domain.errors import InvalidTask, InvalidWorkflow
 from common.domain.result import Reason, Result, failure, success
 from common.domain.status import Answer, Status
-from common.store.start import Attempt
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB
 from tests.stage5.automation.jobs.random_runs.clock import MINUTE
 from tests.stage5.automation.jobs.random_runs.cluster import SERVER, Cluster
@@ -26,7 +27,7 @@ class ReleaseStory(Story):
 
     def __init__(self, cluster: Cluster, random: Random) -> None:
         super().__init__(cluster, random)
-        self.shape = Shape.generate(random)
+        self.shape = self.generate_shape()
         self.model = ReleaseModel(self.shape, World(frozenset(("web1", "web2")), frozenset(), 0))
         self.failing = random.choice((0.05, 0.3))
         self.hurry = random.choice((1, 15))
@@ -41,6 +42,9 @@ class ReleaseStory(Story):
         self.unsuccessful: list[str] = []
         self.running: dict[str, tuple[Attempt, Command]] = {}
         self.parents: dict[str, str] = {}
+
+    def generate_shape(self) -> Shape:
+        return Shape.generate(self.random)
 
     def play(self) -> None:
         self.lines.append(str(self.shape))
@@ -247,3 +251,23 @@ class ReleaseStory(Story):
         release, _ = self.locate(target)
         name = self.outer(target).replace(release.id, f"#{release.number}")
         return name if self.outer(target) == target else f"{name}/{target.partition('.')[2]}"
+
+
+class NeglectedReleaseStory(ReleaseStory):
+    """Every job has a rollback and an approval. Runs often expire or are cancelled, and are then retried."""
+
+    def generate_shape(self) -> Shape:
+        shape = super().generate_shape()
+        if shape.one_command:
+            return shape
+        return replace(shape, undo=shape.undo or "single", approval=shape.approval or "deploy")
+
+    def moves(self) -> list[Move]:
+        ended = [run.id for run in self.releases.values() if run not in self.model.open and run.id not in self.green]
+        return [
+            *super().moves(),
+            Move(5, self.wait_minutes, [31] if self.requests else []),
+            Move(2, self.cancel, [release.id for release in self.model.open if not release.worlds]),
+            Move(6, self.retry, ended),
+            Move(2, self.edit, ["release"] if ended else []),
+        ]

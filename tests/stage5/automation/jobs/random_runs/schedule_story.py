@@ -70,11 +70,11 @@ class ScheduleStory(Story):
         self.make(self.read_status, "")
 
     def observe(self) -> None:
-        for job in JOBS:
-            for number, run_id in enumerate(self.cluster.runs_of(job), 1):
+        for name in JOBS:
+            for number, run_id in enumerate(self.cluster.runs_of(name), 1):
                 if run_id not in self.runs:
-                    self.runs[run_id] = Run(run_id, job, number, run_id.startswith(job), set())
-                    self.note(f"{job}#{number} starts")
+                    self.runs[run_id] = Run(run_id, name, number, run_id.startswith(name), set())
+                    self.note(f"{name}#{number} starts")
                     self.enter(self.runs[run_id])
         self.ready = [self.runs[task_id.removesuffix(".work")] for task_id in self.cluster.ready()]
         for name, job in self.jobs.items():

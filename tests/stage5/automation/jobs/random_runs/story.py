@@ -1,4 +1,4 @@
-"""What both kinds of stories share: random moves, and the text that a failing seed prints."""
+"""What all stories share: random moves, and the text that a failing seed prints."""
 
 from collections.abc import Callable, Sequence
 from random import Random

@@ -7,10 +7,11 @@ import pytest
 from redis import Redis
 
 from tests.stage5.automation.jobs.random_runs.cluster import Cluster
-from tests.stage5.automation.jobs.random_runs.release_story import ReleaseStory
+from tests.stage5.automation.jobs.random_runs.release_story import NeglectedReleaseStory, ReleaseStory
 from tests.stage5.automation.jobs.random_runs.schedule_story import ScheduleStory
 from tests.support.store_invariants import assert_consistent
 
+STORIES = (ScheduleStory, ReleaseStory, ReleaseStory, NeglectedReleaseStory)
 SEEDS = range(*map(int, os.environ.get("RUN_SEEDS", "40").split(":")))
 
 
@@ -18,8 +19,7 @@ SEEDS = range(*map(int, os.environ.get("RUN_SEEDS", "40").split(":")))
 @pytest.mark.parametrize("seed", SEEDS)
 def test_machines_and_receivers_get_what_the_model_says(redis: Redis, seed: int) -> None:
     cluster = Cluster(redis)
-    kind = ReleaseStory if seed % 4 else ScheduleStory
-    story = kind(cluster, Random(seed))
+    story = STORIES[seed % len(STORIES)](cluster, Random(seed))
     try:
         story.play()
         assert not (violations := cluster.violations()), violations[0]

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
+from common.domain.attempt import Attempt
 from common.store.assign import Assignment
 from common.store.leases import Leases
-from common.store.start import Attempt
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 from tests.stage5.automation.jobs.references.conftest import System
