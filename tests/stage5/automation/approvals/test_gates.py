@@ -139,11 +139,7 @@ def test_the_checker_finds_a_retry_that_did_not_ask_and_an_unread_revision(offic
     office.settle()
     redis.hset(key, "decisions", decisions)
     child = str(redis.hget(office.store.keys.task(f"{run}.go"), "child"))
-    for part in (
-        office.store.keys.workflow(child),
-        *redis.scan_iter(office.store.keys.task(f"{child}.*"), _type="hash"),
-    ):
-        redis.hset(part, "jobRevision", 2)
+    redis.hset(min(redis.scan_iter(office.store.keys.task(f"{child}.*"), _type="hash")), "jobRevision", 2)
 
     assert sorted(in_store(office.backend, "I47", "I48")) == [
         "I47 attempt 1 began after a retry without a new approval",
