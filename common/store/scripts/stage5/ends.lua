@@ -137,6 +137,9 @@ local function parent_refuses(task, round)
   end
   local step = space .. 'task:' .. parent
   local child, served, cancelled = hmget(step, 'child', 'childRound', 'cancelRequested')
+  if cancelled == '1' and hmget(task, 'when') ~= 'always' then
+    return true -- The step would cancel it again.
+  end
   return child ~= workflow or not Steps.step_is(step, 'open', round or served)
     or round and (served == round or cancelled == '1' or Cancels.cancel_comes(parent))
 end

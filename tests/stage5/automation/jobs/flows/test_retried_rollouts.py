@@ -117,3 +117,13 @@ def test_the_refusal_names_the_rollback_that_awaits_approval(flows: Flows, step:
     flows.approvals.reject_task(f"{run}.undo.0", BOB)
     flows.settle()
     assert flows.service.retry_workflow(run, ANN) is Answer.OK
+
+
+def test_a_task_of_a_child_run_is_not_retried_while_that_run_is_being_cancelled(flows: Flows) -> None:
+    flows.put_flow("machine", {"install": {}, "serve": {}})
+    flows.submit({"deploy": {"job": "machine"}})
+    install, serve = flows.ready()
+    flows.backend.run(install)
+    flows.service.cancel_workflow("w", ANN)
+    flows.settle()
+    assert flows.store.retry([serve], ANN) == [Answer.STALE_STATE]
