@@ -63,9 +63,12 @@ def test_a_child_run_that_is_still_open_does_not_go_on_after_its_rollback(flows:
 
 
 @BOTH_COMMANDS
-def test_a_warning_names_the_machines_that_a_plain_rollback_has_undone(flows: Flows, step: str) -> None:
+@pytest.mark.parametrize("failing", [(), ("undo.0", "undo.1", "undo.2")])
+def test_a_warning_names_the_machines_that_a_plain_rollback_has_undone(
+    flows: Flows, step: str, failing: tuple[str, ...]
+) -> None:
     flows.submit({"deploy": DEPLOY, "check": {"needs": "deploy"}, "undo": PLAIN | {"needs": "check"}})
-    play(flows, "deploy.1")
+    play(flows, "deploy.1", *failing)
     assert "Warning: undo ran on web3, and" in retry_command(flows, "w", step)
     assert play(flows) == "deploy.1 deploy.2 check"
     (warning,) = warnings(flows)
@@ -114,3 +117,13 @@ def test_the_refusal_names_the_rollback_that_awaits_approval(flows: Flows, step:
     flows.approvals.reject_task(f"{run}.undo.0", BOB)
     flows.settle()
     assert flows.service.retry_workflow(run, ANN) is Answer.OK
+
+
+def test_a_task_of_a_child_run_is_not_retried_while_that_run_is_being_cancelled(flows: Flows) -> None:
+    flows.put_flow("machine", {"install": {}, "serve": {}})
+    flows.submit({"deploy": {"job": "machine"}})
+    install, serve = flows.ready()
+    flows.backend.run(install)
+    flows.service.cancel_workflow("w", ANN)
+    flows.settle()
+    assert flows.store.retry([serve], ANN) == [Answer.STALE_STATE]
