@@ -37,7 +37,7 @@ class Report(NamedTuple):
     at: float
     """When, in seconds since 1970."""
     causes: list[str]
-    """The kinds of cause that it got in this row of failures. Empty if the row has ended without a message to it."""
+    """The kinds of cause that it got in this row of failures. Empty if the next failure is news to it."""
 
 
 @dataclass(slots=True)
@@ -54,6 +54,10 @@ class Record:
     """By `Address.exact`, oldest first."""
     failed_at: float = 0.0
     """For a job, when it failed last, in seconds since 1970."""
+    work: str = ""
+    """For a failing job, the digest of the parameters of `newest`."""
+    is_scheduled: bool = False
+    """For a failing job, whether a schedule has caused `newest`."""
 
     @classmethod
     def decode(cls, text: str) -> Self:
@@ -62,7 +66,13 @@ class Record:
             stored = json.loads(text)
             reports = {exact: Report(*report) for exact, report in stored["reports"].items()}
             return cls(
-                int(stored["failures"]), stored["cause"], Position(*stored["newest"]), reports, stored["failedAt"]
+                int(stored["failures"]),
+                stored["cause"],
+                Position(*stored["newest"]),
+                reports,
+                stored["failedAt"],
+                stored.get("work", ""),
+                stored.get("scheduled", False),
             )
         except (ValueError, TypeError, KeyError, AttributeError):
             return cls()
@@ -73,6 +83,8 @@ class Record:
             return ""
         reports = dict(list(self.reports.items())[-KEPT_RECEIVERS:])
         row = {"failures": self.failures, "failedAt": self.failed_at, "cause": self.cause}
+        if self.work:
+            row |= {"work": self.work, "scheduled": self.is_scheduled}
         return compact_json({**row, "newest": self.newest, "reports": reports})
 
     def causes_sent_to(self, address: Address) -> list[str]:
@@ -88,11 +100,17 @@ class Record:
         self.reports.pop(address.exact, None)
         self.reports[address.exact] = Report(address.name, at, causes)
 
+    def forget_causes(self, address: Address) -> None:
+        if report := self.reports.get(address.exact):
+            self.reports[address.exact] = report._replace(causes=[])
+
     def end_row(self, informed: list[Address]) -> None:
         """Note a success. The receivers that are not `informed` of it get `recovered` with a later one."""
         self.failures = 0
         self.failed_at = 0.0
         self.cause = ""
+        self.work = ""
+        self.is_scheduled = False
         self.reports = {
             exact: report._replace(causes=[])
             for exact, report in self.reports.items()

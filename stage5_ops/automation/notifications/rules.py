@@ -28,6 +28,7 @@ from common.features.workflows.steps import failed_steps
 from common.features.workflows.store import StoredWorkflow
 from common.store.clock import SMALL_STEP
 from common.store.tasks import TaskStore
+from common.text.formatting import json_object
 from common.text.timestamps import to_seconds, to_seconds_or_zero
 from dts_client.status import warning_documents
 from stage5_ops.automation.descendants.family_store import ancestors_of
@@ -35,6 +36,7 @@ from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.audience import find_subject, parse_receivers
 from stage5_ops.automation.notifications.defaults import DefaultReceivers
+from stage5_ops.automation.notifications.failing.branches import MAIN, Branches, child_branch, is_schedule, work_of
 from stage5_ops.automation.notifications.failing.jobs import newest_result
 from stage5_ops.automation.notifications.failing.reminders import plan_reminders
 from stage5_ops.automation.notifications.failing.rule import Receivers, Result, on_failure, on_success
@@ -159,8 +161,16 @@ class NotificationRules:
             (for_run(receiver, end.whole_ref.id), self._defaults.address_of(receiver)) for receiver in receivers
         ]
         position = Position(end.whole.created_at or at, end.whole.job_number, end.whole_ref.id)
-        result = Result(position, cause_of({**end.data, **cause}), to_seconds(at), is_scheduled=bool(schedule))
-        events, standing = self._apply_rule(end, series, result, addressed, plan)
+        branch = None if ancestors else self._branch_of(end, series)
+        result = Result(
+            position,
+            cause_of({**end.data, **cause}),
+            to_seconds(at),
+            is_scheduled=bool(schedule) or (branch is not None and is_schedule(end.whole.job_started_by)),
+            has_reminders=bool(schedule),
+            work=work_of(end.whole.job_id, json_object(end.whole.job_params_json)),
+        )
+        events, standing = self._apply_rule(end, series, result, addressed, plan, branch=branch)
         if ancestors:
             # The success of a descendant would look like that of the whole run.
             events = ["" if event == "succeeded" else event for event in events]
@@ -179,6 +189,17 @@ class NotificationRules:
             job = self._notifications.job_of(end.ref.key(self._store.keys)) if secret_of(receiver.url) else ""
             plan.notifications.extend(self._notification(receiver, end.run, body, job, end.project))
 
+    def _job_of(self, end: EndEvent) -> str:
+        """Return the job of the whole run, or ''. The earlier runs of an adopted job stay in `default`."""
+        job_id = end.whole.job_id
+        return job_id if job_id and self._project_of(job_id) == end.whole.project else ""
+
+    def _branch_of(self, end: EndEvent, series: Series | None) -> str | None:
+        """Return None for a run that counts alone."""
+        if series:
+            return MAIN if series.is_job else series.id
+        return child_branch(self._store, end.whole) if self._job_of(end) else None
+
     def _added_receivers(self, end: EndEvent, series: Series | None) -> list[Notify]:
         """Return the receivers that the job has got since this run was created, like a corrected URL."""
         if not series or end.step or series.job_id != end.job:
@@ -191,12 +212,21 @@ class NotificationRules:
         return [receiver for receiver in present.receivers if self._defaults.address_of(receiver).exact not in known]
 
     def _apply_rule(
-        self, end: EndEvent, series: Series | None, result: Result, receivers: Receivers, plan: Plan
+        self,
+        end: EndEvent,
+        series: Series | None,
+        result: Result,
+        receivers: Receivers,
+        plan: Plan,
+        *,
+        branch: str | None,
     ) -> tuple[list[str], dict[str, object]]:
         """Update the records. Returns the event for each receiver, and the fields that say how the job stands."""
         keys = self._store.keys
         addresses = [address for _, address in receivers]
         run = plan.read_record(end.ref.key(keys), end.ref.key(keys), addresses, result.at)
+        branches = Branches(plan, keys, self._job_of(end), end.step)
+        others: dict[str, Record] = {}
         job = Record()
         if series:
             old_key = keys.schedule(series.id) if series.schedule else ""
@@ -204,6 +234,8 @@ class NotificationRules:
             if job.newest == Position() and not end.step:
                 status = Status.FAILED if job.failures else Status.SUCCESS
                 job.newest = newest_result(self._store, series, status, before=result.at)
+        elif branch:
+            job = branches.read(branch)
         if to_seconds_or_zero(job.newest.created_at) > result.at:
             # The clock has gone back.
             job.newest = Position()
@@ -214,13 +246,14 @@ class NotificationRules:
             events = on_failure(job, run, result, receivers)
             failures = job.failures if result.is_scheduled and not newer_status else run.failures
         else:
+            others = branches.others(branch, is_scheduled=result.is_scheduled)
+            counts = [(record, record.failures) for record in others.values()]
             failures = job.failures or run.failures
-            events = on_success(job, run, result.position, receivers)
+            events = on_success(job, run, result, receivers, list(others.values()))
+            failures += sum(before - record.failures for record, before in counts)
         plan.write_record(end.ref.key(keys), run)
-        if series:
-            # A step can have thousands of items, so only those that fail keep a record.
-            is_needed = not end.step or job.failures or job.reports
-            plan.write_record(series.key(keys), job if is_needed else Record(), end.step)
+        if branch is not None:
+            branches.write({**others, branch: job})
         return events, {"failures": failures, "newestStatus": newer_status}
 
     def _reminders(self, payload: Mapping[str, Any]) -> Plan:

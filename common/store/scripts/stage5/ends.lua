@@ -198,7 +198,8 @@ local function on_end(task, id, after, notify, notifies, approval, followed)
     return
   end
   local names = { 'name', 'workflow', 'attempt', 'agent', 'reason', 'exitCode', 'error', 'notify', 'notifies',
-    'notifiesSuccess', 'warnings', 'job', 'project', 'failing', 'createdAt', 'jobNumber', 'trusted' }
+    'notifiesSuccess', 'warnings', 'job', 'project', 'failing', 'createdAt', 'jobNumber', 'trusted',
+    'jobStartedBy', 'jobParams' }
   local values = redis.pcall('HMGET', task, unpack(names))
   local note = { taskId = id, status = after, workflowStatus = workflow_status }
   for i, name in ipairs(names) do

@@ -16,6 +16,7 @@ from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds, to_seconds_or_zero
 from common.transports.redis.fields import text_field
 from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.notifications.failing.branches import is_schedule, work_of
 from stage5_ops.automation.notifications.failing.series import Series
 from stage5_ops.automation.notifications.plan import RECORD
 from stage5_ops.automation.notifications.record import Position, Record
@@ -77,7 +78,7 @@ def find_failing(store: TaskStore, projects: frozenset[str] | None) -> list[Fail
     records = {job_id: job.fields.get(RECORD, "") for job_id, job in jobs}
     recorded = (job_id for job_id, text in records.items() if text and Record.decode(text).failures)
     job_ids = sorted({*reader.suspects(all_ids), *of_own_schedule, *recorded})
-    for job_id, runs in zip(job_ids, reader.newest(job_ids, whole=False), strict=True):
+    for job_id, runs in zip(job_ids, reader.newest(job_ids, whole=True), strict=True):
         series = Series(job_id, is_job=True, schedule=own_schedules.get(job_id))
         # Its newest runs may all be cancelled, or belong to other schedules and jobs.
         last = _result_of_job(store, series, runs) or of_own_schedule.get(job_id, _Result())
@@ -120,10 +121,16 @@ def _failure(series: Series, last: _Result, record_text: str, names: Names) -> F
 
 
 def _result_of_job(store: TaskStore, series: Series, runs: Sequence[Run]) -> _Result | None:
+    succeeded_on_schedule = set()
     for run in runs:
+        work = work_of(series.id, run.params)
+        if run.status is Status.SUCCESS and is_schedule(run.started_by):
+            succeeded_on_schedule.add(work)
         if run.status in RESULTS and _counts_for_job(store, run):
+            has_recovered = work in succeeded_on_schedule and not is_schedule(run.started_by)
+            is_failing = run.status is Status.FAILED and not has_recovered
             failure = FailingJob(series, run.short_id, run.finished_at)
-            return _Result(run.created_at or run.finished_at, failure if run.status is Status.FAILED else None)
+            return _Result(run.created_at or run.finished_at, failure if is_failing else None)
     return None
 
 

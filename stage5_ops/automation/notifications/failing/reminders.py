@@ -20,12 +20,12 @@ from common.text.formatting import compact_json, json_object
 from common.text.timestamps import to_seconds, to_seconds_or_zero
 from stage5_ops.automation.notifications.defaults import DefaultReceivers
 from stage5_ops.automation.notifications.failing.jobs import FailingJob, find_failing
+from stage5_ops.automation.notifications.failing.rule import DAY
 from stage5_ops.automation.notifications.keys import NotificationKeys
 from stage5_ops.automation.notifications.plan import RECORD, Plan
 from stage5_ops.automation.notifications.record import ANY_CAUSE, Address, Record
 from stage5_ops.automation.notifications.store import NotificationStore
 
-DAY = 86_400.0
 CHECK_EVERY = 900.0
 MOST_NAMED = 200
 """How many jobs a reminder names."""
@@ -146,7 +146,7 @@ def _subscriptions(
 
 
 def _scheduled(store: TaskStore, projects: frozenset[str] | None) -> Iterator[FailingJob]:
-    """Other jobs report each failed run, and may never run again."""
+    """Other jobs report their failed runs themselves, and may never run again."""
     for failing in find_failing(store, projects):
         if failing.series.schedule and failing.series.schedule.next:
             yield failing

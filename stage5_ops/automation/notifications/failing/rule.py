@@ -10,6 +10,7 @@ from typing import NamedTuple
 from common.features.notifications.receivers import Notify
 from stage5_ops.automation.notifications.record import ANY_CAUSE, Address, Position, Record
 
+DAY = 86_400.0
 MOST_CAUSES = 3
 """How many kinds of cause a schedule reports in one row of failures."""
 Receivers = Sequence[tuple[Notify, Address]]
@@ -31,6 +32,10 @@ class Result(NamedTuple):
     cause: Cause
     at: float
     is_scheduled: bool
+    """Whether a schedule has caused the run, also through other runs."""
+    has_reminders: bool
+    work: str
+    """A digest of its job and parameters."""
 
 
 def on_failure(job: Record, run: Record, failure: Result, receivers: Receivers) -> list[str]:
@@ -50,7 +55,10 @@ def on_failure(job: Record, run: Record, failure: Result, receivers: Receivers) 
     if counts_for_job:
         job.failures += 1
         job.failed_at = failure.at
-        job.newest = max(job.newest, failure.position)
+    if failure.position >= job.newest:
+        job.newest = failure.position
+        job.work = failure.work
+        job.is_scheduled = failure.is_scheduled
     return events
 
 
@@ -64,24 +72,37 @@ def _is_news(job: Record, run: Record, failure: Result, receiver: Notify, addres
     if not failure.is_scheduled:
         return not run.causes_sent_to(address)
     if sent := job.causes_sent_to(address):
+        if not failure.has_reminders and abs(failure.at - job.reports[address.exact].at) >= DAY:
+            return True
         is_new_kind = failure.cause.kind not in sent and sent != [ANY_CAUSE]
         return is_new_kind and not is_retry and len(sent) < MOST_CAUSES
     return job.failures + 1 >= receiver.after
 
 
-def on_success(job: Record, run: Record, position: Position, receivers: Receivers) -> list[str]:
-    """An older run does not end the failures of newer ones."""
-    still_fails = position < job.newest and job.failures > 0
+def on_success(job: Record, run: Record, success: Result, receivers: Receivers, others: Sequence[Record]) -> list[str]:
+    """An older run does not end the failures of newer ones. `others` are the job's other branches (branches.py)."""
+    still_fails = success.position < job.newest and job.failures > 0
+    ended = [] if still_fails else [job, *(other for other in others if _ends_other_branch(success, other))]
     events = []
     for receiver, address in receivers:
-        was_told = job.awaits_recovery(address) or run.awaits_recovery(address)
+        was_told = any(record.awaits_recovery(address) for record in (run, *ended))
         if was_told and not still_fails and "recovered" in receiver.on:
             events.append("recovered")
+            if not success.is_scheduled:
+                # The message reads as if the whole job works, so the next failure of any branch is news.
+                for other in others:
+                    other.forget_causes(address)
         else:
             events.append("succeeded" if "succeeded" in receiver.on else "")
     informed = [address for _, address in receivers]
     run.end_row(informed)
-    if not still_fails:
-        job.end_row(informed)
-        job.newest = max(job.newest, position)
+    for record in ended:
+        record.end_row(informed)
+        record.newest = max(record.newest, success.position)
     return events
+
+
+def _ends_other_branch(success: Result, other: Record) -> bool:
+    """Two schedules could take turns for ever, so neither ends the failures of the other."""
+    both_scheduled = success.is_scheduled and other.is_scheduled
+    return success.work == other.work and success.position > other.newest and not both_scheduled

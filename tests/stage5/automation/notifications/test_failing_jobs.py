@@ -18,7 +18,8 @@ from stage5_ops.access.secrets.keys import SecretKeys
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.notifications.delivery.lines import message_lines
 from stage5_ops.automation.notifications.failing import reminders
-from stage5_ops.automation.notifications.failing.reminders import DAY, ReminderTimer
+from stage5_ops.automation.notifications.failing.reminders import ReminderTimer
+from stage5_ops.automation.notifications.failing.rule import DAY
 from stage5_ops.automation.notifications.store import NotificationStore
 from stage5_ops.system.problems.operations import StoreProblems
 from tests.stage5.automation.approvals.conftest import ANN, Store, steps
@@ -69,8 +70,8 @@ class Site(Store):
     def scheduled(self, result: Result) -> list[tuple[str, str]]:
         return self.end(result, *self.fire())
 
-    def by_hand(self, result: Result) -> list[tuple[str, str]]:
-        self.start("backup")
+    def by_hand(self, result: Result, **params: Any) -> list[tuple[str, str]]:
+        self.start("backup", **params)
         return self.end(result)
 
     def retried(self, task_id: str, result: Result) -> list[tuple[str, str]]:
