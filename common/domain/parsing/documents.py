@@ -111,7 +111,7 @@ class DocumentReader:
         if name == "approval":
             return ONLY_JOBS
         if name == "oneAtATime":
-            return phrase("document.of-job", "; write {} beside `workflow`, at the top of a job", repr(name))
+            return phrase("document.of-job", "; write {} beside `task` or `workflow`, at the top of a job", repr(name))
         part = self._other_parts.get(path.partition(".")[0], self._parts) if path else model
         known = [info.alias or field for field, info in part.model_fields.items()]
         if path.split(".")[-2:-1] == ["tasks"]:
