@@ -70,6 +70,14 @@ local function warn(task)
   Warnings.warn_of_step(task.key)
 end
 
+-- A retry withdraws the warning of a single command that has run. It still applies if its work has never begun.
+local function warn_again(task)
+  local has_run = Beginnings.ever_began(task.key) and not Beginnings.is_rollout(task.id, task.workflow)
+  if has_run and not examine(task.needs, task.workflow, '').needed then
+    warn(task)
+  end
+end
+
 local NOTHING_BEGAN = 'none of the work that it guards has begun'
 
 -- Called with a handler or a task with `reached` whose needs have ended with these `causes` (lib/judging.lua). Returns
@@ -77,6 +85,7 @@ local NOTHING_BEGAN = 'none of the work that it guards has begun'
 local function check(task, causes)
   redis.call('HSETNX', task.key, 'checkedSince', Time.stamp) -- For the history checker.
   if task.when == 'failure' and follows_idle_retry(task) then
+    warn_again(task)
     return { why = 'nothing has begun since the retry' }
   elseif task.reached then
     return not Beginnings.ever_began(space .. 'task:' .. task.reached) and { ok = task.reached, why = '%s never began' }

@@ -92,6 +92,15 @@ def test_an_alarm_runs_with_a_warning_but_not_after_an_idle_retry(flows: Flows) 
     flows.finish_all()
     flows.service.retry_workflow(run, ANN)
     assert nobody_decides(flows) == ""
+    assert warnings(flows, run)[0].startswith("back ran although")
+
+
+@pytest.mark.parametrize(
+    ("place", "failing", "ran"), [({}, "go", "go back"), (EACH, "go.0", "go.0 go.1 back.0 back.1")]
+)
+def test_a_rollback_runs_after_a_skipped_check(flows: Flows, place: Any, failing: str, ran: str) -> None:
+    start(flows, {"go": place, "check": place | ASKS | {"needs": "go"}, "back": place | BACK | {"needs": "check"}})
+    assert play(flows, failing) == ran
 
 
 @pytest.mark.parametrize("go", [{}, {"forEach": [1]}, {"job": "steps"}])
