@@ -20,6 +20,7 @@ SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
 CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
 ALLOWED_FAILURE = "allowed-failure"
 NOTHING_BEGUN = "nothing-begun"
+OLDER_REVISION = "older-revision"
 ROLLED_BACK, NEWER_RUN, RESTORED = "rolled-back", "newer-run", "restored"
 OVERLAP, NOT_SCHEDULED = "overlap", "not-scheduled"
 AT_START = (OVERLAP, NOT_SCHEDULED)
@@ -99,7 +100,7 @@ def _message(record: Mapping[str, Any]) -> str:
         return clean_up_skipped(record["step"], record.get("when", "always"))
     if record["kind"] in (ALLOWED_FAILURE, NOTHING_BEGUN, SUBTASK_FAILED):
         return _about_failure(record)
-    if record["kind"] in (STALE_VALUE, ROLLED_BACK, NEWER_RUN, RESTORED):
+    if record["kind"] in (STALE_VALUE, ROLLED_BACK, NEWER_RUN, RESTORED, OLDER_REVISION):
         return _about_old_work(record)
     if record["kind"] in AT_START:
         return _about_start(record)
@@ -138,6 +139,9 @@ def _about_failure(record: Mapping[str, Any]) -> str:
 def _about_old_work(record: Mapping[str, Any]) -> str:
     if record["kind"] == RESTORED:
         return restored()
+    if record["kind"] == OLDER_REVISION:
+        english = "{} kept an older revision of a job that changed while the run waited; a new run gets the newest"
+        return phrase("run-warning.older-revision", english, ", ".join(record["steps"]))
     if record["kind"] == NEWER_RUN and (names := record.get("machines")):
         english = "it ran on {} after the newer run {}, and may have replaced that release; start a new run"
         listed = ", ".join(names[:MOST_WARNINGS]) + (", …" if names[MOST_WARNINGS:] else "")

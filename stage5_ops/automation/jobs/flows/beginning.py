@@ -14,10 +14,11 @@ from common.features.workflows.store import StoredWorkflow
 from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
-from stage5_ops.automation.jobs.flows.beginning_store import WaitingRun
-from stage5_ops.automation.jobs.flows.newest_revisions import with_newest_revisions
+from stage5_ops.automation.jobs.flows.beginning_store import Revisions, WaitingRun
+from stage5_ops.automation.jobs.flows.newest_revisions import changed_steps, with_newest_revisions
 from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.machines import Pins
+from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import types_on_machine
 
 log = logging.getLogger("dts.steps")
@@ -30,16 +31,14 @@ def begin_run(store: TaskStore, run_id: str, by: str) -> None:
         return
     waiting, step = WaitingRun(store, run, by), ""
     try:
-        # A child run has the revisions of its outermost run, and a retry those of its first try.
-        may_change = waiting.is_untouched and not run.parent
-        rebuilt = with_newest_revisions(store, run, waiting.samples) if may_change else None
-        workflow, changed = rebuilt or (_as_resolved(store, waiting), [])
+        revisions = _choose_revisions(store, waiting)
+        workflow = revisions.workflow
         agents, joined = store.machines_for(workflow)
         each = {name: AgentSelection(old["agents"], old["leftOut"]) for name, old in run.each.items()}
         for step in [name for name in each if not workflow.tasks[name].reached]:
             each |= _choose(waiting, workflow, step, agents, joined)
         check_task_count(workflow, each)
-        waiting.begin(workflow, each, agents, changed)
+        waiting.begin(revisions, each, agents)
     except Unavailable:
         raise
     except Rejected as error:
@@ -49,6 +48,17 @@ def begin_run(store: TaskStore, run_id: str, by: str) -> None:
         log.exception("the run %s can't begin", run_id)
         english = "the task-manager could not resolve this step; its log has the error"
         waiting.refuse(step, phrase("flow.unresolved", english))
+
+
+def _choose_revisions(store: TaskStore, waiting: WaitingRun) -> Revisions:
+    run = waiting.run
+    lookup = stored_jobs(store)
+    # A child run has the revisions of its outermost run.
+    changed = [] if run.parent else changed_steps(lookup, run, waiting.samples)
+    # An ended task can't be built again, so its retry would bring a second revision into the run.
+    if changed and not waiting.has_ended_tasks and (newest := with_newest_revisions(store, lookup, run)):
+        return Revisions(newest, changed)
+    return Revisions(_as_resolved(store, waiting), outdated=changed)
 
 
 def _as_resolved(store: TaskStore, waiting: WaitingRun) -> Workflow:

@@ -3,6 +3,7 @@
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.ids import name_of, task_id_of
@@ -11,6 +12,7 @@ from common.domain.task import Task
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.flows.budget import check_budget, within_budget
 from common.features.stage5.flows.steps import StepPlan
+from common.features.stage5.run_warnings import OLDER_REVISION, encode_warnings
 from common.features.stage5.trust import UNTRUSTED, WITHHELD
 from common.features.workflows.expansion import MACHINE, Agent, AgentSelection, expanded_names
 from common.features.workflows.left_out import left_out_warnings
@@ -26,17 +28,26 @@ from common.transports.redis.hashes import read_hashes
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
 
+class Revisions(NamedTuple):
+    """A resolved run, and the names of its steps whose jobs have changed while it waited."""
+
+    workflow: Workflow
+    changed: Sequence[str] = ()
+    """The steps that get new tasks."""
+    outdated: Sequence[str] = ()
+    """The steps that have to keep their older revisions."""
+
+
 class WaitingRun:
     """A run as it was read. If it has changed since, nothing is stored, and it is due again. Raises Unavailable."""
 
     def __init__(self, store: TaskStore, run: StoredWorkflow, by: str) -> None:
         self._store, self._by = store, by
         self.run = run
-        states = read_tasks(store, run.task_ids, StoredTask.status, StoredTask.is_in_archive, StoredTask.retried_by)
+        states = read_tasks(store, run.task_ids, StoredTask.status, StoredTask.is_in_archive)
         self.states = dict(zip(run.names, states, strict=True))
         self._waiting = [name for name, task in self.states.items() if task.status == Status.PENDING]
-        self.is_untouched = all(task.status == Status.PENDING and task.retried_by is None for task in states)
-        """Whether none of its tasks has ever ended."""
+        self.has_ended_tasks = len(self._waiting) < len(states)
         # The first task of each step, but a waiting one if there is any.
         self._samples = {_step_of(name): name for name in reversed([*self._waiting, *run.names])}
         hashes = read_hashes(store.redis, [store.keys.task(self._id(name)) for name in self._samples.values()])
@@ -53,10 +64,9 @@ class WaitingRun:
             fields = {StoredTask.error.name: why, StoredTask.error_ids.name: encode_phrases([why])}
             self._commit({"failed": names[0], "why": fields})
 
-    def begin(
-        self, workflow: Workflow, each: Mapping[str, AgentSelection], agents: Sequence[Agent], changed: Sequence[str]
-    ) -> None:
-        """Give the run its turn with these machines, and new tasks for its `changed` steps. Raises InvalidWorkflow."""
+    def begin(self, revisions: Revisions, each: Mapping[str, AgentSelection], agents: Sequence[Agent]) -> None:
+        """Give the run its turn with these revisions and machines. Raises InvalidWorkflow."""
+        workflow, changed, outdated = revisions
         members = expanded_names(workflow, each)
         names = [name for step in members for name in members[step]]
         copies = {name: self._samples[_step_of(name)] for name in names if name not in self.states}
@@ -73,6 +83,11 @@ class WaitingRun:
         for step in members if changed else ():
             of_steps[step] |= _trust_fields(workflow.tasks[step])
         run_id = self.run.workflow_id
+        warnings = left_out_warnings(self._store.redis, self._store.keys, run_id, workflow, each)
+        if outdated:
+            # Older processes can show only the `message`.
+            record = {"kind": OLDER_REVISION, "steps": outdated, "message": "a step has an older revision of its job"}
+            warnings += encode_warnings([record])
         plan = {
             "names": names,
             "copies": copies,
@@ -81,7 +96,7 @@ class WaitingRun:
             "tasks": of_tasks,
             "each": encode_each(workflow, each),
             "authors": (workflow.trust or UNTRUSTED).written_by if changed else [],
-            "warnings": left_out_warnings(self._store.redis, self._store.keys, run_id, workflow, each),
+            "warnings": warnings,
         }
         rebuilt = []
         for task_id, digest, fields in self._store.new_tasks(run_id, workflow, each, agents) if changed else ():

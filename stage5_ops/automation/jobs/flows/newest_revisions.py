@@ -3,7 +3,6 @@
 import logging
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import NamedTuple
 
 from common.domain.errors import Rejected
 from common.features.admission.work import Way
@@ -13,7 +12,6 @@ from common.features.workflows.store import StoredWorkflow
 from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
-from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import Lookup, find, resolve_workflow, with_time, with_untrusted_params
 from stage5_ops.automation.jobs.resolver import scheduled_time
 from stage5_ops.automation.jobs.runs import RunRequest, build_run
@@ -23,33 +21,31 @@ from stage5_ops.base.store.tasks import StoredTask
 log = logging.getLogger("dts.steps")
 
 
-class Rebuilt(NamedTuple):
-    """A resolved and admitted run, and the names of its steps whose jobs have changed."""
-
-    workflow: Workflow
-    changed: list[str]
+def changed_steps(lookup: Lookup, run: StoredWorkflow, steps: Mapping[str, StoredTask]) -> list[str]:
+    """Return the steps whose jobs were changed or removed. `steps` has one task of each step. Raises Unavailable."""
+    return sorted(name for name, task in steps.items() if _has_changed(lookup, run, task))
 
 
-def with_newest_revisions(store: TaskStore, run: StoredWorkflow, steps: Mapping[str, StoredTask]) -> Rebuilt | None:
-    """Return None if the run keeps its revisions. `steps` has one task of each step. Raises Unavailable.
+def with_newest_revisions(store: TaskStore, lookup: Lookup, run: StoredWorkflow) -> Workflow | None:
+    """Return the resolved and admitted run, or None if it has to keep its revisions. Raises Unavailable.
 
     Its own revision stays, because its parameters were given for that. So the new ones may not fit its steps.
     """
-    lookup = stored_jobs(store)
     try:
-        changed = [name for name, task in steps.items() if _has_changed(lookup, run, task)]
-        workflow = _build(store, lookup, run) if changed else None
+        return _build(store, lookup, run)
     except Rejected as error:
         log.warning("the run %s keeps the revisions with which it was created: %s", run.workflow_id, error)
         return None
-    return Rebuilt(workflow, changed) if workflow else None
 
 
 def _has_changed(lookup: Lookup, run: StoredWorkflow, task: StoredTask) -> bool:
-    if task.job_id != run.job_id:
-        return find(lookup, task.job_id).number != task.job_revision
-    revisions = StepPlan.parse(task.plan_json or "{}").revisions
-    return any(find(lookup, job_id).number != kept["number"] for job_id, kept in revisions.items())
+    try:
+        if task.job_id != run.job_id:
+            return find(lookup, task.job_id).number != task.job_revision
+        revisions = StepPlan.parse(task.plan_json or "{}").revisions
+        return any(find(lookup, job_id).number != kept["number"] for job_id, kept in revisions.items())
+    except Rejected:
+        return True
 
 
 def _build(store: TaskStore, lookup: Lookup, run: StoredWorkflow) -> Workflow | None:

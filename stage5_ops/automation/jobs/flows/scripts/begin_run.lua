@@ -1,9 +1,11 @@
 -- begin_run: gives its first turn to a run that has waited in line, with the machines and revisions of this moment.
 -- None of its tasks has started or asked for an approval. They are named by their ids, so the script builds their keys.
 -- Returns OK; STALE_STATE: the run has changed, or it is not its turn; OVER_BUDGET: the run around it would be too large
+local ApprovalRules = require 'stage5.approval_rules'
 local Archive = require 'stage5.archive'
 local Budget = require 'stage5.budget'
 local CalledOff = require 'stage5.called_off'
+local Deadlines = require 'lib.deadlines'
 local Ending = require 'lib.ending'
 local Groups = require 'stage5.groups'
 local History = require 'lib.history'
@@ -16,6 +18,7 @@ local Runs = require 'stage5.runs'
 local Shared = require 'shared'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
+local Trust = require 'stage5.trust'
 local Warnings = require 'stage5.warnings'
 local Watches = require 'lib.watches'
 
@@ -119,26 +122,62 @@ local function remove(task)
   redis.call('UNLINK', task.key .. ':needed')
 end
 
-local KEPT = { 'watches', 'scheduledBy', 'notifies', 'traceparent', 'tracestate' }
+-- A retry keeps the stricter one of its old and its new rule, and whoever has retried the task can't approve it.
+local function keep_approval(new, old_text, retrier)
+  local rule = decoded(new.approval)
+  if ApprovalRules.strictness(decoded(old_text)) > ApprovalRules.strictness(rule) then
+    rule = decoded(old_text)
+  end
+  if rule.role then
+    rule.retriedBy = retrier
+    for field, value in pairs({ approval = cjson.encode(rule), unapproved = '1', linked = '1', stage5 = '1' }) do
+      new[field] = value
+      table.insert(new.flat, field)
+      table.insert(new.flat, value)
+    end
+  end
+end
+
+-- Creates a task in place of one that has ended in line and was retried. Its `history` replaces the new first entry.
+local function create_retried(new, history)
+  NewTask.create(new)
+  redis.call('LPOP', new.history)
+  for n = #history, 1, -1 do
+    redis.call('LPUSH', new.history, history[n])
+  end
+  if new.startBy then
+    Deadlines.set_deadline(expiring, new.key, new.id, true)
+  end
+  Trust.guard_input(new.key, workflow, new.job)
+end
+
+local KEPT = { 'watches', 'scheduledBy', 'notifies', 'traceparent', 'tracestate',
+  'retriedBy', 'vouched', 'undoesSince', 'revision', 'archived' }
 local function rebuild(new)
   local old = task_named(new.replaces)
   local kept = Status.read(old.id, old.key, nil, KEPT)
+  local approval = hmget(old.key, 'approval')
+  local history = redis.call('LRANGE', old.history, 0, -1)
   delete(old)
   for _, field in ipairs(KEPT) do
     update(old.key, { [field] = kept[field] })
   end
   new.id, new.key, new.history = old.id, old.key, old.history
-  NewTask.create(new)
+  if kept.retriedBy then
+    keep_approval(new, approval, kept.retriedBy)
+    create_retried(new, history)
+  else
+    NewTask.create(new)
+  end
   Shared.backdate(new.key, new.id, new.job, created_at)
   if new.job ~= own_job then
     redis.call('HSET', new.key, 'builtAt', Time.stamp)
   end
 end
 
--- Returns whether a task can't be rebuilt, because it was retried or its job was changed since the caller read them.
+-- Returns whether a task can't be rebuilt, because its job was changed since the caller read it.
 local function is_stale(new)
-  return hmget(task_named(new.replaces).key, 'retriedBy')
-    or new.job ~= own_job and hmget(space .. 'job:' .. new.job, 'revision') ~= new.jobRevision
+  return new.job ~= own_job and hmget(space .. 'job:' .. new.job, 'revision') ~= new.jobRevision
 end
 
 local function replace_left_out(warnings)

@@ -242,3 +242,19 @@ def test_an_archived_run_asks_again_behind_a_childs_approval_and_keeps_its_revis
     office.post("bob", f"tasks/{run}/approve")
     office.finish(f"{run}.b")
     assert office.now(f"{office.runs_of('inner')[0]}.a")["content"] == "./a"
+
+
+def test_a_run_that_was_archived_before_its_turn_is_retried_with_the_newest_revision(office: Nesting) -> None:
+    office.put("root", "jobs/release", task=SHIP)
+    office.flow("outer", {"go": {"job": "release", "onEach": True}}, oneAtATime=True)
+    first, run = (office.start("outer") for _ in range(2))
+    for cancelled in (run, first):
+        office.store.cancel_workflow(cancelled, "ann")
+    office.settle()
+    office.put("root", "jobs/release", task=MENDED)
+    office.post("root", f"workflows/{run}/retry")
+    assert office.now(f"{run}.go.0")["content"] == MENDED["content"]
+    assert office.given(f"{run}.go.0", fails=True).secrets
+    office.settle()
+    archived = office.now(f"{run}.go.0")
+    assert (archived["status"], archived["content"]) == ("FAILED", MENDED["content"])

@@ -187,11 +187,56 @@ def test_a_named_command_has_the_revision_and_the_trust_of_the_turn(flows: Flows
 
 def test_a_run_keeps_its_revisions_if_the_new_ones_do_not_fit(flows: Flows) -> None:
     flows.put_flow("ship", {"old": {}})
-    first, _ = in_line(flows, {"go": {"job": "ship"}})
+    first, run = in_line(flows, {"go": {"job": "ship"}})
     put_ordered(flows, {"a": {}})
     flows.put_flow("ship", {"new": {}}, required={})
     flows.finish(first)
     assert rounds(flows) == ["old"]
+    assert warnings(flows, run)[0].startswith("go kept an older revision")
+
+
+def test_a_run_with_a_cancelled_task_keeps_its_revisions_with_a_warning(flows: Flows) -> None:
+    flows.put_flow("ship", {"old": {}})
+    first, run = in_line(flows, {"eu": {"job": "ship"}, "us": {"job": "ship"}})
+    flows.service.cancel([f"{run}.us"], ANN)
+    flows.put_flow("ship", {"new": {}})
+    flows.finish(first)
+    assert rounds(flows) == ["old"]
+    flows.service.retry_workflow(run, ANN)
+    assert rounds(flows) == ["old"]
+    assert warnings(flows, run)[0].startswith("eu, us kept an older revision")
+
+
+@pytest.mark.parametrize("new", [{"task": {"content": "./new"}}, {"workflow": workflow({"new": {}})}])
+@pytest.mark.parametrize("place", [{}, DEPLOY | {"atOnce": 1, "stopAfter": 1}, {"forEach": ["a"]}])
+def test_a_retry_of_a_run_that_never_began_gets_the_newest_revisions(flows: Flows, new: Any, place: Any) -> None:
+    flows.put_flow("ship", {"old": {}}, item={"default": ""})
+    first, run = in_line(flows, {"go": {"job": "ship", **place}})
+    flows.service.cancel_workflow(run, ANN)
+    flows.put_job({"jobId": "ship", "params": {"item": {"default": ""}}} | new)
+    label(flows, "web", "web4")
+    flows.finish(first)
+    flows.service.retry_workflow(run, ANN)
+    assert [flows.task(task_id).spec.content for task_id in flows.ready()] == ["./new"]
+    rounds(flows)
+    assert (flows.store.workflow_status(run), warnings(flows, run)) == ("SUCCESS", [])
+
+
+@pytest.mark.parametrize(("old", "new"), [({"approval": True}, {}), ({}, {"approval": True})])
+def test_a_retry_with_a_new_revision_keeps_its_history_and_needs_another_person(
+    flows: Flows, old: Any, new: Any
+) -> None:
+    flows.put_job({"jobId": "ship", "task": {"content": "./old"}} | old)
+    first, run = in_line(flows, {"go": {"job": "ship"}})
+    flows.service.cancel_workflow(run, ANN)
+    flows.service.retry_workflow(run, BOB)
+    flows.put_job({"jobId": "ship", "task": {"content": "./new"}} | new)
+    flows.finish(first)
+    step = f"{run}.go"
+    assert [entry["verb"] for entry in flows.store.history(step)] == ["submit", "cancel", "retry", "ask"]
+    assert flows.approvals.approve_task(step, BOB)["answer"] is Answer.CONFLICT
+    flows.approvals.approve_task(step, "api-1/eve")
+    assert (rounds(flows), flows.task(step).spec.content) == (["ship"], "./new")
 
 
 @pytest.mark.parametrize("after", ["build", "test"])

@@ -15,6 +15,8 @@ class World(NamedTuple):
     off: frozenset[str]
     revision: int
     """That of the job `install`."""
+    is_outdated: bool = False
+    """That job has a newer revision."""
 
 
 @dataclass(eq=False)
@@ -40,7 +42,7 @@ class Release:
     version: int
     revision_at_creation: int
     touched_in_line: bool = False
-    """A task has ended before its first turn. It may then keep the revision of its creation (docs/jobs.md)."""
+    """It had an ended task at its first turn. It may then keep the revision of its creation, with a warning."""
     round: Round = field(default_factory=Round)
     worlds: list[World] = field(default_factory=list)
     """The world at its turn. It has several if it was retried before any command had begun."""
@@ -94,7 +96,7 @@ class ReleaseModel:
             if not release.begun:
                 release.worlds.append(self.world)
                 if release.touched_in_line:
-                    release.worlds.append(self.world._replace(revision=release.revision_at_creation))
+                    release.worlds.append(self.world._replace(revision=release.revision_at_creation, is_outdated=True))
 
     def retried(self, release: Release, step: str, task_ids: set[str]) -> None:
         if release in self.open:
@@ -170,6 +172,8 @@ class ReleaseModel:
 
     def run_ends(self, release: Release, status: Status, warnings: list[str]) -> None:
         self.open.remove(release)
+        if release.revision and all(world.is_outdated for world in release.worlds):
+            assert _names(warnings, "older-revision", "deploy"), "a run begins with an older revision without a warning"
         for machine in release.downgraded:
             assert _names(warnings, "newer-run", machine), "a machine gets an older version without a warning"
         if status is Status.SUCCESS:

@@ -63,7 +63,7 @@ class ReleaseStory(Story):
             *self.helpful_moves(),
             Move(self.hurry, self.start, self.unstarted[:1]),
             Move(1, self.reject, self.requests),
-            Move(2, self.wait_minutes, [1, 11, 31] if self.unfinished else []),
+            Move(2, self.wait_minutes, self.waits(1, 11, 31) if self.unfinished else []),
             Move(1, self.cancel, [release.id for release in self.model.open]),
             Move(0.5, self.cancel, self.unfinished),
             Move(3, self.retry, sorted({self.locate(task_id)[0].id for task_id in failed} - self.green)),
@@ -83,6 +83,13 @@ class ReleaseStory(Story):
             Move(8, self.approve, self.requests),
             Move(8, self.complete, builds),
         ]
+
+    def waits(self, *choices: int) -> list[int]:
+        """Return the minutes that may pass now. A real agent kills a cancelled command within seconds."""
+        return [] if any(map(self.is_cancelled, self.running)) else list(choices)
+
+    def is_cancelled(self, task_id: str) -> bool:
+        return bool(self.cluster.redis.hget(self.cluster.keys.task(task_id), "cancelRequested"))
 
     def finish(self) -> None:
         """Let everything end, without mending any machine."""
@@ -107,8 +114,10 @@ class ReleaseStory(Story):
         self.requests = cluster.requests()
         self.unfinished = [task_id for task_id in cluster.unfinished() if not task_id.startswith("build")]
         self.unsuccessful = cluster.tasks(Status.FAILED, Status.CANCELLED)
-        for release, _ in map(self.locate, self.unsuccessful):
-            release.touched_in_line |= not release.worlds
+        touched = dict(map(self.locate, self.unsuccessful))
+        for release in self.model.open:
+            if not release.worlds:
+                release.touched_in_line = release in touched
         left = [self.locate(task_id) for task_id in self.unfinished]
         for release in [release for release in self.model.open if release not in dict(left)]:
             status = cluster.status(release.id)
@@ -159,7 +168,7 @@ class ReleaseStory(Story):
     def end(self, task_id: str) -> None:
         attempt, command = self.running.pop(task_id)
         result = failure(Reason.EXIT_CODE, "", exit_code=1) if self.random.random() < self.failing else success()
-        if self.cluster.redis.hget(self.cluster.keys.task(task_id), "cancelRequested"):
+        if self.is_cancelled(task_id):
             result = self.random.choice((result, Result(Status.CANCELLED, reason=Reason.CANCELLED)))
         self.cluster.backend.ends(attempt, result)
         status = self.cluster.task(task_id).status
@@ -266,7 +275,7 @@ class NeglectedReleaseStory(ReleaseStory):
         ended = [run.id for run in self.releases.values() if run not in self.model.open and run.id not in self.green]
         return [
             *super().moves(),
-            Move(5, self.wait_minutes, [31] if self.requests else []),
+            Move(5, self.wait_minutes, self.waits(31) if self.requests else []),
             Move(2, self.cancel, [release.id for release in self.model.open if not release.worlds]),
             Move(6, self.retry, ended),
             Move(2, self.edit, ["release"] if ended else []),
