@@ -49,12 +49,15 @@ class ApprovedWork:
     def _passed_gate(self, steps: list[tuple[str, str]], retry: Entry, began: Entry) -> bool:
         """Return whether earlier steps were approved before an attempt, but none of them since its retry."""
         times = []
+        # A decision on a whole child run may be about another task that was retried alone. I25 checks the other cases.
+        is_with_step = steps[1:] and not retry.more.get("alone")
+        whole = [] if is_with_step else [""]
         for task_id, workflow in steps if retry.more.get("alone") else steps[:1]:
             written = json_object(self._lookup(f"workflow:{workflow}", "spec")[0]).get("tasks", {})
             names = [task_id.removeprefix(f"{workflow}.").partition(".")[0]]
             for name in names if self._approvals(workflow) else ():
                 names += [need for need in written.get(name, {}).get("needs", ()) if need not in names]
-            times += [at for step, at in self._approvals(workflow) if step in ("", *names[1:]) and at <= began.at]
+            times += [at for step, at in self._approvals(workflow) if step in whole + names[1:] and at <= began.at]
         return bool(times) and max(times) < retry.at and began.at < self._now
 
     def _read_approvals(self, workflow: str) -> list[tuple[str, float]]:
