@@ -73,9 +73,18 @@ local function refuse(run, id)
   wake(run)
 end
 
--- Called when a run gets new work.
-local function reset(run)
-  redis.call('HDEL', space .. 'workflow:' .. run, 'endedInLine', 'refused')
+-- Called with a new or retried task. A run does not spend its first turn on a retry in which no work can start.
+local function reset(run, task)
+  local key = space .. 'workflow:' .. run
+  local first, refused, had_turn = hmget(key, 'endedInLine', 'refused', 'firstTurnAt')
+  if not (first or refused) then
+    return
+  elseif could_start(task.key) then
+    work_of[run] = task.key
+  end
+  if had_turn or task.attempt ~= '0' or has_work(run) then
+    redis.call('HDEL', key, 'endedInLine', 'refused')
+  end
 end
 
 return { causes_of = causes_of, on_end = on_end, refuse = refuse, reset = reset }

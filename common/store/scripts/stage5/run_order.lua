@@ -168,7 +168,7 @@ local function enter(task)
     return must_wait(task, own)
   elseif with_run then
     redis.call('HSET', task.key, 'followed', 1)
-    CalledOff.reset(task.workflow)
+    CalledOff.reset(task.workflow, task)
     new_runs[task.workflow] = not task.status
   end
   -- A step joins the line of its own job only when it could start. Otherwise it would keep the turn from its needs.

@@ -129,6 +129,18 @@ def test_a_run_without_its_machines_fails_and_can_be_retried(flows: Flows, machi
     assert rounds(flows) == ["build", "web2 web3", "tidy"]
 
 
+@pytest.mark.parametrize("when", ["always", "success"])
+def test_the_retry_of_a_later_step_alone_does_not_begin_a_run(flows: Flows, when: str) -> None:
+    first, run = in_line(flows, {"deploy": DEPLOY, "after": {"needs": "deploy", "when": when}})
+    flows.service.cancel_workflow(run, ANN)
+    flows.finish(first)
+    flows.service.retry([f"{run}.after"], ANN)
+    assert rounds(flows) == []
+    label(flows, "web", "web4")
+    flows.service.retry_workflow(run, ANN)
+    assert rounds(flows) == ["web2 web3 web4", "after"]
+
+
 def test_a_machine_whose_task_was_cancelled_in_line_stays_out(flows: Flows) -> None:
     first, run = in_line(flows, {"deploy": DEPLOY})
     flows.service.cancel([f"{run}.deploy.0"], ANN)
@@ -280,3 +292,21 @@ def test_one_decision_covers_the_retry_of_an_older_revision(flows: Flows) -> Non
     flows.service.retry([f"{run}.undo.1"], ANN)
     assert flows.ready() == []
     assert flows.violations() == []
+
+
+def test_the_approval_of_a_step_covers_a_child_run_in_which_a_task_was_retried_alone(flows: Flows) -> None:
+    flows.put_flow("ship", {"a": {}, "b": {}})
+    flows.put_flow("release", {"go": {"job": "ship", "approval": True}})
+    run = flows.run("release")
+    flows.settle()
+    flows.approvals.approve_task(f"{run}.go", BOB)
+    alone, other = flows.ready()
+    flows.finish(alone, ok=False)
+    flows.service.retry([alone], ANN)
+    flows.approvals.approve_task(alone, BOB)
+    flows.finish(alone)
+    flows.finish(other, ok=False)
+    flows.service.retry_workflow(run, ANN)
+    assert flows.ready() == []
+    flows.approvals.approve_task(f"{run}.go", BOB)
+    assert rounds(flows) == ["b"]
