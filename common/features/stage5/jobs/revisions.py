@@ -32,10 +32,23 @@ def retried_runs(run: Mapping[str, Any], read_task: Read, read_steps: Read) -> I
 
 def older_revision_notes(runs: Iterable[Mapping[str, Any]], read_job: Read) -> list[str]:
     """Return a note for each revision of these runs that is not the newest of its job."""
-    revisions = [(run["job"]["jobId"], run["job"]["revision"]) for run in runs if run.get("job")]
+    of_jobs = [run for run in runs if run.get("job")]
+    # Their steps get the newest revisions at the first turn.
+    in_line = {run["workflowId"] for run in of_jobs if _has_not_begun_in_line(run, read_job)}
+    revisions = [(run["job"]["jobId"], run["job"]["revision"]) for run in of_jobs if run.get("workflow") not in in_line]
     english = "A retry of {} runs revision {}; the newest is {}. To use that one, start a new run."
     return [
         phrase("job.older-revision", english, job_id, revision, job["revision"])
         for job_id, revision in dict.fromkeys(revisions)
         if (job := read_job(job_id)) and job["revision"] > revision
     ]
+
+
+def _has_not_begun_in_line(run: Mapping[str, Any], read_job: Read) -> bool:
+    steps = run.get("steps")
+    if not steps or run.get("parent") or run.get("decisions"):
+        return False
+    if any(step["startedAt"] or step.get("approval") == "expired" for step in steps):
+        return False
+    job = read_job(run["job"]["jobId"])
+    return bool(job and job.get("oneAtATime"))

@@ -22,8 +22,9 @@ def retry_notes(visit: PageRequest, run: TaskDocument | WorkflowDocument) -> lis
     """Return the notes about older revisions, progress and newer rollouts for a retry of this task or workflow."""
     service = visit.context.service
 
-    def read_task(task_id: str) -> dict[str, JobRunDocument] | None:
-        return {"job": task.job.document()} if (task := service.get(task_id)) and task.job else None
+    def read_task(task_id: str) -> dict[str, JobRunDocument | str] | None:
+        task = service.get(task_id)
+        return {"job": task.job.document(), "workflow": task.workflow} if task and task.job else None
 
     def tasks_of(run_id: str) -> list[StepDocument]:
         return listed_tasks(child["steps"]) if (child := service.workflow_steps(run_id)) else []

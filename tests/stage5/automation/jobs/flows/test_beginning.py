@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from common.domain.status import Answer
+from common.features.stage5.jobs.revisions import older_revision_notes, retried_runs
 from stage5_ops.automation.jobs.flows.beginning import begin_run
 from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.jobs.flows.store import StepStore
@@ -310,3 +311,18 @@ def test_the_approval_of_a_step_covers_a_child_run_in_which_a_task_was_retried_a
     assert flows.ready() == []
     flows.approvals.approve_task(f"{run}.go", BOB)
     assert rounds(flows) == ["b"]
+
+
+@pytest.mark.parametrize("had_turn", [False, True])
+def test_a_retry_announces_an_older_revision_only_if_its_run_has_begun(flows: Flows, had_turn: bool) -> None:
+    flows.put_job({"jobId": "ship", "task": {"content": "./old"}})
+    first, run = in_line(flows, {"build": {}, "go": {"job": "ship", "needs": ["build"]}})
+    if had_turn:
+        flows.finish(first)
+        flows.settle()
+        flows.finish(f"{run}.build")
+    flows.service.cancel_workflow(run, ANN)
+    flows.put_job({"jobId": "ship", "task": {"content": "./new"}})
+    service: Any = flows.service
+    parts = retried_runs(service.workflow_steps(run), service.document, service.workflow_steps)
+    assert len(older_revision_notes(parts, service.job)) == had_turn
