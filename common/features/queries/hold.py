@@ -10,7 +10,9 @@ from redis import Redis
 
 from common.features.queries.overview import RestoreHold
 from common.store.keys import Keys
+from common.text.formatting import json_object
 from common.text.phrases import Phrase, phrase
+from common.text.timestamps import to_seconds_or_zero
 from common.transports.redis.client import redis_errors
 
 
@@ -41,3 +43,10 @@ def read_hold(redis: Redis, keys: Keys) -> Hold | None:
     with redis_errors():
         found: dict[Any, Any] = redis.hgetall(keys.hold)
     return Hold(found.get("since", ""), found.get("backupAt", ""), "restoring" not in found) if found else None
+
+
+def last_hold_began(redis: Redis, keys: Keys) -> float:
+    """Return when the last hold that has ended began, in seconds since 1970; 0 without one. Raises Unavailable."""
+    with redis_errors():
+        last = redis.lindex(keys.past_holds, -1)
+    return to_seconds_or_zero(json_object(str(last or "{}")).get("since", ""))

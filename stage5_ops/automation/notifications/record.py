@@ -104,6 +104,11 @@ class Record:
         if report := self.reports.get(address.exact):
             self.reports[address.exact] = report._replace(causes=[])
 
+    def forget_causes_before(self, at: float) -> None:
+        for exact, report in self.reports.items():
+            if report.at < at:
+                self.reports[exact] = report._replace(causes=[])
+
     def end_row(self, informed: list[Address]) -> None:
         """Note a success. The receivers that are not `informed` of it get `recovered` with a later one."""
         self.failures = 0

@@ -11,6 +11,7 @@ from common.domain.errors import CorruptTask, InvalidSchedule
 from common.domain.ids import name_of
 from common.domain.status import Status
 from common.features.notifications.receivers import Notify, NotifyValue, secret_of
+from common.features.queries.hold import last_hold_began
 from common.features.stage5.run_warnings import (
     ALLOWED_FAILURE,
     GUEST,
@@ -243,6 +244,7 @@ class NotificationRules:
         if result.position < job.newest:
             newer_status = Status.FAILED if job.failures else Status.SUCCESS
         if end.status is Status.FAILED:
+            self._allow_for_restore(job, result.at)
             events = on_failure(job, run, result, receivers)
             failures = job.failures if result.is_scheduled and not newer_status else run.failures
         else:
@@ -255,6 +257,11 @@ class NotificationRules:
         if branch is not None:
             branches.write({**others, branch: job})
         return events, {"failures": failures, "newestStatus": newer_status}
+
+    def _allow_for_restore(self, job: Record, now: float) -> None:
+        """Receivers may have got `recovered` after the backup was made, so the next failure is news to them."""
+        if job.reports and (restored_at := last_hold_began(self._store.redis, self._store.keys)) <= now:
+            job.forget_causes_before(restored_at)
 
     def _reminders(self, payload: Mapping[str, Any]) -> Plan:
         plan = Plan(self._notifications)

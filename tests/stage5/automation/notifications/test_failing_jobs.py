@@ -21,6 +21,7 @@ from stage5_ops.automation.notifications.failing import reminders
 from stage5_ops.automation.notifications.failing.reminders import ReminderTimer
 from stage5_ops.automation.notifications.failing.rule import DAY
 from stage5_ops.automation.notifications.store import NotificationStore
+from stage5_ops.hosting.backup.store.hold import HoldControl
 from stage5_ops.system.problems.operations import StoreProblems
 from tests.stage5.automation.approvals.conftest import ANN, Store, steps
 from tests.stage5.automation.notifications.conftest import NotificationHarness
@@ -331,3 +332,12 @@ def test_reminders_wait_until_all_task_managers_are_upgraded(site: Site) -> None
         site.store.announce("manager m2", [*STAGE_5_FEATURES, *features], [], 600)
         timer.step()
         assert site.news() == expected
+
+
+def test_the_first_failure_after_a_restore_is_reported_again(site: Site) -> None:
+    site.job()
+    assert site.scheduled(broken()) == FAILED
+    site.harness.now += 60
+    site.redis.hset(site.keys.hold, "backupAt", "2000-01-01T00:00:00.000Z")
+    HoldControl(site.store).resume()
+    assert (site.scheduled(broken()), site.scheduled(broken())) == (FAILED, [])
