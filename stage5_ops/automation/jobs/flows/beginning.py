@@ -96,7 +96,7 @@ def _choose(
     A machine keeps its number if one of its tasks has ended, for example because somebody has cancelled it.
     """
     steps = {other: step for other, step in workflow.tasks.items() if name in (other, step.reached)}
-    if any(waiting.samples[step].status != Status.PENDING for step in steps):
+    if waiting.samples[name].status != Status.PENDING:
         return {}
     before = waiting.run.each[name]["agents"]
     tasks = [(number, waiting.states[f"{step}.{number}"]) for number in range(len(before)) for step in steps]
@@ -114,5 +114,9 @@ def _choose(
         english = "{}: {} can't run it any more; start a new run"
         lost = listed([machine for machine in before if machine not in machines])
         raise InvalidWorkflow(phrase("flow.machines-lost", english, name, lost))
+    # A new machine gets copies of waiting tasks.
+    if len(machines) > len(before) and any(waiting.samples[step].status != Status.PENDING for step in steps):
+        english = "{}: its rollback has ended, so {} can't be added; start a new run"
+        raise InvalidWorkflow(phrase("flow.no-rollback", english, name, listed(machines[len(before) :])))
     left_out = {machine: why for machine, why in chosen.left_out.items() if machine not in ended}
     return dict.fromkeys(steps, AgentSelection(machines, {})) | {name: AgentSelection(machines, left_out)}

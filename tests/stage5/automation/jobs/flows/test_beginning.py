@@ -326,3 +326,12 @@ def test_a_retry_announces_an_older_revision_only_if_its_run_has_begun(flows: Fl
     service: Any = flows.service
     parts = retried_runs(service.workflow_steps(run), service.document, service.workflow_steps)
     assert len(older_revision_notes(parts, service.job)) == had_turn
+
+
+def test_a_run_whose_rollback_was_cancelled_in_line_does_not_ignore_a_new_machine(flows: Flows) -> None:
+    first, run = in_line(flows, {"deploy": DEPLOY, "undo": UNDO})
+    flows.store.cancel([f"{run}.undo.0", f"{run}.undo.1"], ANN)
+    label(flows, "web", "web1")
+    flows.finish(first)
+    assert rounds(flows) == []
+    assert "web1 can't be added; start a new run" in flows.error(f"{run}.deploy.0")

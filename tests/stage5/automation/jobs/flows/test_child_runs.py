@@ -225,14 +225,17 @@ def test_an_operators_value_does_not_enter_a_protected_child_run(office: Nesting
 
 
 @pytest.mark.long
-def test_the_value_of_a_child_run_that_an_operator_changed_meanwhile_is_withheld(office: Nesting) -> None:
+def test_an_operator_who_changes_a_job_meanwhile_cannot_set_the_value_of_its_child_run(office: Nesting) -> None:
     office.flow("inner", {"a": RETURNS})
     office.put("root", "jobs/ship", task=SHIP, params=TAG)
     submit(office, go={"job": "inner"}, ship={"job": "ship", "params": {"tag": {"task": "go", "at": "/a"}}})
     office.flow("inner", {"a": RETURNS | {"content": "./other"}}, "ann")
-    office.finish(f"{office.runs_of('inner')[0]}.a", "v1")
+    task_id = f"{office.runs_of('inner')[0]}.a"
+    office.finish(task_id, "v1")
 
-    assert "trusted" in office.now("w.ship")["error"]
+    assert office.now(task_id)["content"] != "./other"
+    assert office.trusted(task_id)
+    assert office.now("w.ship")["env"]["PARAM_TAG"] == "v1"
 
 
 @pytest.mark.long
@@ -274,15 +277,18 @@ def test_each_item_gets_a_child_run_and_a_retry_goes_on_where_they_stopped(offic
 
 
 @pytest.mark.long
-def test_items_from_a_child_run_that_an_operator_changed_meanwhile_are_not_trusted(office: Nesting) -> None:
+def test_an_operator_who_changes_a_job_meanwhile_cannot_set_the_values_of_its_items(office: Nesting) -> None:
     office.flow("inner", {"a": RETURNS}, params={"item": {}})
     office.put("root", "jobs/ship", task=SHIP, params=TAG)
     ship = {"job": "ship", "params": {"tag": {"task": "go", "at": "/0/a"}}}
     submit(office, go={"job": "inner", "forEach": ["x"]}, ship=ship)
     office.flow("inner", {"a": RETURNS | {"content": "./other"}}, "ann", params={"item": {}})
-    office.finish(f"{office.runs_of('inner')[0]}.a", "v1")
+    task_id = f"{office.runs_of('inner')[0]}.a"
+    office.finish(task_id, "v1")
 
-    assert "trusted" in office.now("w.ship")["error"]
+    assert office.now(task_id)["content"] != "./other"
+    assert office.trusted(task_id)
+    assert office.now("w.ship")["env"]["PARAM_TAG"] == "v1"
 
 
 @pytest.mark.long
