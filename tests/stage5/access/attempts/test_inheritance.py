@@ -177,9 +177,9 @@ def test_the_approval_around_a_child_run_counts(office: Office, later: bool) -> 
     office.put("root", "jobs/release", workflow=steps(push={"job": "push"}), approval=not later)
     run = office.start("release")
     office.put("root", "jobs/push", workflow=steps(a=SUBMITS))
+    # Only a run of 0.15.0 gets the changed job, because it has recorded no revisions.
+    office.store.redis.hset(office.store.keys.task(f"{run}.push"), "step", '{"kind":"job","job":"push"}')
     if not later:
-        # Only a run of 0.15.0 gets the changed job, because it has recorded no revisions.
-        office.store.redis.hset(office.store.keys.task(f"{run}.push"), "step", '{"kind":"job","job":"push"}')
         resolve_steps(office)
         office.post("bob", f"tasks/{run}/approve")
     resolve_steps(office)
