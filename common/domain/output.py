@@ -139,7 +139,8 @@ class TaskOutput:
         if not cut and size <= EXCERPT_HEAD + EXCERPT_TAIL:
             in_both = max(0, len(first) + len(last) - size)
             return (first + last[in_both:]).decode(encoding, "replace")
-        first, last = _to_whole_character(first), _from_whole_character(last)
+        first = _to_whole_character(first)
+        last = _from_whole_character(last)
         mark = truncation_marker(size + cut - len(first) - len(last))
         return first.decode(encoding, "replace") + mark + last.decode(encoding, "replace")
 

@@ -64,7 +64,8 @@ class _TaskFollower:
 
     def advance(self, task: StepDocument, prefix: str) -> bool:
         """Print what is new, given the task's entry in its workflow. Returns whether there was anything."""
-        before, final = (self._attempt, self._at), Status(task["status"]).final
+        before = (self._attempt, self._at)
+        final = Status(task["status"]).final
         self._prefix = prefix.encode()
         if task.get("child", self._child) != self._child:
             self._child = task["child"]
@@ -196,7 +197,8 @@ def follow_run(
 
 def once_created(place: TaskConnection, name: str) -> FoundRun:
     """Like `run_to_read`, but wait for a run that its schedule has not created yet."""
-    note, watcher = cache(print_note), TaskWatcher(place.tasks, place.clock, name, follows=True)
+    note = cache(print_note)
+    watcher = TaskWatcher(place.tasks, place.clock, name, follows=True)
     find = partial(run_to_read, place, name)
     ask: Callable[[], FoundRun] = find
     while True:

@@ -55,12 +55,15 @@ class WaitingReader(AgentReader):
 
     def ready_ids(self, project: str) -> list[str]:
         """Return the ids of all ready tasks of a project in the order of the queue. Internal."""
-        first, last = "0", "+inf"
+        first = "0"
+        last = "+inf"
         with redis_errors():
             if project != DEFAULT_PROJECT:
                 # Each project has eight lanes below 0 (scripts/stage5/lanes.lua).
-                number, width = int(self._redis.hget(self.keys.project_lanes, project) or 0), 8 * 10**13
-                first, last = str(-number * width), f"({(1 - number) * width}"
+                number = int(self._redis.hget(self.keys.project_lanes, project) or 0)
+                width = 8 * 10**13
+                first = str(-number * width)
+                last = f"({(1 - number) * width}"
             return list(map(str, self._redis.zrangebyscore(self.keys.pending, first, last)))
 
     def next_waits(self) -> float:

@@ -164,3 +164,10 @@ def test_the_checker_finds_a_rollback_of_nothing(flows: Flows, field: tuple[str,
     flows.redis.hset(flows.keys.task(f"{run}.back"), *field)
     next_millisecond(flows.redis)
     assert {violation[:3] for violation in flows.violations()} == {"I50"}
+
+
+@pytest.mark.parametrize(("failing", "ran"), [("build", "build"), ("go.0", "build go.0 back.0")])
+def test_reached_tells_a_build_from_a_deploy_to_one_machine(flows: Flows, failing: str, ran: str) -> None:
+    back = BACK | {"onEach": {"reached": "go"}}
+    start(flows, {"build": {}, "go": {"onEach": ["web1"], "needs": "build"}, "back": back})
+    assert play(flows, failing) == ran
