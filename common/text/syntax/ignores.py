@@ -1,0 +1,36 @@
+"""The comment `# dts: ignore[KIND]`, which turns off one kind of warning for a whole script. Internal."""
+
+import re
+from collections.abc import Sequence
+from enum import StrEnum
+
+from common.text.phrases import Phrase, phrase
+
+_COMMENT = re.compile(r"#[ \t]*+dts:[ \t]*+ignore\b(?: ?\[([^\]\n]{0,200}+)\])?")
+
+
+class Kind(StrEnum):
+    """The warnings that a correct script can get."""
+
+    ARGS = "args"
+    BACKGROUND = "background"
+    BASH = "bash"
+    CONTAINER = "container"
+    PLAIN_TEXT = "plain-text"
+    SHELL_ERROR = "shell-error"
+    TIMEOUT = "timeout"
+    VARIABLE = "variable"
+
+
+def ignored(script: str | Sequence[str]) -> frozenset[str]:
+    """Return the kinds that the comments of a script name, also unknown ones. A list is searched item by item."""
+    text = script if isinstance(script, str) else "\n".join(script)
+    if "dts:" not in text:
+        return frozenset()
+    return frozenset(kind.strip() for kinds in _COMMENT.findall(text) for kind in kinds.split(","))
+
+
+def with_ignore_advice(warning: str, kind: Kind) -> Phrase:
+    """Return the warning, followed by the comment that turns it off."""
+    english = "{}. If this is intended, add the line `# dts: ignore[{}]` to the script"
+    return phrase("shell.ignore", english, warning, kind.value)
