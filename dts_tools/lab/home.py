@@ -22,7 +22,7 @@ from pathlib import Path
 
 from common.process.environment import refuse_foreign_code
 from dts_tools.lab.errors import AlreadyUp, NoSuchMember, NotUp, UnusableHome
-from dts_tools.lab.processes import Process, children, fenced_child, find
+from dts_tools.lab.processes import Process, children, command_line_of, fenced_child, find
 
 STATE, OWNER, ENV = "state.json", "owner", "env"
 MARK = "DTS_CLUSTER"
@@ -186,8 +186,7 @@ class Home:
         refuse_foreign_code(self.run / STATE, state.environment)
         refuse_foreign_code(self.run / STATE, state.borrowed)
         for member in state.members:
-            # After a reboot, another program can have both the pid and the start time of a member.
-            if member.pid and member.process.alive() and member.process.lacks(MARK):
+            if member.pid and _is_other_program(member):
                 member.pid = 0
         return state
 
@@ -271,6 +270,14 @@ class Home:
         draft.touch(0o600)
         draft.write_text(text)
         draft.replace(self.run / name)
+
+
+def _is_other_program(member: ClusterMember) -> bool:
+    """Return whether another program has both the pid and the start time of a member, as it can after a reboot."""
+    if not member.process.alive() or not member.process.lacks(MARK):
+        return False
+    # Redis edits its environment in place while it starts, so the mark can be missing for a moment.
+    return command_line_of(member.pid) != member.argv
 
 
 def _quoted(value: str) -> str:

@@ -14,7 +14,7 @@ from common.transports.redis.client import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.teardown import tear_down
 from dts_tools.lab.errors import AlreadyUp, StartFailed
-from dts_tools.lab.home import MARK, Home
+from dts_tools.lab.home import MARK, ClusterMember, Home, LocalClusterState
 from dts_tools.lab.processes import KILL, end, find, marked
 from dts_tools.lab.stages import REDIS, SERVERS_ONLY
 from dts_tools.lab.until import until
@@ -106,6 +106,17 @@ def test_after_a_reboot_programs_with_the_pids_of_members_are_left_alone(home: P
             member.pid, member.started = innocent.pid, innocent.started
     with started_again(home, embedded):
         assert innocent.alive()
+
+
+def test_a_member_whose_mark_cannot_be_seen_is_known_by_its_command_line(tmp_path: Path, run: Run) -> None:
+    argv = ["sleep", "1000"]
+    unmarked = find(run(*argv).pid)
+    assert unmarked
+    until(lambda: unmarked.lacks(MARK))
+    member = ClusterMember("redis", "redis", argv, pid=unmarked.pid, started=unmarked.started, stopped=False)
+    home = Home(tmp_path)
+    home.claim(LocalClusterState(1, "one", "embedded", str(tmp_path), {}, [member]))
+    assert home.read().named("redis").state == "running"
 
 
 @pytest.mark.parametrize("text", ["", '{"half":', None])
