@@ -17,7 +17,6 @@ from common.store.base import (
 )
 from common.store.codec import encode_submission
 from common.store.reasons import quota_reason
-from common.transports.redis.client import redis_errors
 from dts_client.status import Submitted
 
 
@@ -59,14 +58,6 @@ class SubmitOperations(BaseWriter):
         return [
             Submitted(task_id, Answer(answer), quota_reason(*why) if why else "") for answer, task_id, *why in answers
         ]
-
-    def has_id_of(self, submission: Submission) -> bool:
-        """Return whether its task_id or request_id is taken, so that submitting it creates no task. Internal."""
-        request = store_hooks.stored_key(submission.project, submission.request_id or "")
-        keys = [self.keys.task(submission.task_id)] if submission.task_id else []
-        keys += [self.keys.request(request)] if request else []
-        with redis_errors():
-            return bool(keys and self._redis.exists(*keys))
 
     def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
         """Cancel tasks.

@@ -34,9 +34,6 @@ def submit_batch(context: Context, request: Request) -> Reply:
     read = [_read(item, context) for item in request.body.tasks]
     warnings = [as_warnings(mistakes_of_task(one)) if isinstance(one, Submission) else [] for one in read]
     try:
-        read = [
-            _admitted(one, context, request.by) if found else one for one, found in zip(read, warnings, strict=True)
-        ]
         good = [one for one in read if isinstance(one, Submission)]
         submitted = retry_once(lambda: context.service.submit_all(good, request.by)) if good else []
     except Unanswered as error:
@@ -146,16 +143,6 @@ def _read(item: str, context: Context) -> Submission | Problem:
         return with_task_id(Submission.parse(item), context)
     except InvalidTask as error:
         return problem_from_error(error)
-
-
-def _admitted(task: Submission | Problem, context: Context, by: str) -> Submission | Problem:
-    """Send a task with a certain mistake alone, so that it can't fail the batch. Only a repeated request passes."""
-    if isinstance(task, Submission) and any(mistake.certain for mistake in mistakes_of_task(task)):
-        try:
-            retry_once(lambda: context.service.submit_all([task], by))
-        except InvalidTask as error:
-            return problem_from_error(error)
-    return task
 
 
 def _cancelled(task_id: str, answer: Answer) -> BulkResult:

@@ -4,13 +4,11 @@ What must be atomic is checked by the scripts that store the work: the limit of 
 """
 
 from collections.abc import Callable, Sequence
-from functools import partial
 from typing import Protocol
 
 from common.domain.errors import InvalidTask
 from common.domain.status import Status
 from common.domain.task import Submission, Task
-from common.features.admission.checks import mistakes_of_task, refuse_unless_repeated
 from common.features.admission.work import Way, Work
 from common.features.basic_store import BasicStore
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
@@ -33,9 +31,6 @@ _STAGE_5 = Hook[Callable[[BasicStore], Stage5Admission]]("stage5_ops.automation.
 def admit(store: BasicStore, given: Sequence[Submission] | Submission | Work, way: Way = Way.SUBMIT) -> None:
     """Raise Rejected if the work may not run, and Unavailable. Workflows, schedules and jobs come as a Work."""
     work = given if isinstance(given, Work) else _work_of(given, way)
-    for task in work.tasks if work.way is Way.SUBMIT else ():
-        if isinstance(task, Submission):
-            refuse_unless_repeated(mistakes_of_task(task), work.refusal, partial(store.has_id_of, task))
     features = [*work.features, *features_used(work.notify, work.tasks, work.around)]
     # Features stay in use for ever, so the runs of a stored definition need not check them again.
     if work.way.is_new:

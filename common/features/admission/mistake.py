@@ -19,8 +19,6 @@ class Mistake:
     path: Path
     written: str
     why: str
-    certain: bool = False
-    """Whether the field certainly can't do what it says. New input is then refused; stored definitions keep running."""
 
     @property
     def message(self) -> str:

@@ -8,13 +8,11 @@ from collections.abc import Iterator
 
 from common.domain.task import TaskSpec
 from common.features.admission.mistake import Mistake, Path
-from common.text.decoding import interpreter_of
 from common.text.phrases import Phrase, phrase
 from common.text.syntax.containers import container_mistakes
 from common.text.syntax.shell import CHECKED, expanded, script_mistakes, shell_and_script
 
 _READS_ARGUMENTS = re.compile(r"\$\{?[1-9@*#]|\b(?:getopts|shift|BASH_ARGV|argv|for \w++\s*+;?\s*+do)\b")
-_MAY_READ_ARGUMENTS = re.compile(r"(?:^|[\n;&|({]|\b(?:then|else|do))[ \t]*+(?:\.|source|eval)\s|\$\{!|/cmdline")
 _WORTH_CHECKING = re.compile(r"[&\[{<\x80-\uffff]|RANDOM|source|setsid|daemon|screen|tmux|docker|podman|nerdctl")
 """Everything that `script_mistakes` finds contains one of these. Most commands don't, which keeps a batch fast."""
 _EXPANSION = re.compile(
@@ -57,9 +55,8 @@ def _program_mistakes(task: TaskSpec) -> list[tuple[str, Phrase]]:
 
 def _unread_arguments(path: Path, script: str) -> Iterator[Mistake]:
     if not _READS_ARGUMENTS.search(expanded(script)):
-        unsure = interpreter_of(script) or _READS_ARGUMENTS.search(script) or _MAY_READ_ARGUMENTS.search(script)
         english = (
             "the shell gets them as $1, $2 …, and the command does not use those. "
             'Write "$@" where they belong, or `content` as a list: [PROGRAM, ARGUMENT]'
         )
-        yield Mistake(path, "args", phrase("shell.args", english), certain=not unsure)
+        yield Mistake(path, "args", phrase("shell.args", english))

@@ -1,15 +1,10 @@
 """Passes schedules and their runs through the admission (common.features.admission.admit). Internal."""
 
-from collections.abc import Iterable
-
 from common.domain.errors import InvalidSchedule, InvalidTask, InvalidWorkflow
 from common.domain.task import Submission
 from common.features.admission.admit import admit
-from common.features.admission.checks import refuse_certain
-from common.features.admission.mistake import Mistake
 from common.features.admission.work import Way, Work
 from common.features.schedules import stage5
-from common.features.schedules.mistakes import mistakes_of_schedule
 from common.features.schedules.runs import PendingRun, build_run
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.store import DueSchedule
@@ -22,12 +17,6 @@ from common.store.tasks import TaskStore
 
 def admit_schedule(store: TaskStore, schedule_id: str, schedule: Schedule) -> None:
     """Call `admit` for a schedule that is about to be stored."""
-
-    def stored() -> Iterable[Mistake]:
-        (record,) = store.schedules([schedule_id])
-        return mistakes_of_schedule(record.schedule) if record else ()
-
-    refuse_certain(mistakes_of_schedule(schedule), InvalidSchedule, stored)
     project = read_project_of(store.redis, store.keys, schedule_id)
     workflow, features = schedule.workflow, [JOBS] if schedule.jobs else []
     tasks = list(workflow.tasks.values()) if workflow else [schedule.task] if schedule.task else []

@@ -1,20 +1,17 @@
 """Passes workflows through the admission (common.features.admission.admit). Internal."""
 
-from functools import partial
 from typing import TYPE_CHECKING, TypeVar, cast
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.features.admission.admit import admit, why_id_is_foreign
-from common.features.admission.checks import refuse_unless_repeated
 from common.features.admission.work import Way, Work
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import callers_project, scope
 from common.features.stage5.teams.store import read_project_of
 from common.features.upgrades.versions import JOBS
 from common.features.workflows import stage5
-from common.features.workflows.mistakes import mistakes_of_workflow
 from common.features.workflows.workflow import Workflow
 from dts_client.status import Submitted
 
@@ -30,10 +27,6 @@ def admit_run(store: "TaskStore", run: Run, way: Way = Way.SUBMIT) -> Run:
     if not isinstance(run, Workflow):
         admit(store, run, way)
         return run
-    if way is Way.SUBMIT:
-        refuse_unless_repeated(
-            mistakes_of_workflow(run), InvalidWorkflow, partial(store.workflow_digest, run.workflow_id or "")
-        )
     steps, job = list(run.tasks.values()), run.job_run.job_id if run.job_run else ""
     features = [JOBS] if job or any(step.job or step.job_run for step in steps) else []
     admit(store, Work(way, InvalidWorkflow, steps, [run], job, features, project=run.project or DEFAULT_PROJECT))

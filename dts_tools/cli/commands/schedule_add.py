@@ -78,7 +78,7 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
                 f"the schedule {schedule_id!r} exists with other fields ({', '.join(fields)}); nothing was changed. "
                 f"`dts schedule get {schedule_id}` shows it; --replace changes it"
             )
-        check_mistakes({schedule_id: schedule}, [before] if before else [])
+        check_mistakes({schedule_id: schedule})
         warn_of_machines(place.tasks, schedule)
         uploads.send(place)
         done = put(place.tasks, schedule_id, schedule)

@@ -62,12 +62,12 @@ def apply(ctx: click.Context, files: Sequence[BinaryIO], dry_run: bool, as_json:
     wanted = _read(files, uploads)
     if dry_run:
         stored = stored_or_none(ctx, redis_url)
-        check_mistakes(wanted, stored or [])
+        check_mistakes(wanted)
         _preview(wanted, stored, as_json=as_json)
         return
     with open_connection(ctx, redis_url) as place:
         stored = all_schedules(place.tasks)
-        check_mistakes(wanted, stored)
+        check_mistakes(wanted)
         _refuse_managed(wanted, stored)
         uploads.send(place)
         with reporting(list(wanted), as_json=as_json) as report:

@@ -3,7 +3,6 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, field
-from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 import click
@@ -221,23 +220,13 @@ def show(done: Iterable[Done], *, as_json: bool) -> None:
         print_warnings(now, f"{name}: ")
 
 
-def check_mistakes(schedules: Mapping[str, "Schedule"], stored: Iterable[Mapping[str, Any]]) -> None:
-    """Warn about likely mistakes. Raises InvalidSchedule for a certain one that is not in the `stored` schedules."""
-    from common.features.admission.checks import as_warnings, refuse_certain
-    from common.features.schedules.files import schedule_from_document
+def check_mistakes(schedules: Mapping[str, "Schedule"]) -> None:
+    """Warn about likely mistakes."""
+    from common.features.admission.checks import as_warnings
     from common.features.schedules.mistakes import mistakes_of_schedule
     from dts_tools.cli.views.schedule import print_warnings
 
-    before = {document["scheduleId"]: document for document in stored}
-
-    def known(schedule_id: str) -> Iterable[Any]:
-        return mistakes_of_schedule(schedule_from_document(before[schedule_id])) if schedule_id in before else ()
-
     for schedule_id, schedule in schedules.items():
-        try:
-            refuse_certain(mistakes_of_schedule(schedule), InvalidSchedule, partial(known, schedule_id))
-        except InvalidSchedule as error:
-            raise InvalidSchedule(f"{schedule_id}: {error}") from None
         print_warnings({"warnings": as_warnings(mistakes_of_schedule(schedule))}, f"{schedule_id}: ")
 
 

@@ -74,11 +74,8 @@ def submit(
     Exit codes: 0 submitted (with --wait: it succeeded) · 1 it failed or was cancelled · 2 the workflow is invalid
       4 refused: the id is taken, or the queue is full · 5 no server
     """
-    from common.domain.errors import InvalidWorkflow
     from common.domain.ids import IdGenerator
-    from common.features.admission.checks import refuse_certain
     from common.features.workflows.files import parse_workflow
-    from common.features.workflows.mistakes import mistakes_of_workflow
     from common.features.workflows.workflow import check_id
     from common.text.yaml_files import read_file
     from dts_tools.cli.connection import open_tasks
@@ -91,7 +88,6 @@ def submit(
     wanted = parse_workflow(text, name, uploads.beside(name))
     given_id = check_id(workflow_id) if workflow_id else wanted.workflow_id
     if dry_run:
-        refuse_certain(mistakes_of_workflow(wanted), InvalidWorkflow)
         _warn_of_mistakes(wanted)
         _preview(given_id, wanted, as_json=as_json)
         return

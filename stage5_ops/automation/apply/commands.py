@@ -145,7 +145,6 @@ def _check_offline(body: "ApplyBody", *, quiet: bool) -> "Document":
 
     prepared = prepare(body, refuse_unsent)
     found, errors = read_files([AppliedFile.model_validate(file) for file in prepared.body["files"]])
-    # Even a certain mistake is only a warning here, because a stored definition may keep it.
     warnings = prepared.warnings + [text for one in found.values() if one.model for text in one.warnings({})]
     warnings += similar_names(found)
     for warning in warnings:

@@ -4,7 +4,6 @@ from dataclasses import dataclass
 from functools import partial
 
 from common.features.admission.admit import admit
-from common.features.admission.checks import refuse_certain
 from common.features.admission.work import Way, Work
 from common.features.stage5.teams.store import read_project_of
 from common.features.upgrades.versions import (
@@ -20,7 +19,6 @@ from common.features.upgrades.versions import (
 )
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.errors import InvalidJob
-from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job, check_id
 from stage5_ops.automation.jobs.parameter_uses import placeholders_of
 from stage5_ops.automation.jobs.protection import Protection, current_job
@@ -41,7 +39,7 @@ class JobChange(Work):
 def admit_job(store: TaskStore, job_id: str, job: Job | None, way: Way, protection: Protection | None = None) -> None:
     """Raise Rejected unless the caller may store this job, or delete it for None. Stores no job."""
     # Before the change, which would hide that the old revision has protected the jobs that it names.
-    stored = current_job(store, job_id)
+    current_job(store, job_id)
     project = read_project_of(store.redis, store.keys, job_id)
     change = partial(JobChange, new=job, protection=protection or Protection(store), project=project)
     if job is None:
@@ -51,7 +49,6 @@ def admit_job(store: TaskStore, job_id: str, job: Job | None, way: Way, protecti
     if job.job_id not in (None, job_id):
         raise InvalidJob(f"jobId: it is {job.job_id!r} in the job, but {job_id!r} in the request; use one id")
     job.check_size()
-    refuse_certain(mistakes_in(job), InvalidJob, lambda: mistakes_in(stored.job) if stored else ())
     own = [name for name, used in ((JOBS, True), (APPROVAL, job.approvals), (HOOK, job.hook)) if used]
     own += [ALLOW_EMPTY] if any(one.allow_empty is not None for one in job.params.values()) else []
     own += [PARAMS_0_7] if job.timezone or any(param.needs_0_7 for param in job.params.values()) else []

@@ -45,9 +45,9 @@ class _AnyName:
 
 
 def mistakes_in(definition: Job | Schedule) -> list[Mistake]:
-    """Return the first mistakes, beginning with the certain ones."""
+    """Return the first mistakes."""
     found = _mistakes(definition) if isinstance(definition, Job) else mistakes_of_schedule(definition)
-    return sorted(dict.fromkeys(islice(found, 50 * MOST)), key=lambda mistake: not mistake.certain)[:MOST]
+    return list(dict.fromkeys(islice(found, 50 * MOST)))[:MOST]
 
 
 def _mistakes(definition: Job) -> Iterator[Mistake]:

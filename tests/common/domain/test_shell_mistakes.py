@@ -8,16 +8,16 @@ from common.domain.task import Submission
 from common.features.admission.shell_mistakes import shell_mistakes
 
 
-def found(content: Any = "true", **fields: Any) -> list[tuple[str, bool]]:
+def found(content: Any = "true", **fields: Any) -> list[str]:
     task = Submission.of(content=content, **fields)
-    return [(mistake.written, mistake.certain) for mistake in shell_mistakes((), task)]
+    return [mistake.written for mistake in shell_mistakes((), task)]
 
 
-def test_arguments_are_refused_only_if_the_command_cannot_read_them() -> None:
+def test_arguments_get_a_warning_if_the_command_does_not_read_them() -> None:
     for content in ("./clean.sh", 'cd "$HOME"\n./clean.sh', "find . -delete"):
-        assert found(content, args=["-n"]) == [("args", True)], content
+        assert found(content, args=["-n"]) == ["args"], content
     for content in (". ./clean.sh", 'eval "$CMD"', "awk '{print $1}' f", "#!/bin/bash\n./clean.sh"):
-        assert found(content, args=["-n"]) == [("args", False)], content
+        assert found(content, args=["-n"]) == ["args"], content
     for right in ('./a "$@"', """echo "it's ${1}" """, "for f; do rm $f; done", "#!/usr/bin/perl\nprint", ["./a"]):
         assert found(right, args=["-n"]) == [], right
 
@@ -45,7 +45,7 @@ def test_arguments_are_refused_only_if_the_command_cannot_read_them() -> None:
     ],
 )
 def test_a_command_gets_a_warning_for_what_its_shell_does_differently(content: Any, written: str) -> None:
-    assert found(content) == ([(written, False)] if written else [])
+    assert found(content) == ([written] if written else [])
 
 
 def test_a_variable_gets_a_warning_if_it_seems_to_be_written_for_a_shell() -> None:
@@ -78,4 +78,4 @@ def test_a_variable_gets_a_warning_if_it_seems_to_be_written_for_a_shell() -> No
     ],
 )
 def test_a_container_of_a_daemon_gets_a_warning_unless_it_is_stopped(content: Any, written: str) -> None:
-    assert found(content) == ([(written, False)] if written else [])
+    assert found(content) == ([written] if written else [])

@@ -29,7 +29,7 @@ def test_every_field_has_a_row(table: Table) -> None:
 @pytest.mark.parametrize(("table", "row"), CASES)
 def test_a_field_that_would_not_count_is_reported_and_the_right_spelling_is_not(table: Table, row: Warned) -> None:
     try:
-        found = {mistake.message: mistake.certain for mistake in table.check(row.wrong)}
+        found = {mistake.message: False for mistake in table.check(row.wrong)}
     except (Rejected, TypeError, ValueError) as error:
         found = {str(error): True}
 

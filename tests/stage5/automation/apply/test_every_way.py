@@ -5,7 +5,7 @@ import json
 import re
 import warnings
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -83,8 +83,7 @@ class Ways:
         return " ".join(str(warning.message) for warning in caught if warning.filename == __file__)
 
     def doctor(self, path: str, body: object) -> str:
-        with older_version():
-            self.rest("PUT", path, body)
+        self.rest("PUT", path, body)
         return " ".join(result.seen for result in checks(self.backend.store, Settings()))
 
     def submissions(self) -> Iterator[tuple[str, str]]:
@@ -130,12 +129,6 @@ class Ways:
             yield "import", self.dts("schedule", "import", "--user", "--timezone=UTC", file=crontab)
 
 
-@contextmanager
-def older_version() -> Iterator[None]:
-    with patch("common.features.admission.checks.shell_mistakes", return_value=()):
-        yield
-
-
 @pytest.fixture
 def ways(redis: Redis, tmp_path: Path) -> Iterator[Ways]:
     with closing(Ways(redis, tmp_path)) as opened:
@@ -166,33 +159,24 @@ def test_every_way_names_a_mistake_once(ways: Ways, part: str, value: object, me
     for answers in (ways.definitions(), ways.submissions() if part == "task" else ()):
         for way, text in answers:
             stored = [key for kind in ("task", "schedule", "job") for key in ways.backend.redis.keys(f"{kind}:*")]
-            must_store = way.startswith("doctor") or not (value is UNREAD or way.startswith(("offline", "dry run")))
+            must_store = not way.startswith(("offline", "dry run"))
             if text.count(message) != 1 or bool(stored) != must_store:
                 wrong[way] = (text.count(message), stored, text[-300:])
             reset()
     assert wrong == {}
 
 
-def test_what_an_older_version_accepted_can_be_repeated_retried_and_run(ways: Ways) -> None:
+def test_commands_can_share_arguments_that_one_of_them_does_not_need(ways: Ways) -> None:
     client = ways.client
-
-    def send(cron: str) -> None:
-        client.submit(**UNREAD, task_id="t")
-        client.submit(**UNREAD, request_id="r")
-        client.submit_workflow({"a": UNREAD}, workflow_id="w")
-        client.apply_schedule("s", cron=cron, task=UNREAD)
-        client.put_job("j", schedule={"cron": cron}, task=UNREAD)
-
-    with older_version():
-        send("@daily")
-    send("@weekly")
-    client.cancel_workflow("w")
-    client.retry_workflow("w")
-    assert all([client.repeat_workflow("w"), client.run_schedule("s"), client.run_job("j")])
-    assert client.submit_workflow({"a": {"job": "j"}})
-    batch = {"tasks": [UNREAD | {"taskId": "t"}, UNREAD, {"content": "true"}]}
-    results = ways.full.http.ask("POST", "/api/v1/tasks:batch", batch)["results"]
-    assert [result["status"] for result in results] == [200, 422, 201]
+    steps = {"build": {"content": 'make "$@"', "args": ["eu"]}, "report": {"content": "date", "args": ["eu"]}}
+    answers = [
+        ways.python(client.put_job, "j", workflow={"tasks": steps}),
+        ways.python(client.apply_schedule, "s", cron="@daily", workflow={"tasks": steps}),
+        ways.python(client.submit_workflow, steps, workflow_id="w"),
+        ways.python(client.submit_all, [step | {"taskId": name} for name, step in steps.items()]),
+    ]
+    assert [answer.count("the command does not use those") for answer in answers] == [1, 1, 1, 1]
+    assert all([client.run_job("j"), client.run_schedule("s"), client.get("w.report"), client.get("report")])
 
 
 def test_python_warns_once_for_a_line_of_the_caller(ways: Ways) -> None:

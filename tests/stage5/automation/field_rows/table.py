@@ -22,7 +22,7 @@ class Warned:
 
 
 class Refused(Warned):
-    """Like Warned, but the fields `wrong` raise an error or are a certain mistake."""
+    """Like Warned, but the fields `wrong` raise an error."""
 
 
 @dataclass(frozen=True)

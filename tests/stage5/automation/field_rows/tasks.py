@@ -28,7 +28,7 @@ TASK: list[Warned | Counts] = [
     Counts("type", "a type that no agent runs is reported at the submission"),
     Warned("content", {"content": 'set -e\nflock -n "$0" sync'}, "`limits`", {"content": 'flock /run/a "$0"'}),
     Refused("args", {"args": [{"a": 1}]}, "must be text", {**CALL, "args": [{"a": 1}]}),
-    Refused("args", {"content": "./clean.sh", "args": ["-n"]}, "as a list", {"content": ["./clean.sh", "-n"]}),
+    Warned("args", {"content": "./clean.sh", "args": ["-n"]}, "as a list", {"content": ["./clean.sh", "-n"]}),
     Warned("args", {"content": ". ./clean.sh", "args": ["-n"]}, "as a list", {"content": 'ls "$@"', "args": ["-n"]}),
     Warned("content", {"content": "backup &> log"}, "2>&1", {"content": "backup > log 2>&1"}),
     Warned("env", {"env": {"PATH": "~/bin:$PATH"}}, "stay plain text", {"env": {"PATH": "/opt/bin"}}),
