@@ -11,7 +11,6 @@ from common.domain.task import Task, TaskSpec
 from common.executors.commands import CommandRunner, inherited_environment
 from common.executors.context import ExecutorContext
 from common.text.decoding import interpreter_of, normalize_script
-from common.text.syntax.shell import background_warning
 
 _HINTS = {
     126: "the shell found a command that it could not execute: is it a program with the x permission, on a file system "
@@ -40,13 +39,6 @@ class ShellExecutor:
         self._sh = shutil.which("sh", path=inherited_environment(context)["PATH"]) or "/bin/sh"
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
-        result = self._run(task, cancelled, output)
-        # Helpers that a program leaves behind, like gpg-agent, are no reason for a warning.
-        if result.background_ended and task.spec.type == "SHELL" and (why := background_warning(task.spec.content)):
-            return result.warn("background-killed", f"a process was killed before it had finished: {why}")
-        return result
-
-    def _run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         spec = task.spec
         if not isinstance(spec.content, str):
             return self._commands.run(task, [*spec.content, *spec.args], cancelled, output)

@@ -13,7 +13,7 @@ from common.text.syntax.containers import container_mistakes
 from common.text.syntax.shell import CHECKED, expanded, script_mistakes, shell_and_script
 
 _READS_ARGUMENTS = re.compile(r"\$\{?[1-9@*#]|\b(?:getopts|shift|BASH_ARGV|argv|for \w++\s*+;?\s*+do)\b")
-_WORTH_CHECKING = re.compile(r"[&\[{<\x80-\uffff]|RANDOM|source|setsid|daemon|screen|tmux|docker|podman|nerdctl")
+_WORTH_CHECKING = re.compile(r"[&\[{<\x80-\uffff]|RANDOM|source|docker|podman|nerdctl")
 """Everything that `script_mistakes` finds contains one of these. Most commands don't, which keeps a batch fast."""
 _EXPANSION = re.compile(
     r"(?<![^:])~(?=/)|(?<![^\s:=/])\$(?!ORIGIN|LIB\b)[A-Z][A-Z0-9_]++(?![^\s:/@.])"

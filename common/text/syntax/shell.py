@@ -17,9 +17,9 @@ _QUOTED = re.compile(
 )
 _END_OF_CODE = re.compile(r"""(?<!<)<<(?!<)|['"]""")
 """A here-document, or a quote that does not end in the checked part."""
-_BACKGROUND = re.compile(r"(?<![&<>|;])&(?![&>])")
+_BACKGROUND = re.compile(r"(?<![&<>|;\s])&(?=\w++=)|(?<![&<>|;])&\s*+\Z")
+"""The `&` of an unquoted URL, or at the end of a script. What any other one leaves running is reported by the agent."""
 _RANDOM = re.compile(r"\$(?:\{|\(\([^()]{0,40}\b)?RANDOM\b(?!:)")
-_DAEMON = re.compile(r"\b(?:setsid(?! -+w)|daemonize|start-stop-daemon|screen +-\w*d|tmux +new)")
 _TYPOGRAPHIC = re.compile("[\xa0\u200b\u2060\ufeff]|(?<!\\S)[\u2013\u2014\u2018\u201c\u201e](?=\\S)")
 _ONLY_IN_BASH = (
     ("[[", re.compile(r"(?<![^\s;&|(])\[\[\s"), "[ … ]"),
@@ -78,16 +78,9 @@ def script_mistakes(shell: str, script: str) -> tuple[tuple[str, str], ...]:
         ]
         if _RANDOM.search(expanded(script)) and "RANDOM=" not in script and "<<" not in script:
             found.append(("RANDOM", phrase("shell.bash", english, "$RANDOM", "$(shuf -i 0-32767 -n 1)")))
-    if len(script) <= CHECKED and not re.search(r"(?<![\w/-])(?:wait|p?kill|killall)(?![\w.-])", script):
-        if _BACKGROUND.search(code):
-            english = (
-                "`&` starts a process in the background, but {}. "
-                "Remove it, quote it if it is text, or end with `wait $!` or `kill $!`"
-            )
-            found.append(("&", phrase("shell.background", english, ended)))
-        elif daemon := _DAEMON.search(code):
-            english = "it seems to start a daemon, but {}. Start it with `systemd-run`"
-            found.append((daemon[0], phrase("shell.daemon", english, ended)))
+    if len(script) <= CHECKED and _BACKGROUND.search(code):
+        english = "`&` starts a process in the background, but {}. Remove it, or quote it if it is text"
+        found.append(("&", phrase("shell.background", english, ended)))
     found += _container_mistakes(shell, script)
     if not code.isascii() and (character := _TYPOGRAPHIC.search(code)):
         english = "the command has typographic quotes, dashes or blanks, which a shell takes for letters. Retype them"
@@ -99,10 +92,3 @@ def _container_mistakes(shell: str, script: str) -> list[tuple[str, Phrase]]:
     joined = script.replace("\\\n", " ")
     code = _END_OF_CODE.split(unquoted(joined), 1)[0]
     return container_mistakes(code, joined, shell)
-
-
-def background_warning(content: str | Sequence[str]) -> str:
-    """Return why a command leaves processes behind, or '' if its text does not show that."""
-    shell, script = shell_and_script(content)
-    mistakes = script_mistakes(shell, script[: CHECKED + 1]) if shell else ()
-    return next((why for written, why in mistakes if written in ("&", "&>")), "")

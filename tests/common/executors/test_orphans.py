@@ -51,13 +51,6 @@ def test_silent_background_processes_end_with_the_task(start: Start, tmp_path: P
     assert not alive(pid_in(tmp_path / "pid"))
 
 
-def test_a_run_warns_if_it_kills_what_its_command_has_put_in_the_background(start: Start) -> None:
-    is_dash = Path("/bin/sh").resolve().name == "dash"
-    command = "sleep 60 &> /dev/null" if is_dash else "sleep 60 &"
-    (warning,) = start(command, settings={"linger": 0.05}).result().warnings
-    assert (warning.kind, "> FILE 2>&1" in warning.message) == ("background-killed", is_dash)
-
-
 def test_cancelling_a_task_kills_its_process_group(start: Start, tmp_path: Path) -> None:
     nested = "sh -c 'sh -c \"trap : TERM; echo \\$\\$ > {0}/pid; while :; do sleep 0.05; done\" & wait' & wait"
     attempt = start(nested.format(tmp_path))

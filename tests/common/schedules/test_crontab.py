@@ -180,7 +180,7 @@ def test_a_line_that_would_do_something_else_is_left_out(line: str, reason: str)
         ("mountpoint -q /mnt && backup", "if CONDITION"),
         ("test -x /opt/a && /opt/a || true", ""),
         ("if [ -f a ] && [ -f b ]; then load; fi", ""),
-        ("setsid /opt/server", "systemd-run"),
+        ("ssh app1 tmux new -d ./serve", ""),
         ("date +%F > f", r"write \%"),
         (r"grep 'a\\.b' f", "Debian"),
         ("/opt/a \u2013all", "typographic"),
