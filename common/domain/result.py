@@ -2,7 +2,7 @@
 
 import json
 import signal
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
@@ -114,6 +114,8 @@ class Result:
     """Internal. The options of a function's `submittable`. They don't leave the agent."""
     gaps_json: str = ""
     """Internal. Which parts of the returned value are masked or missing (stage5_ops.base.gaps)."""
+    killed_programs: tuple[str, ...] = field(default=(), kw_only=True)
+    """Internal. The names of the background processes that had not finished. Only a warning leaves the agent."""
 
     @property
     def returned(self) -> Any:
@@ -139,6 +141,7 @@ class Result:
             self.status, self.reason, self.exit_code, self.error, output, output_bytes,
             self.proof, self.background_ended, self.whole, self.returned_json, self.retryable, self.has_artifacts,
             self.warnings, self.exception, self.decorator_options, self.gaps_json,
+            killed_programs=self.killed_programs,
         )  # fmt: skip
 
 

@@ -17,6 +17,7 @@ from common.executors.directory import AttemptDirectories, remove_directory
 from common.executors.directory_pool import Directory, DirectoryPool
 from common.executors.failures import machine_failure
 from common.executors.needs import NeedsWriter, with_warning
+from common.executors.observed import with_killed_programs
 from common.executors.process import run_process
 from common.executors.progress.files import FILE
 from common.executors.spawn import Command, Start
@@ -137,7 +138,7 @@ class CommandRunner:
                 command = adapt(command)
             refused = self.give(directory, needs, task.paths.files)
             result = refused or run_process(command, cancelled, output, self._context.enclosures, start)
-            return with_warning(result, warnings)
+            return with_warning(with_killed_programs(result, task.spec), warnings)
         finally:
             # A task may have sent its open directory to another sandbox.
             reusable = bool(result and result.proof and result.proof.certain) and not self._context.sandbox
@@ -185,7 +186,7 @@ class CommandRunner:
         if name and not (task.spec.cwd or task.paths.files):
             return self.run(task, [*interpreter, name, *task.spec.args], cancelled, output, {name: script}, start=start)
         try:
-            file = self._directories.make_beside(name or _file_name(task.spec.name), script)
+            file = self._directories.make_beside(name or script_file_name(task.spec.name), script)
         except OSError as error:
             return machine_failure(error)
         try:
@@ -253,7 +254,7 @@ class CommandRunner:
         )
 
 
-def _file_name(name: str) -> str:
+def script_file_name(name: str) -> str:
     """Return the task's name if it is a valid file name: scripts see it in `$0`, and some programs need the suffix."""
     try:
         usable = len(os.fsencode(name)) <= _LONGEST_NAME and "/" not in name and name.strip(".")

@@ -48,7 +48,7 @@ class ExecutorContext:
     grace: float = 5.0
     """The time from TERM to KILL, after a timeout or a cancellation."""
     linger: float = 1.0
-    """How long background processes may still print after the main process has ended."""
+    """How long background processes may still run after the main process has ended."""
     python: str = sys.executable
     """The interpreter for PYTHON and CALL tasks."""
     preload: tuple[str, ...] = ()

@@ -12,6 +12,7 @@ from functools import cache
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, TerminationProof, exit_result, stopped_result
 from common.domain.status import Status
+from common.executors.containment.background import read_processes, unfinished_programs
 from common.executors.containment.enclosure import Enclosure, Enclosures, LimitNotEnforceable
 from common.executors.containment.terminator import Terminator
 from common.executors.failures import limit_failure, spawn_failure
@@ -25,6 +26,8 @@ _LONGEST_WAIT = 3600.0
 """The longest timeout in seconds, because poll is limited to 24 days."""
 _POLL_INTERVAL = 0.02
 """Seconds between two checks of a process, on machines without pidfd."""
+_FIRST_PAUSE = 0.005
+"""Seconds until silent background processes are checked again. Doubled each time."""
 _INSIST_AFTER = 1.0
 """Seconds from one KILL to the next. Doubled each time, up to a minute."""
 
@@ -37,7 +40,7 @@ def run_process(
     Blocks, and returns a Result for any failure. Without `start`, or in a sandbox, the command's program is started.
 
     After a timeout or a cancellation, all its processes get TERM, and KILL after `grace`, or at once if the agent is
-    fenced. Background processes that still print are killed after `linger`, others at once. The result has the proof
+    fenced. Background processes are killed after `linger`, helpers like ssh-agent at once. The result has the proof
     that no process is left. If KILL can't end the main process, this function waits for it, because another attempt
     could otherwise run at the same time.
 
@@ -125,6 +128,8 @@ class _Run:
     exited: bool = False
     output_open: bool = True
     stopped_for: Reason | None = None
+    all_ended: bool = False
+    killed_programs: tuple[str, ...] = ()
     insist_after: float = _INSIST_AFTER
     poll: select.poll = field(default_factory=select.poll)
     handlers: dict[int, Callable[[], None]] = field(default_factory=dict)
@@ -142,14 +147,36 @@ class _Run:
         try:
             while self.output_open or not self.exited:
                 self._step()
+            self._await_background()
         finally:
             code, overrun, proof = self._clear()
         if self.stopped_for is None:
-            return replace(exit_result(code, overrun), proof=proof, background_ended=proof.killed)
+            result = exit_result(code, overrun)
+            return replace(result, proof=proof, background_ended=proof.killed, killed_programs=self.killed_programs)
         return replace(stopped_result(self.stopped_for, code, self.command.timeout), proof=proof)
 
-    def _step(self) -> None:
-        wait = min(self.deadline - time.monotonic(), _LONGEST_WAIT if self.exit_fd is not None else _POLL_INTERVAL)
+    def _await_background(self) -> None:
+        """Give silent background processes the rest of `linger`. After `kill $!`, a server needs a moment to end."""
+        pause = _FIRST_PAUSE
+        while self.stopped_for is None and not self.terminator.killed:
+            self.all_ended = not self.enclosure.left()
+            if self.all_ended or self._only_helpers_left():
+                return
+            self._step(pause)
+            pause *= 2
+
+    def _only_helpers_left(self) -> bool:
+        pids = self.enclosure.pids()
+        processes = read_processes(pids)
+        # One that has just ended may have forked a daemon.
+        return 0 < len(processes) == len(pids) and not unfinished_programs(processes)
+
+    def _kill_background(self) -> None:
+        self.killed_programs = unfinished_programs(read_processes(self.enclosure.pids()))
+        self._kill()
+
+    def _step(self, longest: float = _LONGEST_WAIT) -> None:
+        wait = min(self.deadline - time.monotonic(), longest if self.exit_fd is not None else _POLL_INTERVAL)
         ready = self.poll.poll(max(0, math.ceil(wait * 1000)))
         if self.exit_fd is None and not self.exited and self.process.exited():
             self._on_exit()
@@ -164,7 +191,7 @@ class _Run:
             self.poll.unregister(self.exit_fd)
         # A shell dies at SIGTERM at once, but the program that it has started keeps its grace time.
         if not self.terminator.killed and self.stopped_for is None:
-            self._next(self.command.linger, self._kill)
+            self._next(self.command.linger, self._kill_background)
 
     def _on_output(self) -> None:
         data = os.read(self.reading, _CHUNK)
@@ -225,7 +252,7 @@ class _Run:
         elif self.stopped_for:
             # Before the others, among which may be the tools that remove a container.
             self._kill_escaped()
-        left = self.terminator.clear()
+        left = 0 if self.all_ended else self.terminator.clear()
         if left:
             self._warn(f"{left} processes are still there after SIGKILL")
         # Reaped last: until then, its pid and process group can't be reused by other processes.

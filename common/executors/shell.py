@@ -8,8 +8,10 @@ from pathlib import Path
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, signal_name
 from common.domain.task import Task, TaskSpec
-from common.executors.commands import CommandRunner, inherited_environment
+from common.executors.commands import CommandRunner, inherited_environment, script_file_name
 from common.executors.context import ExecutorContext
+from common.executors.observed import with_shell_error
+from common.executors.shell_errors import ShellErrorWatch
 from common.text.decoding import interpreter_of, normalize_script
 
 _HINTS = {
@@ -41,15 +43,19 @@ class ShellExecutor:
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         spec = task.spec
         if not isinstance(spec.content, str):
-            return self._commands.run(task, [*spec.content, *spec.args], cancelled, output)
+            watch = ShellErrorWatch(output, spec)
+            result = self._commands.run(task, [*spec.content, *spec.args], cancelled, watch)
+            return with_shell_error(result, spec, watch.error)
         text = normalize_script(spec.content)
         interpreter = interpreter_of(text)
         if interpreter or spec.script_encoding or "\n" in text.strip() or len(text) > _LONGEST_ARGUMENT:
             script = text.encode(spec.script_encoding or "utf-8")
-            result = self._commands.run_script(task, interpreter or [self._sh], script, cancelled, output)
+            watch = ShellErrorWatch(output, spec, script_file_name(spec.name))
+            result = self._commands.run_script(task, interpreter or [self._sh], script, cancelled, watch)
         else:
-            result = self._commands.run(task, [self._sh, "-c", text, "sh", *spec.args], cancelled, output)
-        return _explained(result, spec, task.paths.files)
+            watch = ShellErrorWatch(output, spec)
+            result = self._commands.run(task, [self._sh, "-c", text, "sh", *spec.args], cancelled, watch)
+        return _explained(with_shell_error(result, spec, watch.error), spec, task.paths.files)
 
 
 def _explained(result: Result, spec: TaskSpec, files: str) -> Result:

@@ -127,7 +127,7 @@ class Spawned(Child):
         return code
 
 
-def spawn(command: Command, output: int) -> Process:
+def spawn(command: Command, output: int, *, stdin: int = subprocess.DEVNULL) -> Process:
     """Start a process in a new session, with its output to the descriptor `output`. Raises OSError or ValueError.
 
     Agents with control groups use the faster launcher in launch/ instead, where they can.
@@ -136,7 +136,7 @@ def spawn(command: Command, output: int) -> Process:
     return Spawned(
         popen(
             command.argv,
-            stdin=subprocess.DEVNULL,
+            stdin=stdin,
             stdout=output,
             stderr=subprocess.STDOUT,
             start_new_session=True,  # so that one signal reaches the command and its children

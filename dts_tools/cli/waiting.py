@@ -127,7 +127,7 @@ def print_outcome(task: AnyTask, *, after_output: bool = True) -> ExitCode:
     if result and result.background_ended:
         count = result.background_ended
         were = "1 background process was" if count == 1 else f"{count} background processes were"
-        parts.append(f"– {were} ended with it; use `systemd-run` for processes that should keep running")
+        parts.append(f"– {were} ended with it")
     print_note(*parts)
     return ExitCode.OK if task.status is Status.SUCCESS else ExitCode.FAILED
 

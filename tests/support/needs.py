@@ -24,6 +24,7 @@ PROGRAMS = {
     "bwrap": "bubblewrap",
     "cc": "gcc libc6-dev",
     "curl": "curl",
+    "dash": "dash",
     "git": "git",
     "ip": "iproute2",
     "iptables": "iptables",

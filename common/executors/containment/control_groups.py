@@ -343,6 +343,9 @@ class ControlGroup:
             signal_group(self._main, signal.SIGKILL)
         return max(1, len(self._slot.pids())) if self._slot.populated() else 0
 
+    def pids(self) -> set[int]:
+        return self._slot.pids()
+
     def kill(self, within: float) -> int:
         pids = self._slot.pids()
         signal_group(self._main, signal.SIGKILL)

@@ -83,6 +83,10 @@ class Enclosure(Protocol):
         """Return the number of live processes. Fast if there are none."""
         ...
 
+    def pids(self) -> set[int]:
+        """Return the live processes."""
+        ...
+
     def kill(self, within: float) -> int:
         """Kill all processes, and wait up to `within` seconds until none is left. Returns their number."""
         ...

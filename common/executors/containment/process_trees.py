@@ -130,8 +130,11 @@ class ProcessTree:
     def left(self) -> int:
         if self._trees.nothing_adopted() and not read_process(self.main):
             return 0
+        return len(self.pids())
+
+    def pids(self) -> set[int]:
         with self._trees.lock:
-            return len(self._members().keys() | self._own_strays())
+            return self._members().keys() | self._own_strays()
 
     def kill(self, within: float) -> int:
         killed: set[int] = set()

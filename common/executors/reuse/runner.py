@@ -19,6 +19,7 @@ from common.executors.context import ExecutorContext
 from common.executors.directory import remove_directory
 from common.executors.failures import machine_failure
 from common.executors.needs import with_warning
+from common.executors.observed import with_killed_programs
 from common.executors.outcomes import explained, read_outcome
 from common.executors.progress.files import exists
 from common.executors.reuse.pool import WorkerPool
@@ -144,6 +145,7 @@ class WorkerRunner:
             if worker.calls > 1:
                 return None
         answer = worker.process.answer()
+        result = with_killed_programs(result, task.spec)
         return explained(result, read_outcome(answer.report or "{}", answer.returned) if answer.state else {})
 
     def _answered(self, worker: StartedWorker, call: _Call, answer: Answer) -> Result:

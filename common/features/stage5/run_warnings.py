@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import Any
 
 from common.domain.task_limits import MOST_WARNINGS
+from common.text.attempt_warnings import BACKGROUND_KILLED, SHELL_ERROR, read_attempt_warning
 from common.text.phrases import Phrase, id_of, phrase, values_of
 from dts_client.checkpoints import DROPPED
 from dts_client.status import RunWarning
@@ -92,6 +93,15 @@ def without_advice(message: str) -> str:
     return str(values_of(message)[0]) if id_of(message) == "later.advice" else message
 
 
+def without_output(warnings: Warnings) -> Warnings:
+    """Return the warnings for receivers that must not get a task's output."""
+    others = tuple(warning for warning in warnings if warning.kind != SHELL_ERROR)
+    if others == warnings:
+        return warnings
+    english = "a shell reported an error and went on; open the run to see it"
+    return (*others, RunWarning(SHELL_ERROR, phrase("run-warning.shell-error-hidden", english)))
+
+
 def _message(record: Mapping[str, Any]) -> str:
     if record.get("inner"):
         # It comes from this task of a child run.
@@ -105,14 +115,20 @@ def _message(record: Mapping[str, Any]) -> str:
     if record["kind"] in AT_START:
         return _about_start(record)
     if "message" in record:
-        message = str(record["message"])
-        phrases = {
-            DROPPED: Phrase(message, f"progress-flaw.{record.get('flaw')}"),
-            SECRET_IN_ARTIFACT: phrase("run-warning.secret", "{}", message),
-            ARTIFACT_DROPPED: phrase("run-warning.artifact", "{}", message),
-        }
-        return phrases.get(record["kind"], message)
+        return _from_executor(record)
     return _about_agent(record)
+
+
+def _from_executor(record: Mapping[str, Any]) -> str:
+    message = str(record["message"])
+    if record["kind"] in (BACKGROUND_KILLED, SHELL_ERROR):
+        return read_attempt_warning(record["kind"], message)
+    phrases = {
+        DROPPED: Phrase(message, f"progress-flaw.{record.get('flaw')}"),
+        SECRET_IN_ARTIFACT: phrase("run-warning.secret", "{}", message),
+        ARTIFACT_DROPPED: phrase("run-warning.artifact", "{}", message),
+    }
+    return phrases.get(record["kind"], message)
 
 
 def _about_start(record: Mapping[str, Any]) -> str:

@@ -12,9 +12,11 @@ import subprocess
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
+from functools import partial
 
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, failure
+from common.executors.containment.background import parse_process, unfinished_programs
 from common.executors.containment.enclosure import Enclosures
 from common.executors.failures import machine_failure, spawn_failure
 from common.executors.launch.launcher import join_with_nulls
@@ -36,10 +38,17 @@ _NO_NESTING = "--disable-userns"
 """It needs bubblewrap 0.8, and a /proc/sys that is not read-only."""
 _PAUSE = 0.05
 _INIT = (
-    'exec 2>/dev/null; (exec "$@" 2>&1); code=$? left={pauses}; '
-    "while kill -0 -1 && [ $((left -= 1)) -ge 0 ]; do /bin/sleep {pause}; done; exit $code"
+    'exec 2>/dev/null; (exec "$@" 2>&1 </dev/null); code=$? left={pauses}; '
+    "while kill -0 -1 && [ $((left -= 1)) -ge 0 ]; do /bin/sleep {pause}; done; "
+    "[ $left -lt 0 ] && for process in /proc/[0-9]*; do "
+    r"/bin/cat $process/stat $process/cmdline; printf '\0\n\0' || break; done >&0; exit $code"
 )
-"""Runs the task, and lets background processes finish. bwrap would not wait for the end of its own pid 1."""
+"""Runs the task, and lets background processes finish. bwrap would not wait for the end of its own pid 1.
+
+It lists the remaining processes in a pipe. That is its descriptor 0, because dash can't use those above 9.
+"""
+_END_OF_PROCESS = b"\0\n\0"
+_LONGEST_LIST = 65_536
 
 
 def find_bubblewrap(user: TaskUser | None) -> Sequence[str]:
@@ -75,12 +84,17 @@ class Bubblewrap:
                 options, status = (files.enter_context(private_file()) for _ in range(2))
                 options.write(self._options(command, mounts))
                 options.seek(0)
+                reading, writing = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
+                files.callback(os.close, reading)
+                files.callback(os.close, writing)
             except ValueError as error:
                 return spawn_failure(command, error)
             except OSError as error:
                 return machine_failure(error)
             outer = self._outer(command, options.fileno(), status.fileno())
-            result = run_process(outer, cancelled, output, enclosures, spawn)
+            result = run_process(outer, cancelled, output, enclosures, partial(spawn, stdin=writing))
+            if programs := _killed_programs(reading):
+                result = replace(result, killed_programs=programs)
             began = b'"exit-code"' in os.pread(status.fileno(), 4096, 0)
         if result.reason is Reason.EXIT_CODE and result.exit_code == 1 and not began:
             problem = "the sandbox could not start; the output has the message of bubblewrap. See `dts docs sandbox`"
@@ -126,6 +140,20 @@ class Bubblewrap:
             sandbox=None,
             only_waits=True,
         )
+
+
+def _killed_programs(pipe: int) -> tuple[str, ...]:
+    """Return the names of the programs that pid 1 has listed before its end."""
+    try:
+        entries = os.read(pipe, _LONGEST_LIST).split(_END_OF_PROCESS)
+    except BlockingIOError:
+        return ()
+    processes = []
+    for entry in entries:
+        stat, _, cmdline = entry.partition(b"\n")
+        if (process := parse_process(stat, cmdline)) and process.info.pid != 1:
+            processes.append(process)
+    return unfinished_programs(processes)
 
 
 def _can_enter(directory: str) -> bool:

@@ -20,6 +20,7 @@ from common.features.stage5.run_warnings import (
     Warnings,
     task_warnings,
     without_advice,
+    without_output,
 )
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, OF_PROJECT, project_of_name
 from common.features.stage5.teams.stored_run import StoredRun
@@ -183,7 +184,8 @@ class NotificationRules:
         due += [(receiver, "warning") for receiver in self._warned(end, series, plan)]
         for receiver, event in due:
             data = {**end.data, "schedule": schedule, **standing, "finishedAt": at}
-            data["warnings"] = warning_documents(end.warnings) or None
+            warnings = end.warnings if self._output else without_output(end.warnings)
+            data["warnings"] = warning_documents(warnings) or None
             data |= {"run": self._runs.name_of(end.ref), **ancestors}
             data |= cause if self._output else {}
             body = webhook_body(end.kind, event, at, data)

@@ -45,7 +45,7 @@ def test_background_processes_with_the_output_open_are_killed_after_a_short_time
 
 
 def test_silent_background_processes_end_with_the_task(start: Start, tmp_path: Path) -> None:
-    attempt = start(f"sleep 60 > /dev/null 2>&1 & echo $! > {tmp_path}/pid", settings={"linger": 30})
+    attempt = start(f"sleep 60 > /dev/null 2>&1 & echo $! > {tmp_path}/pid")
     result = attempt.result()
     assert (result.status, result.background_ended) == (Status.SUCCESS, 1)
     assert not alive(pid_in(tmp_path / "pid"))

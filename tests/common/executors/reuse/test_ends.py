@@ -136,6 +136,9 @@ def test_a_process_that_a_call_leaves_behind_ends_before_the_call(caller: Caller
     result, _ = caller.call(code)
     assert (result.status, result.background_ended, proved(caller)) == (Status.SUCCESS, 1, True)
     assert (gone(result.returned), gone(worker)) == (True, True)
+    task = caller.store.get(caller.last)
+    assert task
+    assert [warning.kind for warning in task.warnings] == ["background-killed"]
 
 
 @pytest.mark.long

@@ -149,6 +149,22 @@ def test_a_daemon_ends_with_its_task(agent: SandboxAgent) -> None:
 
 
 @pytest.mark.long
+def test_killed_programs_and_errors_of_the_shell_are_reported(agent: SandboxAgent) -> None:
+    script = """
+        ln -s /bin/sleep ssh-agent
+        for program in ./ssh-agent sleep; do
+            $program 600 &
+            until grep -qzx 600 /proc/$!/cmdline; do :; done
+        done
+        ehco a
+        cat
+    """
+    killed, error = agent.start(script).result().warnings
+    assert "were killed: sleep. " in killed.message
+    assert "7: ehco: " in error.message
+
+
+@pytest.mark.long
 def test_late_output_of_background_processes_is_kept(agent: SandboxAgent) -> None:
     task = task_of("(sleep 0.1; echo late) &", sandbox=True)
     context = agent.users.context_of(task)

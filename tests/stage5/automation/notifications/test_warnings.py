@@ -19,6 +19,8 @@ from common.features.stage5.run_warnings import ARTIFACT_DROPPED
 from common.features.workflows.operations import StoreWorkflows
 from common.store.base import Limits
 from common.store.tasks import TaskStore
+from common.text.attempt_warnings import SHELL_ERROR, attempt_warning
+from common.text.phrases import find_phrase
 from dts_client.task import task_of
 from dts_tools.cli.views.schedule import result_of
 from stage5_ops.agents.secrets.results import ResultMasker
@@ -178,6 +180,21 @@ def test_a_warning_reaches_the_server_without_secrets() -> None:
     end = FinishedAttempt(attempt, ResultMasker(["<dump>"]).result(DROPPED), LogChunk(attempt, 0, ""))
     (warning,) = end_from_wire(end_to_wire(decode_finished(encode_finished(end))), "web1").result.warnings
     assert (warning.kind, warning.message) == (ARTIFACT_DROPPED, "***.sql was not kept")
+
+
+@pytest.mark.parametrize("output", [True, False])
+def test_the_error_of_a_shell_is_treated_as_output(company: Company, output: bool) -> None:
+    secret = "postgres://a:b@db/" + "private" * 60
+    error = f"sh: 1: \x1b[31mhttps://ann:password@shop {secret}: not found"
+    result = success().warn(SHELL_ERROR, attempt_warning(SHELL_ERROR, error, in_script=True))
+    company.submit("a", notify=OPS)
+    company.work(ResultMasker([secret]).result(result))
+    (warning,) = company.task("a").warnings
+    assert "`sh: 1: https://***@shop ***...`" in warning.message
+    assert find_phrase(warning.message, "run-warning.shell-error")
+    NotificationPlanner(company.store, "m1", IDS, output=output).step()
+    assert company.sent() == [("task.warning", OPS)]
+    assert ("@shop" in json.dumps(company.body)) == output
 
 
 def scheduled_run(company: Company, result: Result, **job: Any) -> str:

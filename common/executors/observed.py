@@ -1,0 +1,30 @@
+"""Adds warnings to a success, from what the agent has observed. Internal."""
+
+from common.domain.result import Result
+from common.domain.status import Status
+from common.domain.task import TaskSpec
+from common.text.attempt_warnings import BACKGROUND_KILLED, SHELL_ERROR, attempt_warning
+from common.text.syntax.ignores import Kind, ignored
+from common.text.syntax.shell import shell_and_script
+
+
+def with_killed_programs(result: Result, spec: TaskSpec) -> Result:
+    """Warn if background processes were killed before they had finished."""
+    if not result.killed_programs or Kind.BACKGROUND in ignored(spec.content):
+        return result
+    return _warned(result, spec, BACKGROUND_KILLED, ", ".join(result.killed_programs))
+
+
+def with_shell_error(result: Result, spec: TaskSpec, error: str) -> Result:
+    """Warn about the `error` that the task's shell has printed, if there is one."""
+    if not error or Kind.SHELL_ERROR in ignored(spec.content):
+        return result
+    return _warned(result, spec, SHELL_ERROR, error)
+
+
+def _warned(result: Result, spec: TaskSpec, kind: str, detail: str) -> Result:
+    if result.status is not Status.SUCCESS:
+        return result
+    shell, _ = shell_and_script(spec.content)
+    in_script = spec.type in ("SHELL", "PYTHON") and (isinstance(spec.content, str) or bool(shell))
+    return result.warn(kind, attempt_warning(kind, detail, in_script=in_script))

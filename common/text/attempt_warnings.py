@@ -1,0 +1,42 @@
+"""The warnings about what an agent saw in an attempt that succeeded. Internal."""
+
+from common.text.error_line import error_line
+from common.text.phrases import Phrase, phrase
+from common.text.syntax.ignores import Kind, with_ignore_advice
+
+BACKGROUND_KILLED = "background-killed"
+SHELL_ERROR = "shell-error"
+_LONGEST_DETAIL = 300
+
+
+def attempt_warning(kind: str, detail: str, *, in_script: bool) -> Phrase:
+    """Return the message. `detail` names the killed programs, or is the shell's error. Only scripts have comments."""
+    if len(detail) > _LONGEST_DETAIL:
+        # What is left of a secret before three dots is masked too.
+        detail = f"{detail[:_LONGEST_DETAIL]}..."
+    if kind == SHELL_ERROR:
+        english = (
+            "the shell reported an error and went on: `{}`. "
+            "Correct that command; if it needs bash, begin its script with the line #!/bin/bash"
+        )
+        message = phrase("run-warning.shell-error", english, detail)
+        return with_ignore_advice(message, Kind.SHELL_ERROR) if in_script else message
+    english = (
+        "these programs were still running when the task ended, and were killed: {}. "
+        "Wait for each one (in a shell: `wait PID`), or start a service with `systemd-run`"
+    )
+    message = phrase("run-warning.background", english, detail)
+    return with_ignore_advice(message, Kind.BACKGROUND) if in_script else message
+
+
+def read_attempt_warning(kind: str, text: str) -> str:
+    """Return the English text that an agent has sent as a phrase, without control characters and logins in URLs.
+
+    The agent can't remove these itself, because it would no longer recognize a secret that has one.
+    """
+    for in_script in (True, False):
+        before, _, after = attempt_warning(kind, "\0", in_script=in_script).partition("\0")
+        if text.startswith(before) and text.endswith(after):
+            detail = text.removeprefix(before).removesuffix(after)
+            return attempt_warning(kind, error_line(" ".join(detail.splitlines())), in_script=in_script)
+    return text

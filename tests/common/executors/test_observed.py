@@ -1,0 +1,141 @@
+"""Warnings from what happened: programs that were killed, and errors after which a shell went on."""
+
+from pathlib import Path
+
+import pytest
+
+from common.domain.output import TaskOutput
+from common.domain.status import Status
+from common.domain.task import TaskSpec
+from common.executors.containment.background import parse_process, unfinished_programs
+from common.executors.shell_errors import ShellErrorWatch
+from tests.common.executors.conftest import Attempt, Content, Start, in_each_enclosure
+
+SCRIPTS = {
+    "slow": "#!/bin/sh\nmkfifo never; echo > started; read line < never",
+    "quick": "#!/bin/sh\nuntil [ -e started ]; do sleep 0.01; done",
+    "starter": "#!/bin/sh\n./slow & ./quick",
+    "server": "#!/bin/sh\ntrap 'sleep 0.05; exit' TERM; echo > started; while :; do sleep 0.01; done",
+    "deploy": "#!/bin/sh\nehco a\necho done",
+    "tool": "#!/bin/sh\nsh -c optional-program; echo done",
+}
+BUSYBOX = pytest.mark.needs("busybox")
+
+
+@pytest.fixture
+def folder(tmp_path: Path) -> str:
+    for name, script in SCRIPTS.items():
+        (tmp_path / name).write_text(script)
+        (tmp_path / name).chmod(0o755)
+    return str(tmp_path)
+
+
+def warnings_of(attempt: Attempt) -> dict[str, str]:
+    result = attempt.result()
+    assert result.status is Status.SUCCESS, attempt.log
+    return {warning.kind: warning.message for warning in result.warnings}
+
+
+@in_each_enclosure
+@pytest.mark.parametrize(
+    "content",
+    [
+        "./slow & ./quick & wait $!",
+        "nohup ./slow --password=x >/dev/null 2>&1 & ./quick",
+        "setsid sh slow >/dev/null 2>&1 & ./quick",
+        ["./starter"],
+    ],
+)
+def test_a_killed_program_is_named_however_it_was_started(start: Start, folder: str, content: Content) -> None:
+    message = warnings_of(start(content, cwd=folder))["background-killed"]
+    assert "were killed: slow. " in message
+    assert ("# dts: ignore[background]" in message) == isinstance(content, str)
+
+
+def test_a_python_script_gets_the_warning_too(start: Start, folder: str) -> None:
+    attempt = start("import os; os.system('./starter')", python=True, cwd=folder)
+    assert "were killed: slow. " in warnings_of(attempt)["background-killed"]
+
+
+@in_each_enclosure
+@pytest.mark.parametrize(
+    "content",
+    [
+        "sleep 0.05 & first=$!; true & wait $!; wait $first",
+        "./server >/dev/null 2>&1 & ./quick; kill $!",
+        "#!/bin/bash\nexec > >(tee log) 2>&1\necho done",
+        "ln -s /bin/sh ssh-agent; ./ssh-agent -c 'sleep 600; :' >/dev/null 2>&1 &",
+    ],
+)
+def test_helpers_and_programs_that_are_ending_get_no_warning(start: Start, folder: str, content: str) -> None:
+    assert not warnings_of(start(content, cwd=folder, settings={"linger": 600}))
+
+
+@pytest.mark.parametrize(
+    ("command", "names"),
+    [
+        (b"/usr/lib/git-core/git\0credential-cache--daemon\0/socket", ()),
+        (b"ssh: /home/a/.ansible/cp/1f [mux]\0\0\0", ()),
+        (b"/opt/jdk/bin/java\0-cp\0a.jar\0org.gradle.launcher.daemon.bootstrap.GradleDaemon\0", ()),
+        (b"git\0push\0", ("git",)),
+        (b"git\0clone\0ssh-agent\0", ("git",)),
+        (b"python3\0/srv/load.py\0password\0", ("load.py",)),
+        (b"sh\0-c\0login password\0", ("sh",)),
+        (b"a title with/password", ("git",)),
+    ],
+)
+def test_a_process_is_known_by_its_command(command: bytes, names: tuple[str, ...]) -> None:
+    process = parse_process(b"7 (git) S 1 7 7 0", command)
+    assert process
+    assert unfinished_programs([process]) == names
+
+
+@pytest.mark.parametrize(
+    ("content", "error"),
+    [
+        pytest.param(["dash", "-c", "let n=1; echo done"], "dash: 1: let: not found", marks=pytest.mark.needs("dash")),
+        ("ehco a; echo done", "ehco: "),
+        ("echo a\nehco b\necho done", "2: ehco: "),
+        ("#!/bin/bash\nprintf a\n[ a -gt 1 ]\necho done", "line 3: [: a: integer"),
+        ("cd /missing; echo done", "/missing"),
+        ("date > /missing/$(date +%F); echo done", "/missing/"),
+        ("$HOME/bin/dump | cat", "/bin/dump: "),
+        ("printf 'loading... '; ehco a; echo done", "ehco: "),
+        ("seq 200000; ehco a; seq 200000", "ehco: "),
+        ("yes 'a: 1: b' | head -n 99999\nehco a\nseq 200000", "ehco: "),
+        ("./deploy", "`deploy: "),
+        (["./deploy"], "`deploy: "),
+        (["/bin/bash", "-c", "ehco a; echo done"], "ehco: command not found"),
+        pytest.param(["busybox", "sh", "-c", "ehco a; echo done"], "sh: ehco: not found", marks=BUSYBOX),
+        pytest.param("#!/bin/busybox sh\nehco a\necho done", "line 2: ehco: not found", marks=BUSYBOX),
+    ],
+)
+def test_an_error_of_the_shell_is_quoted(start: Start, folder: str, content: Content, error: str) -> None:
+    assert error in warnings_of(start(content, cwd=folder))["shell-error"]
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        "#!/bin/bash\nlet n=1; echo done",
+        "./tool",
+        "./tool > log 2>&1\ncat log",
+        "echo 'sh: 1: let: not found'",
+        "ehco 2>/dev/null; cat missing; echo done",
+        'echo "$0: starting"\necho "$0: 3 files not found"',
+        "#!/bin/bash\ntype ehco\nsleep 60 & kill -9 $!\nwait $!\nkill $!\necho $(printf 'a\\0')",
+        "ehco a; ./starter\n# dts: ignore[shell-error, background]",
+    ],
+)
+def test_other_output_and_intended_errors_get_no_warning(start: Start, folder: str, content: str) -> None:
+    assert not warnings_of(start(content, cwd=folder))
+
+
+@pytest.mark.parametrize(
+    "error", ["job: 2: a: not found", "job: Zeile 2: a: nicht gefunden", "job: 第 2 行: a: 未找到"]
+)
+def test_an_error_is_found_in_any_language_and_in_pieces(error: str) -> None:
+    watch = ShellErrorWatch(TaskOutput(1024), TaskSpec(content="true\na"), "job")
+    for byte in f"first\n/work/{error}\n/work/job: 3: later\n".encode():
+        watch.write(bytes([byte]))
+    assert watch.error == error
