@@ -8,22 +8,29 @@ Like encoding.py, it needs only the standard library of CPython 3.9.
 from __future__ import annotations
 
 import os
+import sys
 from contextlib import suppress
 from enum import Enum
 
 from .hints import Hint, field_hints, is_named_tuple, signature_of
-from .objects import EncodingError, place_of, warn_of_type
+from .objects import EncodingError, has_fields, place_of
+from .task_rules import UNTYPED_JOB
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
 
-def convert_arguments(function: Any, offset: int, args: Any, kwargs: Any) -> tuple[list[Any], dict[str, Any]]:
-    """Convert decoded arguments, and warn of those that keep another type. Raises EncodingError."""
-    inner = function.__wrapped__ if type(function).__module__ == "dts_client.functions" else function
-    # A decorator may convert arguments itself, so another type is no mistake there.
-    is_decorated = hasattr(inner, "__wrapped__")
+def convert_arguments(
+    function: Any, offset: int, args: Any, kwargs: Any, warnings: list[str]
+) -> tuple[list[Any], dict[str, Any]]:
+    """Convert decoded arguments. Raises EncodingError.
+
+    An argument that keeps another type gets a line in the output, because the function may handle that type.
+    Likely mistakes are also added to `warnings`, for the run.
+    """
+    inner = _without_submittable(function)
+    is_decorated = has_decorator(function)
     try:
         parameters = dict(signature_of(function).parameters)
     except (TypeError, ValueError):
@@ -43,12 +50,45 @@ def convert_arguments(function: Any, offset: int, args: Any, kwargs: Any) -> tup
         value = converter.convert(value, hint, where)
         name = key if isinstance(key, str) else dict(enumerate(parameters)).get(key + offset, "")
         if converter.mismatch and value is None and _takes_default(parameters.get(name)):
-            return parameters[name].default
-        if converter.mismatch and not is_decorated:
-            warn_of_type(converter.mismatch)
+            value = parameters[name].default
+            if value is not None:
+                _warn_of_change(f"{where}: it arrives as its default, not as None", warnings)
+        elif converter.dict_for_model and not is_decorated:
+            _warn_run(converter.dict_for_model, warnings)
+        elif converter.mismatch and not is_decorated:
+            _print_warning(f"{converter.mismatch}. Pass that type, or annotate the one that arrives")
+        _warn_of_change(converter.change, warnings)
         return value
 
     return [converted(*pair) for pair in enumerate(args)], {key: converted(key, kwargs[key]) for key in kwargs}
+
+
+def has_decorator(function: Any) -> bool:
+    """Return whether it has a decorator besides `submittable`. That may convert the arguments itself."""
+    return hasattr(_without_submittable(function), "__wrapped__")
+
+
+def _without_submittable(function: Any) -> Any:
+    return function.__wrapped__ if type(function).__module__ == "dts_client.functions" else function
+
+
+def _warn_of_change(change: str, warnings: list[str]) -> None:
+    """Warn of a converted argument if the job's revision is older than these conversions."""
+    if change and (job := os.environ.get(UNTYPED_JOB)):
+        message = (
+            f"{change}. That changed in dts 0.15.0, after the job {job} was stored. If the function needs the old "
+            "type, annotate that one. Otherwise change the job, for example its description, to end this warning"
+        )
+        _warn_run(message, warnings)
+
+
+def _warn_run(message: str, warnings: list[str]) -> None:
+    _print_warning(message)
+    warnings.append(message)
+
+
+def _print_warning(message: str) -> None:
+    sys.stderr.write(f"dts: warning: {message}\n")
 
 
 def _takes_default(parameter: Any) -> bool:
@@ -85,6 +125,10 @@ class Converter:
         self._only_restore, self._strict = only_restore, strict
         self.mismatch = ""
         """Describes the first part that has kept another type than its annotation."""
+        self.dict_for_model = ""
+        """The warning about the first dict that is annotated with a dataclass or model."""
+        self.change = ""
+        """Describes the first part that has got another type."""
 
     def convert(self, value: Any, hint: Hint, where: str = "") -> Any:
         kinds = hint.classes()
@@ -115,6 +159,8 @@ class Converter:
             with suppress(ValueError, TypeError, ArithmeticError):
                 found = _converted(kind, value)
                 if not self._only_restore or isinstance(found, tuple) or (isinstance(found, Enum) and found == value):
+                    if not self.change:
+                        self.change = f"{where}: it arrives as {kind.__name__}, not as {type(value).__name__}"
                     return found
         names = " | ".join(dict.fromkeys(kind.__name__ for kind in kinds))
         problem = f"its type is {type(value).__name__}, but its annotation is {names}".replace("NoneType", "None")
@@ -124,6 +170,9 @@ class Converter:
             values = ", ".join(repr(member.value) for kind in enums for member in kind)
             raise EncodingError(where, f"{problem}, which has no such member. Pass one of {values:.300}")
         self.mismatch = self.mismatch or f"{where}: {problem}"
+        if isinstance(value, dict) and not self.dict_for_model and (model := next(filter(has_fields, kinds), None)):
+            advice = f"Pass {model.__name__}(...) from Python, or annotate dict and convert it in the function"
+            self.dict_for_model = f"{where}: {problem}, and dts does not convert it. {advice}"
         return value
 
 

@@ -1,6 +1,6 @@
 """Carries values like UUIDs and dataclasses in JSON, as marks: `{"$dts": KIND, "value": JSON}`. Internal.
 
-A mark never chooses a class: enums and objects are rebuilt by an annotation (objects.py). The process of a call loads
+A mark never names a class: enums and objects are rebuilt by an annotation (objects.py). The process of a call loads
 this file as it loads outcomes.py, so it needs only the standard library of CPython 3.9.
 """
 
@@ -14,10 +14,9 @@ from importlib import import_module
 
 from .conversions import restored
 from .hints import Hint, is_named_tuple
-from .marks import COLLECTIONS, FORMS, MARK, UNSET, has_marks, kind_of, plain, plain_mark
+from .marks import COLLECTIONS, FORMS, MARK, has_marks, kind_of, plain, plain_mark
 from .objects import (
     EncodingError,
-    class_entry,
     fields_of,
     is_address,
     names_of,
@@ -153,7 +152,7 @@ class Encoder:
         elif is_address(type(value)):
             mark = self._mark("address", str(value))
         elif not base and (fields := fields_of(value, where)) is not None:
-            mark = self._object(type(value), fields, where)
+            mark = self._mark("object", {key: self._any(item, f"{where}.{key}", True) for key, item in fields.items()})
         else:
             raise self._unknown(value, where)
         self.classes.add(type(value))
@@ -161,13 +160,6 @@ class Encoder:
             generic = getattr(value, "__pydantic_generic_metadata__", {}).get("origin")
             mark["class"] = generic or type(value), getattr(value, "__pydantic_private__", None)
         return mark
-
-    def _object(self, kind: type, fields: dict[str, Any], where: str) -> dict[str, Any]:
-        if self._result and not self._with_classes and kind not in self.classes:
-            # Once is enough for a warning, and keeps long lists within the limit of their size.
-            self.classes.add(kind)
-            fields[UNSET] = [*fields.get(UNSET, ()), class_entry(kind)]
-        return self._mark("object", {key: self._any(item, f"{where}.{key}", True) for key, item in fields.items()})
 
     def _mark(self, kind: str, inner: Any) -> dict[str, Any]:
         self.kinds.add(kind)

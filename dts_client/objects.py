@@ -20,8 +20,6 @@ if TYPE_CHECKING:
 
     from .hints import Option
 
-CLASS = "$class:"
-"""Begins a further entry of UNSET, with the name of a result's class. Older versions would refuse another key."""
 _CHANGED = "If the class has changed, keep it compatible with the values that were sent before"
 
 
@@ -37,9 +35,9 @@ def place_of(key: int | str) -> str:
     return f"args[{key}]" if isinstance(key, int) else f"kwargs[{key!r:.50}]"
 
 
-def warn_of_type(mismatch: str) -> None:
-    """Write a warning to the task's output. The call continues, because the function may handle that type."""
-    sys.stderr.write(f"dts: warning: {mismatch}. Pass that type, or annotate the one that arrives\n")
+def has_fields(kind: type) -> bool:
+    """Return whether it is a dataclass or the class of a pydantic model."""
+    return _declared(kind) is not None
 
 
 def is_address(kind: type) -> bool:
@@ -74,23 +72,14 @@ def rebuild_member(hint: Hint, names: list[str], value: Any, where: str) -> Any:
 def rebuild_instance(hint: Hint, sent: dict[str, Any], decode: Callable[[Any, Hint, str], Any], where: str) -> Any:
     """Return a dataclass or model with these fields. As with `copy`, no __init__ or validator changes them."""
     values = {name: value for name, value in sent.items() if name != UNSET}
-    classes = _classes(hint, lambda kind: _declared(kind) is not None, "a dataclass or model", where)
+    classes = _classes(hint, has_fields, "a dataclass or model", where)
     if not (fitting := [option for option in classes if not _misfit(option, values)]):
         raise EncodingError(where, f"{'; '.join(_misfit(option, values) for option in classes)}. {_CHANGED}")
     exact = [option for option in fitting if _declared(option[0]).keys() == values.keys()]
     kind, args = _only(exact or fitting, where)
-    unset = {name for name in sent.get(UNSET, ()) if not name.startswith(CLASS)}
-    for other in set(sent.get(UNSET, ())) - unset - {class_entry(kind)}:
-        if where.startswith("kwargs"):
-            warn_of_type(f"{where}: its type was {other.removeprefix(CLASS)}, but it is rebuilt as {kind.__name__}")
     hints = field_hints(kind, *args)
     values = {name: decode(value, hints.get(name, Hint(list)), f"{where}.{name}") for name, value in values.items()}
-    return _model(kind, values, unset) if is_pydantic(kind) else _dataclass(kind, values)
-
-
-def class_entry(kind: type) -> str:
-    """Return the entry of UNSET that names a class, without the arguments of a generic model."""
-    return CLASS + kind.__name__.partition("[")[0]
+    return _model(kind, values, sent.get(UNSET, ())) if is_pydantic(kind) else _dataclass(kind, values)
 
 
 def _classes(hint: Hint, fits: Callable[[type], bool], what: str, where: str) -> list[Option]:

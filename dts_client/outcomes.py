@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 
 from .marks import to_json as to_json  # noqa: PLC0414, TID252
-from .task_rules import WITH_RETURNS  # noqa: TID252
+from .task_rules import UNTYPED_JOB, WITH_RETURNS  # noqa: TID252
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -52,8 +52,11 @@ def _module(name: str) -> Any:
     return getattr(__import__(f"{package}.{name}"), name)
 
 
-def arguments(name: str, function: Any, call: Mapping[str, Any]) -> tuple[Any, Any]:
-    """Return the `args` and `kwargs` of a call, with the types that the function's annotations name. Raises Refused."""
+def arguments(name: str, function: Any, call: Mapping[str, Any], warnings: list[str]) -> tuple[Any, Any]:
+    """Return the `args` and `kwargs` of a call, with the types that the function's annotations name.
+
+    Adds the messages about likely mistakes to `warnings`. Raises Refused.
+    """
     args, kwargs = call["args"], call["kwargs"]
     if not (args or kwargs):
         return args, kwargs
@@ -61,21 +64,36 @@ def arguments(name: str, function: Any, call: Mapping[str, Any]) -> tuple[Any, A
     try:
         if call.get("encoded"):
             args, kwargs = _module("encoding").decode_arguments(function, args, kwargs, call["encoded"])
-        try:
-            if _fit_already(target, offset, args, kwargs):
-                return args, kwargs
-        except Exception:  # noqa: BLE001, S110 - like a partial, or an unusual annotation
-            pass
-        args, kwargs = _module("conversions").convert_arguments(target, offset, args, kwargs)
+        if may_need_conversion(target, offset, args, kwargs) and not _expects_plain_values(name):
+            args, kwargs = _module("conversions").convert_arguments(target, offset, args, kwargs, warnings)
     except _module("objects").EncodingError as error:
         raise Refused(f"{name} {CANT_GET} {error}") from None
     return args, kwargs
+
+
+def _expects_plain_values(name: str) -> bool:
+    """Return whether the function is in the files of a job from before 0.15.0. Any other code may be newer."""
+    import os
+
+    files = os.environ.get("TASK_FILES")
+    if not (files and os.environ.get(UNTYPED_JOB)):
+        return False
+    file = getattr(sys.modules.get(name.partition(":")[0]), "__file__", None) or ""
+    return file.startswith((f"{files}/", f"{os.path.realpath(files)}/"))
 
 
 def target_of(function: Any, args: Any) -> Any:
     """Return the function whose annotations count, and the offset of its positions. Django's backend calls another."""
     find = getattr(function, "__dict__", {}).get("_dts_target")
     return find(args) if find else (function, 0)
+
+
+def may_need_conversion(function: Any, offset: int, args: Any, kwargs: Any) -> bool:
+    """Return False if a quick check finds that all arguments have their annotated types."""
+    try:
+        return not _fit_already(function, offset, args, kwargs)
+    except Exception:  # noqa: BLE001 - like a partial, or an unusual annotation
+        return True
 
 
 def _fit_already(function: Any, offset: int, args: Any, kwargs: Any) -> bool:

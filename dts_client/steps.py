@@ -12,7 +12,7 @@ from enum import Enum
 from itertools import count, islice
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, Unpack, cast
 
-from dts_client.arguments import MAX_ITEMS, Placeholder, encode_argument, encode_arguments
+from dts_client.arguments import MAX_ITEMS, Placeholder, encode_argument, encode_arguments, warn_of_dict
 from dts_client.encoding import encode
 from dts_client.errors import InvalidTask
 from dts_client.fields import Composed, task_document
@@ -335,4 +335,7 @@ def map_step(
             advice = "Pass lists of several values as items"
             raise InvalidTask(f"{step._function}: `map` takes at most {MAX_ITEMS:,} items. {advice}")
     hint = Hint.of_argument(step._called, next(name for name, value in step._params.items() if value is _ITEM))
-    return step._copy(_items=_checked(items, hint.in_list(), f"{step._function}: items"))
+    where = f"{step._function}: items"
+    checked = _checked(items, hint.in_list(), where)
+    warn_of_dict(step._called, checked, hint.in_list(), where)
+    return step._copy(_items=checked)

@@ -9,6 +9,10 @@ LARGEST_VALUE = 65_536
 """The largest value that a function may return, in bytes of JSON."""
 WITH_RETURNS = 4 * 1_048_576
 """The same for a task with `returns`."""
+UNTYPED_JOB = "TASK_UNTYPED_JOB"
+"""The variable with a function's job, if its revision is from before 0.15.0, when parameters stayed plain JSON."""
+ARGUMENT_TYPE = "argument-type"
+"""The kind of a run's warning that a function may have expected another type."""
 NOT_RETRIED = "The task is not retried, because that would repeat the function's work"
 FAILURE_WITHOUT_NEEDS = (
     "when: `failure` goes with `needs`: name the tasks whose failure starts this one, for a step with .after(other)"

@@ -9,9 +9,10 @@ from pydantic_core import from_json
 from common.domain.result import LARGEST_RETURN, LARGEST_VALUE, Reason, Result, exit_result
 from common.domain.status import Status
 from common.domain.task import TaskSpec
+from common.domain.task_limits import MOST_WARNINGS
 from common.executors.warm.protocol import NOT_REPORTED
 from dts_client.status import exception_of
-from dts_client.task_rules import NOT_RETRIED
+from dts_client.task_rules import ARGUMENT_TYPE, NOT_RETRIED
 
 
 def largest_value(spec: TaskSpec) -> int:
@@ -42,8 +43,7 @@ def explained(result: Result, outcome: Mapping[str, Any]) -> Result:
         # The interpreter died before it could collect the exit code. The call itself knew it.
         known = exit_result(outcome["code"])
         result = replace(known, proof=result.proof, background_ended=result.background_ended)
-    if isinstance(options := outcome.get("options"), dict):
-        result = replace(result, decorator_options=tuple((name, str(value)) for name, value in options.items()))
+    result = _with_findings(result, outcome)
     if result.status is Status.SUCCESS and not outcome.get("done"):
         return replace(result, returned_json=str(outcome.get("returned", "")))
     if error := _failure_after_return(result, outcome):
@@ -55,6 +55,16 @@ def explained(result: Result, outcome: Mapping[str, Any]) -> Result:
         return replace(result, reason=Reason.SPAWN_ERROR, exit_code=None, error=str(outcome["error"]))
     exception = exception_of(outcome.get("exception"))
     return replace(result, error=str(outcome["error"]), exception=exception, retryable=not outcome.get("final"))
+
+
+def _with_findings(result: Result, outcome: Mapping[str, Any]) -> Result:
+    """Add what only the call could see: the options of its decorator, and arguments of unexpected types."""
+    if isinstance(options := outcome.get("options"), dict):
+        result = replace(result, decorator_options=tuple((name, str(value)) for name, value in options.items()))
+    if isinstance(warnings := outcome.get("warnings"), list):
+        for message in warnings[:MOST_WARNINGS]:
+            result = result.warn(ARGUMENT_TYPE, str(message))
+    return result
 
 
 def _failure_after_return(result: Result, outcome: Mapping[str, Any]) -> str:

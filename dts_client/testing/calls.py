@@ -18,7 +18,7 @@ from typing import Any
 from dts_client.http import Document
 from dts_client.outcomes import Refused, arguments, brief, raised, returned, trim_traceback
 from dts_client.status import Status
-from dts_client.task_rules import LARGEST_VALUE, NOT_RETRIED, WITH_RETURNS
+from dts_client.task_rules import ARGUMENT_TYPE, LARGEST_VALUE, NOT_RETRIED, WITH_RETURNS
 from dts_client.testing.records import Record
 from dts_client.testing.variables import keep_progress, prepare_attempt
 
@@ -38,6 +38,8 @@ def call(record: Record, needs: Sequence[Record], folder: str) -> None:
             outcome = _isolated_attempt(record.task)
         keep_progress(record, variables)
         if "returned" in outcome:
+            if warnings := [{"kind": ARGUMENT_TYPE, "message": text} for text in outcome.get("warnings", ())]:
+                record.update(warnings=[*record.task.get("warnings", ()), *warnings])
             record.end(Status.SUCCESS, exitCode=0, returned=json.loads(outcome["returned"]))
         elif outcome.get("done") or outcome.get("final") or attempt > record.task["retries"]:
             error = f"{outcome['error']}. {NOT_RETRIED}" if outcome.get("done") else outcome["error"]
@@ -70,8 +72,10 @@ def _attempt(task: Document) -> Document:
         function = pkgutil.resolve_name(name)
     except Exception as error:  # noqa: BLE001
         return {"reason": "SPAWN_ERROR", "code": None, "error": f"can't import {name}: {brief(error)}"}
+    warnings: list[str] = []
     try:
-        args, kwargs = arguments(name, function, deepcopy({key: task[key] for key in ("args", "kwargs", "encoded")}))
+        sent = deepcopy({key: task[key] for key in ("args", "kwargs", "encoded")})
+        args, kwargs = arguments(name, function, sent, warnings)
         value = function(*args, **kwargs)
         if isinstance(value, CoroutineType):
             value = _awaited(value)
@@ -84,7 +88,8 @@ def _attempt(task: Document) -> Document:
     except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001
         traceback.print_exception(trim_traceback(error))
         return raised(name, error, task["retryOn"])
-    return returned(name, value, WITH_RETURNS if task["returns"] else LARGEST_VALUE, function, task["args"])
+    outcome = returned(name, value, WITH_RETURNS if task["returns"] else LARGEST_VALUE, function, task["args"])
+    return outcome | {"warnings": warnings}
 
 
 def _awaited(coroutine: Any) -> Any:

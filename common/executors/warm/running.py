@@ -23,6 +23,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, NoReturn
 
+_MOST_WARNINGS = 5
+
 
 def run_call(request: dict[str, Any], call: int, failed: dict[str, BaseException]) -> NoReturn:
     """Call a function, and write the outcome to the file `call`. `failed` has the errors of earlier imports."""
@@ -88,11 +90,12 @@ def outcome_of(
     name = info_logging.function = request["function"]
     stop_handler.grace = request.get("grace", 0.0)
     options: dict[str, Any] = {}
+    warnings: list[str] = []
     try:
         function = find(name)
         options = _decorator_options(function)
         with stop_handler:
-            value = _called(function, request)
+            value = _called(function, request, warnings)
             if isinstance(value, types.CoroutineType):
                 value = run_async(stop_handler.cancel_on_stop(value))
     except Refused as error:
@@ -103,6 +106,8 @@ def outcome_of(
         print_error(error)
         return 1, raised(name, error, request.get("retry_on", ())) | options
     outcome = returned(name, value, request["most"], function, request["args"])
+    if warnings:
+        outcome["warnings"] = warnings[:_MOST_WARNINGS]
     return int("error" in outcome), outcome | options
 
 
@@ -120,8 +125,8 @@ def _decorator_options(function: Any) -> dict[str, Any]:
     return {"options": options} if options else {}
 
 
-def _called(function: Any, request: dict[str, Any]) -> Any:
-    args, kwargs = arguments(request["function"], function, request)
+def _called(function: Any, request: dict[str, Any], warnings: list[str]) -> Any:
+    args, kwargs = arguments(request["function"], function, request, warnings)
     try:
         return function(*args, **kwargs)
     except TypeError as error:

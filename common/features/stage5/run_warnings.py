@@ -14,6 +14,7 @@ from common.text.attempt_warnings import BACKGROUND_KILLED, SHELL_ERROR, read_at
 from common.text.phrases import Phrase, id_of, phrase, values_of
 from dts_client.checkpoints import DROPPED
 from dts_client.status import RunWarning
+from dts_client.task_rules import ARGUMENT_TYPE
 
 LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "restarted"
 OTHER_MACHINE, GUEST, SUBTASK_FAILED = "other-machine", "guest", "subtask-failed"
@@ -125,6 +126,7 @@ def _from_executor(record: Mapping[str, Any]) -> str:
         return read_attempt_warning(record["kind"], message)
     phrases = {
         DROPPED: Phrase(message, f"progress-flaw.{record.get('flaw')}"),
+        ARGUMENT_TYPE: phrase("run-warning.argument-type", "{}", message),
         SECRET_IN_ARTIFACT: phrase("run-warning.secret", "{}", message),
         ARTIFACT_DROPPED: phrase("run-warning.artifact", "{}", message),
     }

@@ -60,6 +60,8 @@ class Stored(TypedDict):
     definition: Document
     trusted: NotRequired[bool]
     """Whether an admin has stored it. Calendars and task-managers of 0.5.0 leave it out."""
+    typed: NotRequired[bool]
+    """False for a job whose revision is from before 0.15.0."""
     project: NotRequired[str]
     """It is left out for `default`."""
     foreign: NotRequired[bool]
@@ -185,7 +187,11 @@ class Jobs(Kind):
     def read(self, store: TaskStore, ids: Sequence[str]) -> list[Stored]:
         found = filter(None, JobStore(store).read(ids))
         return [
-            {**self._stored(one.job_id, one.revision, one.source, _readable(one, "job")), "trusted": one.trusted}
+            {
+                **self._stored(one.job_id, one.revision, one.source, _readable(one, "job")),
+                "trusted": one.trusted,
+                "typed": one.is_typed,
+            }
             for one in found
         ]
 

@@ -17,6 +17,7 @@ from stage5_ops.automation.apply.reader import Definition, FileError
 from stage5_ops.automation.apply.sources import Source
 from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.untyped import first_change_warnings
 from stage5_ops.automation.projects.adoption import crossings
 from stage5_ops.automation.projects.contents import some_of
 
@@ -159,6 +160,8 @@ def _compare(plan: Plan, definition: Definition, old: Stored | None, mark: str) 
     after = kind.document(definition.model, before)
     plan.warnings += definition.warnings(before)
     fields = changed_fields(kind.compared(before, after), kind.compared(after, before))
+    if old and fields and not old.get("typed", True) and isinstance(definition.model, Job):
+        plan.warnings += [f"job {definition.id}: {text}" for text in first_change_warnings(definition.model)]
     if old and kind.has_source and old["source"] != mark:
         fields.append({"field": "source", "old": old["source"] or None, "new": mark})
     if old and not fields and not old.get("trusted", True) and caller.get().admin:

@@ -93,6 +93,10 @@ def _converted_parameters(name: str, job: Job) -> Iterator[CheckResult]:
             f"params {listed(names)}: a function now gets a date, enum, Decimal, set or tuple if it annotates one, "
             "and its default for a parameter that is left out"
         )
+        if job.bundles:
+            seen += (
+                ". With agents of 0.19.0 or newer, a function in its `files` gets plain values until the job changes"
+            )
         advice = "where it needs text or None, annotate `str` or `| None`. The next change of the job ends this warning"
         yield warn(name, seen, advice)
 

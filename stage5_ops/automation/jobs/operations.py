@@ -33,6 +33,7 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.checks import check_job_change
 from stage5_ops.automation.jobs.starting import JobStarter, Start
 from stage5_ops.automation.jobs.store import JobStore, StoredJob, Writer, summary_of
+from stage5_ops.automation.jobs.untyped import first_change_warnings
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.history.runs.reader import RunReader
 
@@ -131,6 +132,8 @@ class StoreJobs(Operations):
         job = self._checked(job_id, job, source, admin)
         warnings = name_warnings(job_id, visible_projects(self._store))
         warnings += [mistake.message for mistake in mistakes_in(job)]
+        if (stored := self._jobs.get(job_id)) and not stored.is_typed and stored.digest != job.digest():
+            warnings += first_change_warnings(job)
         answer, created = self._jobs.put(job_id, job, Writer(by, admin, revision), source)
         return ChangeResult(answer, with_warnings(found, warnings) if (found := self.job(job_id)) else None, created)
 

@@ -33,7 +33,9 @@ class JobHash:
     needs_admin = flag_field("secrets")
     """Whether it has secrets, an approval or a hook."""
     is_typed = flag_field("typed")
-    """Whether it was stored by a release in which functions get parameters as their annotated types."""
+    """Whether its revision was written by a release in which functions get parameters as their annotated types."""
+    last_untyped = number_field("lastUntyped")
+    """Once it is typed: its last revision from an earlier release, or 0."""
     trusted_digest = optional_field("trusted")
     """The digest that an admin has stored. None if an earlier release wrote the job, which did not record this."""
 

@@ -35,10 +35,10 @@ from pydantic import BaseModel, Field, HttpUrl, RootModel, SecretStr
 
 from dts_client.arguments import encode_arguments
 from dts_client.encoding import decode, encode
-from dts_client.errors import InvalidTask
+from dts_client.errors import InvalidTask, MistakeWarning
 from dts_client.fields import task_document
 from dts_client.marks import plain
-from dts_client.outcomes import Refused, arguments
+from dts_client.outcomes import Refused, arguments, returned
 from tests.client.typed_values.orders import Order, Point, RushOrder, State
 
 if TYPE_CHECKING:
@@ -136,7 +136,7 @@ def _in_job(monkeypatch: pytest.MonkeyPatch) -> None:
 def call(function: Any, *args: Any, **kwargs: Any) -> Any:
     """Return the arguments as the function would get them."""
     sent = encode_arguments(function, args, kwargs) or {"args": args, "kwargs": kwargs}
-    return arguments("f", function, json.loads(json.dumps(sent, allow_nan=False)))
+    return arguments("f", function, json.loads(json.dumps(sent, allow_nan=False)), [])
 
 
 def arrived(value: Any, annotation: Any) -> Any:
@@ -266,6 +266,53 @@ def test_no_argument_gets_the_type_of_its_neighbour_behind_a_decorator() -> None
 
     assert call(functools.cache(save), "1", "2") == (["1", "2"], {})
     assert call(functools.cache(save), price="1") == ([], {"price": Decimal(1)})
+
+
+@pytest.mark.parametrize(
+    ("value", "annotation", "is_mistake"),
+    [
+        ({"fullName": "Ann"}, Customer, True),
+        ({"total": Decimal(1)}, "Order | None", True),
+        ([ORDER, {}], list[Order], True),
+        ({"a": 1, "b": {}}, dict[str, Order], True),
+        ({}, Order | dict, False),
+        ({"order": ORDER}, Basket, False),
+        ({}, "NotImported", False),
+        ([ORDER], list[Order], False),
+    ],
+)
+def test_caller_and_run_are_warned_of_a_dict_for_a_model(
+    value: Any, annotation: Any, is_mistake: bool, monkeypatch: pytest.MonkeyPatch, recwarn: pytest.WarningsRecorder
+) -> None:
+    def function(order: Any) -> None: ...
+
+    monkeypatch.setattr("dts_client.mistakes._warned", set())
+    function.__annotations__["order"] = annotation
+    of_run: list[str] = []
+    # A decorator may convert the dict.
+    for called in (function, functools.cache(function)):
+        arguments("f", called, encode_arguments(called, [value], {}) or {"args": [value], "kwargs": {}}, of_run)
+    assert len(of_run) == is_mistake
+    assert [str(warning.message) for warning in recwarn if warning.category is MistakeWarning] == of_run
+
+
+@pytest.mark.parametrize(
+    ("value", "fields"),
+    [
+        (Box(1), {"content": 1}),
+        (Box([Box(1)]), {"content": [{"$dts": "object", "value": {"content": 1}}]}),
+        (Card(kind="card"), {"kind": "card"}),
+        (Card(), {"kind": "card", "$unset": ["kind"]}),
+    ],
+)
+def test_a_returned_object_has_the_keys_that_it_had_in_0_13(value: Any, fields: dict[str, Any]) -> None:
+    assert json.loads(returned("f", value, 1000)["returned"]) == {"$dts": "object", "value": fields}
+
+
+def test_a_result_of_0_15_with_the_name_of_its_class_is_still_read() -> None:
+    assert decode({"$dts": "object", "value": {"content": 1, "$unset": ["$class:Box"]}}, Box) == Box(1)
+    card = decode({"$dts": "object", "value": {"kind": "card", "$unset": ["$class:Card"]}}, Card)
+    assert card.model_dump(exclude_unset=True) == {"kind": "card"}
 
 
 def test_a_time_in_the_nameless_zone_of_tzlocal_keeps_its_offset() -> None:

@@ -50,6 +50,12 @@ def check_calls(client: Client, **options: Any) -> None:
     assert task(orders.shown).submit(points).get(120) == repr(points)
     mapped: Any = task(orders.point).map(task(orders.modes).step())
     assert task(orders.shown).step(mapped).submit().get(120) == repr(points)
+    price = client.wait(task(orders.price).submit().task_id, 120)
+    assert price.result
+    assert price.result.returned == {"$dts": "object", "value": {"cents": 1}}
+    for order, kinds in (({"id": 7}, ["argument-type"]), (ORDER, [])):
+        ended = client.run(orders.unannotated, args=[order], **options)
+        assert [warning.kind for warning in ended.warnings] == kinds
     older = {"$dts": "object", "value": {"number": 7}}
     with pytest.raises(TaskFailed, match=r"rush can't get args\[0\]: Order has no field number"):
         client.result_of(client.submit(orders.rush, args=[older], encoded=[0], **options), 120)
@@ -104,11 +110,18 @@ def test_a_function_gets_the_parameters_of_a_job_as_it_has_annotated_them(site: 
 
 
 @pytest.mark.usefixtures("dts_tasks")
-def test_a_result_for_another_class_gives_warnings_with_both_names(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_result_for_another_class_gives_a_warning_with_both_names() -> None:
     price: Any = submittable(orders.price).step()
     with pytest.warns(UserWarning, match="price returns Eur, but the annotation is Usd"):
         submittable(orders.charge).step(price).submit().get()
-    assert "kwargs['amount']: its type was Eur, but it is rebuilt as Usd" in capsys.readouterr().err
+
+
+@pytest.mark.usefixtures("dts_tasks")
+def test_a_dict_for_a_model_gets_a_warning_in_a_call_a_step_and_a_map() -> None:
+    function: Any = submittable(orders.unannotated)
+    for send, value in ((function.submit, {}), (function.step, {}), (function.map, [ORDER, {}])):
+        with patch("dts_client.mistakes._warned", set()), pytest.warns(UserWarning, match=r"Pass Order\(\.\.\.\)"):
+            send(value)
 
 
 def test_only_a_task_with_encoded_arguments_needs_new_processes() -> None:

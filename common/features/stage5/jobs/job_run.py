@@ -10,11 +10,12 @@ from pydantic import BaseModel
 from common.features.stage5.jobs.approval import decode_approval
 from common.features.stage5.trust import Trust
 from common.text.formatting import compact_json
+from dts_client.task_rules import UNTYPED_JOB
 
 if TYPE_CHECKING:
     from common.features.stage5.jobs.answers import ApprovalDocument, JobRunDocument
 
-RUN_VARIABLES = ("TASK_RUN", "TASK_RUN_URL", "TASK_AFTER_RUN", "TASK_AFTER_RUN_URL")
+RUN_VARIABLES = ("TASK_RUN", "TASK_RUN_URL", "TASK_AFTER_RUN", "TASK_AFTER_RUN_URL", UNTYPED_JOB)
 GRANTED_VARIABLES = "runVariables"
 """The field of a grant that has their values, as JSON. It is never stored."""
 

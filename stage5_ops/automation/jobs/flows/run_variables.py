@@ -1,4 +1,4 @@
-"""The part of the start gate that gives a task the name and the link of its run. Internal.
+"""The part of the start gate that gives a task the variables about its run, like name and link. Internal.
 
 They are not stored in `env`, so a copy of the task does not inherit them, and runs still share the workers of `reuse`.
 """
@@ -10,6 +10,8 @@ from common.features.stage5.teams.stored_run import StoredRun
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
+from dts_client.task_rules import UNTYPED_JOB
+from stage5_ops.automation.jobs.untyped import untyped_jobs
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
@@ -24,6 +26,7 @@ def add_run_variables(store: TaskStore, console_url: str, hashes: Sequence[dict[
     """Add the variables to the hashes of tasks that are about to start, but not to the store. Raises Unavailable."""
     tasks = [StoredTask(fields) for fields in hashes]
     workflows = _outermost(store, {task.workflow_id for task in tasks if task.workflow_id})
+    untyped = untyped_jobs(store, tasks)
     for fields, task in zip(hashes, tasks, strict=True):
         run = workflows.get(task.workflow_id, task)
         ref = RunRef("workflow", run.workflow_id) if run.workflow_id else RunRef("task", task.task_id)
@@ -32,6 +35,8 @@ def add_run_variables(store: TaskStore, console_url: str, hashes: Sequence[dict[
         match run.due_start.split():
             case [_, followed, _]:
                 variables |= _variables("TASK_AFTER_RUN", RunRef.parse(followed), run.followed_name, console_url)
+        if task.task_id in untyped:
+            variables[UNTYPED_JOB] = untyped[task.task_id]
         fields[GRANTED_VARIABLES] = compact_json(variables)
 
 

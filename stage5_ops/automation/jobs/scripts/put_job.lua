@@ -24,7 +24,6 @@ local source = sets_source == '1' and new_source or old_source or ''
 -- Before the check of the revision, because the first of two equal calls has changed it.
 if revision and old_digest == digest and old_source == source then
   JobSchedules.note_trust(job, old_digest, digest, admin)
-  redis.call('HSET', job, 'typed', '1')
   return { 'SAME', '' }
 elseif admin ~= '1' and (secrets == '1' or old_secrets == '1') then
   return { 'FENCED', '' }
@@ -43,7 +42,7 @@ elseif old_digest ~= digest then
   Shared.drop_own_schedule(schedule, id)
 end
 
-redis.call('HSET', job, 'source', source, 'typed', '1')
+redis.call('HSET', job, 'source', source)
 JobSchedules.note_trust(job, old_digest, digest, admin)
 if revision and old_digest == digest then
   return { 'OK', '' }
@@ -55,6 +54,9 @@ if not revision then
   redis.call('SADD', jobs, id)
   ProjectLists.index_name(id, true)
   redis.call('HDEL', deleted, id)
+end
+if redis.call('HSETNX', job, 'typed', '1') == 1 and revision then
+  redis.call('HSET', job, 'lastUntyped', revision)
 end
 if admin == '1' then
   redis.call('HDEL', approvals, id)

@@ -49,7 +49,7 @@ def test_only_an_older_job_is_named_for_the_types_that_its_function_gets(redis: 
         store.jobs.put_job(name, job, ANN)
     redis.hdel(JobKeys(store.store.keys).job("old"), "typed")
     assert [found.name for found in checks(store.store, Settings()) if found.verdict == "warn"] == ["job old"]
-    store.jobs.put_job("old", job, ANN)
+    store.jobs.put_job("old", job.model_copy(update={"description": "checked"}), ANN)
     assert all(found.verdict != "warn" for found in checks(store.store, Settings()))
 
 
