@@ -4,23 +4,26 @@ Every way in shows these mistakes as warnings. None is refused, because older ve
 """
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from itertools import islice
 
 from common.domain.task import TaskSpec
 from common.features.admission.field_mistakes import field_mistakes
 from common.features.admission.mistake import Mistake, Path
 from common.features.admission.shell_mistakes import shell_mistakes
+from common.features.admission.variable_mistakes import variable_mistakes
+from common.features.admission.variables import When
 from common.text.phrases import phrase
 
 MOST = 20
 _FUNCTION = re.compile(r"[^\W\d][\w.]{0,200}:[^\W\d][\w.]{0,200}")
 
 
-def mistakes_of_task(task: TaskSpec, path: Path = ()) -> Iterator[Mistake]:
-    """Yield the mistakes that a task has by itself, wherever it is defined."""
+def mistakes_of_task(task: TaskSpec, path: Path = (), around: Collection[When] = ()) -> Iterator[Mistake]:
+    """Yield the mistakes of one task. `around` says which variables its workflow, schedule or job may set."""
     yield from field_mistakes(path, task)
     yield from shell_mistakes(path, task)
+    yield from variable_mistakes(path, task, around)
     if warning := function_warning(task):
         yield Mistake((*path, "content"), str(task.content).strip(), warning)
 

@@ -5,27 +5,22 @@ from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 
 from common.domain.task import CALL, Submission, TaskSpec
-from common.features.admission.mistake import COMMENT, Mistake, Path
+from common.features.admission.mistake import Mistake, Path
+from common.features.admission.variables import RESERVED
 from common.features.notifications.receivers import NotifyValue, list_receivers
 from common.text.phrases import phrase
+from common.text.syntax.expansion import COMMENT
 
-_LAST_COMMENT = re.compile(r"""^([^'"#\n]*+)(?<!\S)#.*""", re.MULTILINE)
-"""A comment that follows a command without quotes, or stands alone."""
 _SELECTOR = re.compile(r"[*?|]|&&|^[!^~<>]|[!<>]$|:[!&]|\[\w+[-:]\w+\]|^not ")
-_USES_RETURN = re.compile(r"""(?<!\\)\$(?:TASK_RETURN\b|\{TASK_RETURN\})|environ\[["']TASK_RETURN["']""")
 _RETURNS_NUL = re.compile(r"(?:-print0|--null|--zero| -z)\b[^\n|;&]{0,200}>\W{1,5}TASK_RETURN")
-_CHECKS_RETURN = re.compile(r"""TASK_RETURN(?::?[-+=]|["'] in |"? \])|-[nzv] "?\$?\{?TASK_RETURN""")
 _STRATEGIES = ("random", "round-robin", "least-load", "weighted", "consistent-hash", "label-match")
 """The built-in strategies. Only schedulers know the custom ones."""
 _LOCKS_ITSELF = re.compile(r"""\bflock(?: -[\w-]+| \d+){0,9} "?\$0\b""")
-_SET_BY_AGENT = ("TASK_ID", "TASK_NAME", "TASK_ATTEMPT", "DTS_AGENT", "DTS_BOOT")
 _RETRY_DELAY = TaskSpec.model_fields["retry_delay"].default
 
 
 def field_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     """Yield the mistakes in the fields of the task or step at `path`."""
-    if warning := return_warning(task):
-        yield Mistake((*path, "content"), "TASK_RETURN", warning)
     if task.returns == "lines" and _RETURNS_NUL.search(COMMENT.sub("", str(task.content))):
         english = "`returns: lines` fails on NUL characters; write one item on each line, like `find -print`"
         yield Mistake((*path, "content"), "TASK_RETURN", phrase("job.nul-lines", english))
@@ -93,7 +88,7 @@ def _start_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
         yield Mistake((*path, "content"), "flock", phrase("effect.flock", english))
     if task.env or task.secrets or task.secret_files:
         for field, variables in (("env", task.env), ("secrets", task.secrets), ("secretFiles", task.secret_files)):
-            for name in sorted(variables.keys() & _SET_BY_AGENT):
+            for name in sorted(variables.keys() & RESERVED):
                 english = "dts overwrites this variable; choose another name"
                 yield Mistake((*path, field, name), name, phrase("effect.own-variable", english))
 
@@ -110,17 +105,6 @@ def notify_mistakes(path: Path, notify: NotifyValue | None, *, unscheduled: bool
         if unscheduled and events == ["missed"]:
             english = "only a schedule can miss a time; write `failed`, or `late` with a `lateAfter`"
             yield Mistake((*path, "on"), "missed", phrase("effect.notify-missed", english))
-
-
-def return_warning(task: TaskSpec) -> str:
-    """Return a warning if a script relies on $TASK_RETURN, which it does not get; otherwise ''."""
-    script = task.content if isinstance(task.content, str) else " ".join(task.content)
-    if task.returns or "TASK_RETURN" not in script or "TASK_RETURN" in task.env:
-        return ""
-    if not _USES_RETURN.search(_LAST_COMMENT.sub(r"\1", script)) or _CHECKS_RETURN.search(script):
-        return ""
-    english = "$TASK_RETURN is set only for a task with `returns`; set `returns` to json, text or lines"
-    return phrase("job.no-returns", english)
 
 
 def strategy_warning(task: TaskSpec) -> str:

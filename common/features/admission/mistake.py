@@ -1,15 +1,18 @@
 """Mistake: what a check has found in one field. Internal."""
 
 import re
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
 from typing import Any
 
+from common.domain.task import TaskSpec
 from common.text.phrases import phrase
+from common.text.syntax.expansion import COMMENT
+from common.text.syntax.ignores import Kind, ignored, with_ignore_advice
 from common.text.syntax.values import line_of
+from common.text.syntax.word_lists import split_script
 
 Path = tuple[str, ...]
-COMMENT = re.compile(r"^[ \t]*+#.*", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,3 +32,16 @@ class Mistake:
         first, written = line_of(values, self.path), re.compile(rf"{re.escape(self.written)}(?!\w)", re.ASCII)
         lines = enumerate(text.split("\n")[max(first - 1, 0) :], max(first, 1))
         return next((number for number, line in lines if written.search(line) and not COMMENT.match(line)), first)
+
+
+def unless_ignored(task: TaskSpec, kind: Kind, mistake: Mistake) -> Iterator[Mistake]:
+    """Yield the mistake with the way to turn it off, unless the task's script has done that."""
+    if kind in ignored(task.content):
+        return
+    if task.type not in ("SHELL", "PYTHON") or not task.content:
+        yield mistake
+    elif split_script(task.content)[0]:
+        yield replace(mistake, why=with_ignore_advice(mistake.why, kind))
+    else:
+        english = "{}. If this is intended, write `content` as a script with `# dts: ignore[{}]` (in YAML, under `|`)"
+        yield replace(mistake, why=phrase("shell.ignore-list", english, mistake.why, kind.value))

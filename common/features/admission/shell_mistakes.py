@@ -6,15 +6,20 @@ Messages never quote a command or a variable's value, because it may contain a p
 import re
 from collections.abc import Iterator
 
-from common.domain.task import TaskSpec
-from common.features.admission.mistake import Mistake, Path
-from common.text.phrases import Phrase, phrase
-from common.text.syntax.containers import container_mistakes
-from common.text.syntax.shell import CHECKED, expanded, script_mistakes, shell_and_script
+from common.domain.task import CALL, TaskSpec
+from common.features.admission.list_mistakes import as_script, list_mistakes
+from common.features.admission.mistake import Mistake, Path, unless_ignored
+from common.text.phrases import phrase
+from common.text.syntax.expansion import expanded
+from common.text.syntax.ignores import Kind, ignored
+from common.text.syntax.shell import CHECKED, script_mistakes, shell_and_script
+from common.text.syntax.word_lists import script_index
 
 _READS_ARGUMENTS = re.compile(r"\$\{?[1-9@*#]|\b(?:getopts|shift|BASH_ARGV|argv|for \w++\s*+;?\s*+do)\b")
-_WORTH_CHECKING = re.compile(r"[&\[{<\x80-\uffff]|RANDOM|source|docker|podman|nerdctl")
-"""Everything that `script_mistakes` finds contains one of these. Most commands don't, which keeps a batch fast."""
+_WORTH_CHECKING = re.compile(r"[&\[{<\x80-\uffff]|dts:|source|docker|podman|nerdctl")
+"""Each mistake in the text of a script contains one of these. Most commands don't, which keeps a batch fast."""
+_USUAL_NAME = re.compile(r"(?:/\S*/)?(?:ba|da|z|k)?sh|_|-{0,2}")
+"""What people pass as $0 in `sh -c SCRIPT NAME ARGUMENT`."""
 _EXPANSION = re.compile(
     r"(?<![^:])~(?=/)|(?<![^\s:=/])\$(?!ORIGIN|LIB\b)[A-Z][A-Z0-9_]++(?![^\s:/@.])"
     r"|\$\{(?!ORIGIN)[A-Z][A-Z0-9_]*+(?:\}|:-)|\$\((?=[a-z]++[ )])"
@@ -23,20 +28,15 @@ _EXPANSION = re.compile(
 
 def shell_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     """Yield the mistakes in the command and the variables of the task or step at `path`."""
-    for name, value in task.env.items():
-        if not name.endswith(("PS4", "_COMMAND", "_CMD")) and (written := unexpanded(value)):
-            english = '~ and $ stay plain text here. Write the full value, or in a shell command: export {}="$HOME/…"'
-            yield Mistake((*path, "env", name), written, phrase("shell.env", english, name))
+    if task.env:
+        yield from _env_mistakes(path, task)
     if isinstance(task.content, str) and not (task.args or _WORTH_CHECKING.search(task.content, 0, CHECKED)):
         return
-    shell, script = shell_and_script(task.content)
-    if task.type != "SHELL":
-        return
-    if shell and task.args and isinstance(task.content, str) and len(script) <= CHECKED:
-        yield from _unread_arguments((*path, "args"), script)
-    mistakes = script_mistakes(shell, script[: CHECKED + 1]) if shell else _program_mistakes(task)
-    for written, why in mistakes:
-        yield Mistake((*path, "content"), written, why)
+    if not ignored(task.content).issubset(Kind):
+        english = "a comment `# dts: ignore[KIND]` has no known kind, so it has no effect. The kinds are: {}"
+        yield Mistake((*path, "content"), "dts:", phrase("shell.ignore-unknown", english, ", ".join(Kind)))
+    if task.type == "SHELL" and task.content:
+        yield from _command_mistakes(path, task)
 
 
 def unexpanded(value: str) -> str:
@@ -45,18 +45,62 @@ def unexpanded(value: str) -> str:
     return found[0] if found else ""
 
 
-def _program_mistakes(task: TaskSpec) -> list[tuple[str, Phrase]]:
-    """Return the mistakes of a command that is a list, and runs without a shell."""
-    if isinstance(task.content, str):
-        return []
-    words = (word for word in (*task.content, *task.args) if " " not in word)
-    return container_mistakes(" ".join(words)[:CHECKED])
+def _env_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
+    for name, value in task.env.items():
+        if value in (f"${name}", f"${{{name}}}") or value.startswith(f"${{{name}:"):
+            written = name
+            english = (
+                "~ and $ stay plain text here. To pass on the agent's {0}, remove this entry, "
+                "and start the agent with DTS_ENV_PASSTHROUGH={0}. For a password, use `secrets`"
+            )
+            why = phrase("shell.env-same", english, name)
+        elif not name.endswith(("PS4", "_COMMAND", "_CMD")) and (written := unexpanded(value)):
+            english = (
+                '~ and $ stay plain text here. Write the full value, or in a shell command: export {}="$HOME/…". '
+                "DTS_ENV_PASSTHROUGH gives tasks more of the agent's variables"
+            )
+            why = phrase("shell.env", english, name)
+        else:
+            continue
+        if task.type == CALL:
+            why = phrase("shell.env-call", "{}. If this is intended, set the variable in the function's code", why)
+        yield from unless_ignored(task, Kind.PLAIN_TEXT, Mistake((*path, "env", name), written, why))
 
 
-def _unread_arguments(path: Path, script: str) -> Iterator[Mistake]:
-    if not _READS_ARGUMENTS.search(expanded(script)):
-        english = (
-            "the shell gets them as $1, $2 …, and the command does not use those. "
-            'Write "$@" where they belong, or `content` as a list: [PROGRAM, ARGUMENT]'
-        )
-        yield Mistake(path, "args", phrase("shell.args", english))
+def _command_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
+    content = task.content
+    if isinstance(content, list):
+        if Kind.PLAIN_TEXT not in ignored(content):
+            yield from list_mistakes(path, content, task.args)
+        content = [*content, *task.args]
+    shell, script = shell_and_script(content)
+    if shell:
+        if len(script) <= CHECKED and (why := _lost_arguments(task, script)):
+            field = "args" if task.args else "content"
+            yield from unless_ignored(task, Kind.ARGS, Mistake((*path, field), field, why))
+    elif isinstance(content, list):
+        script = as_script(content)
+    for kind, written, why in script_mistakes(shell, script[: CHECKED + 1]):
+        yield from unless_ignored(task, kind, Mistake((*path, "content"), written, why))
+
+
+def _lost_arguments(task: TaskSpec, script: str) -> str:
+    """Return a warning if the script does not get or read its arguments; otherwise ''."""
+    arguments = task.args
+    if isinstance(task.content, list):
+        words = [*task.content, *task.args]
+        name, *arguments = words[script_index(words) + 1 :] or ["sh"]
+        is_name = _USUAL_NAME.fullmatch(name) or (arguments and name.isidentifier() and _READS_ARGUMENTS.search(script))
+        if not (is_name or re.search(r"\$\{?0", script)):
+            english = (
+                "the shell runs only the item after -c, and takes the next one as its own name, $0. "
+                'Put the whole command into one item, or insert `sh` before the arguments and read them with "$@"'
+            )
+            return phrase("shell.args-name", english)
+    if not arguments or _READS_ARGUMENTS.search(expanded(script)):
+        return ""
+    english = (
+        "the shell gets them as $1, $2 …, and the command does not use those. "
+        'Write "$@" where they belong, or `content` as a list: [PROGRAM, ARGUMENT]'
+    )
+    return phrase("shell.args", english)

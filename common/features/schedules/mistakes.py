@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from common.domain.task import TaskSpec
 from common.features.admission.field_mistakes import notify_mistakes
 from common.features.admission.mistake import Mistake, Path
+from common.features.admission.variables import When
 from common.features.notifications.receivers import NotifyValue, list_receivers
 from common.features.schedules.cron import DAY
 from common.features.schedules.cron_syntax import dialect_warning
@@ -14,7 +15,7 @@ from common.features.schedules.runs import SCHEDULED_AT, TAG
 from common.features.schedules.schedule import Schedule, Timetable
 from common.features.schedules.timing import LAST_DAY, UNITS, Interval, format_time, parse_interval
 from common.features.workflows.function_names import tasks_by_path
-from common.features.workflows.mistakes import task_mistakes, unused_files
+from common.features.workflows.mistakes import files_of, task_mistakes, unused_files
 from common.text.phrases import phrase
 
 _WITHOUT_SUMMER = {"EST": ("America/New_York", "America/Panama"), "MST": ("America/Denver", "America/Phoenix")}
@@ -30,7 +31,7 @@ def mistakes_of_schedule(schedule: Timetable) -> Iterator[Mistake]:
     yield from schedule_mistakes((), schedule)
     if isinstance(schedule, Schedule):
         tasks = tasks_by_path(schedule.task, schedule.workflow)
-        yield from task_mistakes(tasks)
+        yield from task_mistakes(tasks, around={When.SCHEDULE, *files_of(schedule, schedule.workflow)})
         yield from unused_files(tasks.values(), {(): schedule, ("workflow",): schedule.workflow})
 
 

@@ -6,19 +6,27 @@ from typing import Any
 from common.domain.task import CALL, TaskSpec
 from common.features.admission.checks import mistakes_of_task
 from common.features.admission.field_mistakes import label_mistakes, notify_mistakes
-from common.features.admission.mistake import Mistake, Path
-from common.features.stage5.files import nearest_files
+from common.features.admission.mistake import Mistake, Path, unless_ignored
+from common.features.admission.variables import When
+from common.features.stage5.files import bundles_of, nearest_files
 from common.features.stage5.flows.references import ITEM, Condition
 from common.features.workflows.plain_references import plain_references
 from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.text.phrases import phrase
+from common.text.syntax.ignores import Kind
 
 
-def mistakes_of_workflow(workflow: Workflow) -> Iterator[Mistake]:
+def mistakes_of_workflow(workflow: Workflow, around: Collection[When] = ()) -> Iterator[Mistake]:
     """Yield all mistakes of a workflow that is not part of a job or schedule."""
-    yield from task_mistakes({("tasks", name): task for name, task in workflow.tasks.items()})
+    tasks: dict[Path, TaskSpec] = {("tasks", name): task for name, task in workflow.tasks.items()}
+    yield from task_mistakes(tasks, around={*around, *files_of(workflow)})
     yield from unused_files(workflow.tasks.values(), {(): workflow})
     yield from notify_mistakes(("notify",), workflow.notify, unscheduled=not workflow.is_by_task)
+
+
+def files_of(*parts: object) -> set[When]:
+    """Return the condition FILES if one of these workflows, schedules or jobs gives its tasks files."""
+    return {When.FILES} if bundles_of(*parts) else set()
 
 
 def unused_files(tasks: Iterable[TaskSpec], around: Mapping[Path, Any]) -> Iterator[Mistake]:
@@ -30,11 +38,13 @@ def unused_files(tasks: Iterable[TaskSpec], around: Mapping[Path, Any]) -> Itera
             yield Mistake((*path, "files"), "files", phrase("field.files-unused", english))
 
 
-def task_mistakes(tasks: Mapping[Path, TaskSpec], parameters: Collection[str] = ()) -> Iterator[Mistake]:
+def task_mistakes(
+    tasks: Mapping[Path, TaskSpec], parameters: Collection[str] = (), around: Collection[When] = ()
+) -> Iterator[Mistake]:
     """Yield the mistakes in the tasks of one document. `parameters` are those of its job."""
     steps = {path[-1] for path, task in tasks.items() if isinstance(task, WorkflowTaskSpec)}
     for path, task in tasks.items():
-        yield from mistakes_of_task(task, path)
+        yield from mistakes_of_task(task, path, around)
         data: dict[str, object] = {"content": task.content, "args": task.args, "kwargs": task.kwargs, "env": task.env}
         sources = {"task": steps.difference(path[-1:]), "from": parameters}
         if isinstance(task, WorkflowTaskSpec):
@@ -49,7 +59,8 @@ def task_mistakes(tasks: Mapping[Path, TaskSpec], parameters: Collection[str] = 
             if isinstance(task.on_each, list):
                 yield from label_mistakes((*path, "onEach"), dict.fromkeys(task.on_each, ""))
         for field, values in data.items():
-            yield from plain_references((*path, *field.split(".")), values, sources)
+            for mistake in plain_references((*path, *field.split(".")), values, sources):
+                yield from unless_ignored(task, Kind.PLAIN_TEXT, mistake)
 
 
 def step_mistakes(path: Path, step: WorkflowTaskSpec, tasks: Mapping[Path, TaskSpec]) -> Iterator[Mistake]:

@@ -3,8 +3,9 @@
 import re
 from collections.abc import Container, Iterator, Mapping
 
-from common.features.admission.mistake import COMMENT, Mistake, Path
+from common.features.admission.mistake import Mistake, Path
 from common.text.phrases import phrase
+from common.text.syntax.expansion import COMMENT
 
 Sources = Mapping[str, Container[str]]
 """The names that a reference could have after `task`, and after `from`."""

@@ -32,5 +32,5 @@ def ignored(script: str | Sequence[str]) -> frozenset[str]:
 
 def with_ignore_advice(warning: str, kind: Kind) -> Phrase:
     """Return the warning, followed by the comment that turns it off."""
-    english = "{}. If this is intended, add the line `# dts: ignore[{}]` to the script"
+    english = "{}. If this is intended, add the comment `# dts: ignore[{}]` to the script (in YAML, under `|`)"
     return phrase("shell.ignore", english, warning, kind.value)

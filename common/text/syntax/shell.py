@@ -7,10 +7,19 @@ from functools import lru_cache
 from common.text.decoding import interpreter_of
 from common.text.phrases import Phrase, phrase
 from common.text.syntax.containers import container_mistakes
+from common.text.syntax.ignores import Kind
+from common.text.syntax.word_lists import program_name, script_index
 
 CHECKED = 10_000
 """How many characters of a script or variable are searched, so that long ones don't slow down a submit."""
-_SHELL = re.compile(r"(?:\S*/)?(?:env )?((?:ba|da|a|z|k)?sh)(?: .*)?")
+USE_BASH = phrase(
+    "shell.use-bash", "#!/bin/bash as the first line (in a list: bash for sh; in a crontab: SHELL=/bin/bash)"
+)
+_SHELL = re.compile(r"(?:\S*/)?(?:env (?:-S )?)?((?:ba|da|a|z|k)?sh)(?: .*)?")
+_ELSEWHERE = frozenset({"ssh", "docker", "docker-compose", "podman", "nerdctl", "kubectl", "chroot", "systemd-run"})
+"""These programs run a command in another environment."""
+_KNOWS_ITS_SHELL = re.compile(r"(?:BA|Z|K)SH_VERSI|\$\{?BASH\b|\bexec \S{0,20}bash \"?\$0")
+_INNER_SCRIPT = re.compile(r"""\b(?:(?:ba|da)?sh|su|flock)(?: [\w./-]++){0,4}? -[a-z]{0,5}c \Z""")
 _QUOTED = re.compile(
     r"""\\.|'[^']*+'|"(?:\\.|\$\([^()]*+\)|[^"\\])*+"|`[^`]*+`|(?<!\S)#[^\n]*|\$?\(\((?:[^()]|\([^()]*+\))*+\)\)""",
     re.DOTALL,
@@ -19,7 +28,6 @@ _END_OF_CODE = re.compile(r"""(?<!<)<<(?!<)|['"]""")
 """A here-document, or a quote that does not end in the checked part."""
 _BACKGROUND = re.compile(r"(?<![&<>|;\s])&(?=\w++=)|(?<![&<>|;])&\s*+\Z")
 """The `&` of an unquoted URL, or at the end of a script. What any other one leaves running is reported by the agent."""
-_RANDOM = re.compile(r"\$(?:\{|\(\([^()]{0,40}\b)?RANDOM\b(?!:)")
 _TYPOGRAPHIC = re.compile("[\xa0\u200b\u2060\ufeff]|(?<!\\S)[\u2013\u2014\u2018\u201c\u201e](?=\\S)")
 _ONLY_IN_BASH = (
     ("[[", re.compile(r"(?<![^\s;&|(])\[\[\s"), "[ … ]"),
@@ -47,48 +55,55 @@ def shell_and_script(content: str | Sequence[str]) -> tuple[str, str]:
         script = content.removeprefix("\ufeff")
         program = " ".join(interpreter_of(script[:CHECKED])) or "sh"
     else:
-        program, script = (content[0], content[2]) if len(content) > 2 and content[1] == "-c" else ("", "")
+        index = script_index(content)
+        script = content[index]
+        before = [program_name(word) for word in content[:index]]
+        if script.startswith("-") or not _ELSEWHERE.isdisjoint(before):
+            return "", ""
+        program = next(filter(_SHELL.fullmatch, before), "")
     return (found[1], script) if (found := _SHELL.fullmatch(program)) else ("", "")
 
 
-def expanded(script: str) -> str:
-    """Return the parts in which the shell expands variables."""
-    # The $1 in awk '{print $1}' is no argument. In a here-document, quotes are plain characters.
-    return script if "<<" in script else _QUOTED.sub(lambda part: "" if part[0][0] in "'#\\" else part[0], script)
+def may_be_dash(shell: str, script: str) -> bool:
+    """Return whether dash may run a script that does not check which shell it has."""
+    return shell in ("sh", "dash") and not _KNOWS_ITS_SHELL.search(script)
 
 
 @lru_cache(maxsize=64)
-def script_mistakes(shell: str, script: str) -> tuple[tuple[str, str], ...]:
-    """Return the text and the reason of each mistake. It is cached, because the tasks of a batch share a script."""
-    code, found = _END_OF_CODE.split(unquoted(script), 1)[0], []
+def script_mistakes(shell: str, script: str) -> tuple[tuple[Kind, str, str], ...]:
+    """Return the kind, text and reason of each mistake. It is cached, because the tasks of a batch share a script."""
+    code = _END_OF_CODE.split(unquoted(script), 1)[0]
+    found = []
     ended = phrase("shell.ended", "dts ends all processes of a task when its command ends")
-    if shell in ("sh", "dash") and "BASH" not in script:
+    if may_be_dash(shell, script):
         if "&>" in code:
             english = "where /bin/sh is dash, as on Debian, `&>` starts the command in the background, and {}. Write {}"
             portable = "`>> FILE 2>&1`" if "&>>" in code else "`> FILE 2>&1`"
-            found.append(("&>", phrase("shell.redirect", english, ended, portable)))
-        english = (
-            "`{}` does not work where /bin/sh is dash, as on Debian. "
-            "Write `{}`, or #!/bin/bash as the first line (in a crontab: SHELL=/bin/bash)"
-        )
+            found.append((Kind.BASH, "&>", phrase("shell.redirect", english, ended, portable)))
+        english = "`{}` does not work where /bin/sh is dash, as on Debian. Write `{}`, or {}"
         found += [
-            (name, phrase("shell.bash", english, name, portable))
+            (Kind.BASH, name, phrase("shell.bash", english, name, portable, USE_BASH))
             for name, pattern, portable in _ONLY_IN_BASH
             if name[0] in code and pattern.search(code)
         ]
-        if _RANDOM.search(expanded(script)) and "RANDOM=" not in script and "<<" not in script:
-            found.append(("RANDOM", phrase("shell.bash", english, "$RANDOM", "$(shuf -i 0-32767 -n 1)")))
     if len(script) <= CHECKED and _BACKGROUND.search(code):
         english = "`&` starts a process in the background, but {}. Remove it, or quote it if it is text"
-        found.append(("&", phrase("shell.background", english, ended)))
-    found += _container_mistakes(shell, script)
+        found.append((Kind.BACKGROUND, "&", phrase("shell.background", english, ended)))
+    found += [(Kind.CONTAINER, *mistake) for mistake in _container_mistakes(shell, script)]
     if not code.isascii() and (character := _TYPOGRAPHIC.search(code)):
         english = "the command has typographic quotes, dashes or blanks, which a shell takes for letters. Retype them"
-        found.append((character[0], phrase("shell.typographic", english)))
+        found.append((Kind.PLAIN_TEXT, character[0], phrase("shell.typographic", english)))
     return tuple(found)
 
 
 def _container_mistakes(shell: str, script: str) -> list[tuple[str, Phrase]]:
     joined = script.replace("\\\n", " ")
-    code = _END_OF_CODE.split(unquoted(joined), 1)[0]
+    code = _END_OF_CODE.split(_QUOTED.sub(_inner_code, joined), 1)[0]
     return container_mistakes(code, joined, shell)
+
+
+def _inner_code(quoted: re.Match[str]) -> str:
+    """Return the code of `bash -c "…"` in place of its quoted text, and `_` for any other text."""
+    start = quoted.start()
+    is_script = quoted[0][0] in "'\"" and _INNER_SCRIPT.search(quoted.string, max(start - 100, 0), start)
+    return unquoted(quoted[0][1:-1]) if is_script else "_"

@@ -1,7 +1,6 @@
 """Internal. ArtifactsExecutor: gives a task $TASK_ARTIFACTS, and moves what it leaves there to the spool."""
 
 import os
-import re
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
@@ -11,7 +10,7 @@ from common.domain.task import Task
 from common.executors.directory_pool import Directory, DirectoryPool
 from common.executors.failures import machine_failure
 from common.executors.needs import with_warning
-from common.features.admission.mistake import COMMENT
+from common.features.admission.variable_mistakes import relies_on
 from common.features.stage5.run_warnings import ARTIFACT_DROPPED
 from stage5_ops.agents.artifacts.collector import Collector
 from stage5_ops.agents.artifacts.server import KnownLimits
@@ -21,16 +20,7 @@ from stage5_ops.agents.secrets.leaks import LeakFinder
 from stage5_ops.base.agent_api.artifact_protocol import ListRequest, not_kept
 
 VARIABLE = "TASK_ARTIFACTS"
-_CHECKED = re.compile(r"""TASK_ARTIFACTS(?::?[-+=]|\}?"? \])|-[dnzv] "?\$?\{?TASK_ARTIFACTS""")
 _UNSET = "$TASK_ARTIFACTS is not set, because the server has no archive. Set one up, or write ${TASK_ARTIFACTS:-.}"
-
-
-def _relies_on_variable(task: Task) -> bool:
-    """Return whether the command uses the variable without a default or a test."""
-    content = task.spec.content
-    script = COMMENT.sub("", content if isinstance(content, str) else " ".join(content))
-    used = re.search(r"\$\{?TASK_ARTIFACTS\b", script)
-    return bool(used) and VARIABLE not in task.spec.env and not _CHECKED.search(script)
 
 
 def _is_closed(result: Result, task: Task) -> bool:
@@ -52,7 +42,7 @@ class ArtifactsExecutor:
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         if not self.limits.keeps_files():
             result = self.executor.run(task, cancelled, output)
-            return _dropped(result, _UNSET) if _relies_on_variable(task) and isinstance(result, Result) else result
+            return _dropped(result, _UNSET) if relies_on(task.spec, VARIABLE) and isinstance(result, Result) else result
         try:
             directory = self.directories.take(self.owner_of(task))
         except OSError as error:

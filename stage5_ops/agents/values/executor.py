@@ -14,7 +14,7 @@ from common.domain.task import CALL, Task
 from common.executors.directory import FREE, remove_directory
 from common.executors.failures import machine_failure
 from common.executors.needs import with_warning
-from common.features.admission.field_mistakes import return_warning
+from common.features.admission.variable_mistakes import return_warning
 from common.features.stage5.jobs.parameter_values import as_text
 from common.text.phrases import in_sequence
 from stage5_ops.agents.secrets.files import Owner

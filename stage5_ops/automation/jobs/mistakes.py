@@ -8,24 +8,28 @@ from itertools import islice
 from common.domain.task import TaskSpec
 from common.features.admission.checks import MOST
 from common.features.admission.field_mistakes import label_mistakes
-from common.features.admission.mistake import COMMENT, Mistake, Path
+from common.features.admission.mistake import Mistake, Path, unless_ignored
+from common.features.admission.variables import BASH_VARIABLES, VARIABLES, When
 from common.features.schedules.mistakes import mistakes_of_schedule, schedule_mistakes
 from common.features.schedules.runs import SCHEDULED_AT
 from common.features.schedules.schedule import Schedule
+from common.features.workflows.expansion import MACHINE
 from common.features.workflows.function_names import tasks_by_path
-from common.features.workflows.mistakes import task_mistakes, unused_files
+from common.features.workflows.mistakes import files_of, task_mistakes, unused_files
 from common.features.workflows.plain_references import plain_references
 from common.features.workflows.workflow import WorkflowTaskSpec
 from common.text.phrases import phrase
+from common.text.syntax.expansion import COMMENT
+from common.text.syntax.ignores import Kind
+from common.text.syntax.word_lists import split_script
 from stage5_ops.automation.jobs.field_mistakes import job_field_mistakes
 from stage5_ops.automation.jobs.model import Job
-from stage5_ops.automation.jobs.parameter_uses import script_and_words
 from stage5_ops.automation.jobs.scheduled_time import relies_on_scheduled_time
 from stage5_ops.automation.jobs.script_mistakes import script_mistakes
 from stage5_ops.automation.jobs.values import variable_of
 
 _REFERENCE = re.compile(r"\$[{(]?(PARAMS?_\w{1,70})[})]?", re.IGNORECASE | re.ASCII)
-_IN_SHELL = re.compile(r"(?<!\\)\$\{?(\w{1,80}+)(?![*@]\})", re.ASCII)
+_IN_SHELL = re.compile(r"(?:(?<!\\)\$\{?|\bprintenv )(\w{1,80}+)(?![*@]\})", re.ASCII)
 _IN_PYTHON = re.compile(r"""(?:environ\[|environ\.get\(|getenv\()["'](\w{1,80})["']""")
 _TEMPLATE = re.compile(
     r"\$?\{\{ ?(?:(?:params|inputs)\.)?(\w{1,70}) ?\}\}|\$\{(?:params|option)\.(\w{1,70})\}|@option\.(\w{1,70})@"
@@ -33,7 +37,6 @@ _TEMPLATE = re.compile(
 _RUNDECK_PREFIX = "RD_OPTION_"
 _ASSIGNED = re.compile(r"(?<![\w-])(\w++):?=|\b(?:for|read|local|getopts|mapfile) ([\w :-]++)")
 _QUOTED = re.compile(r"""\\.|"(?:\\.|[^"\\])*+"?|'[^']*+'?""", re.DOTALL)
-_OF_THE_SYSTEM = frozenset({"HOME", "HOSTNAME", "LANG", "PATH", "PWD", "RANDOM", "SECONDS", "SHELL", "TZ", "USER"})
 _LITERAL_FIELDS = ("name", "env", "args", "kwargs", "cwd", "labels", "tags", "limits", "params")
 
 
@@ -55,11 +58,13 @@ def _mistakes(definition: Job) -> Iterator[Mistake]:
     for path, task in tasks.items():
         own = task.param_names if isinstance(task, WorkflowTaskSpec) else []
         yield from _of_task(path, task, [variable_of(name) for name in (*parameters, *own)])
-        yield from script_mistakes(path, task, parameters)
+        for mistake in script_mistakes(path, task, parameters):
+            yield from unless_ignored(task, Kind.VARIABLE, mistake)
     yield from job_field_mistakes(definition)
     yield from unused_files(tasks.values(), {(): definition, ("workflow",): definition.workflow})
+    of_tasks = task_mistakes(tasks, parameters, _possible_conditions(definition))
     # For $PARAM_NAME, `_of_task` has the better advice.
-    yield from (mistake for mistake in task_mistakes(tasks, parameters) if not _REFERENCE.fullmatch(mistake.written))
+    yield from (mistake for mistake in of_tasks if not _REFERENCE.fullmatch(mistake.written))
     if definition.schedule:
         yield from schedule_mistakes(("schedule",), definition.schedule)
     for name, parameter in parameters.items():
@@ -69,30 +74,53 @@ def _mistakes(definition: Job) -> Iterator[Mistake]:
         yield from plain_references(("after", "params"), constants, {"from": parameters, "task": _AnyName()})
 
 
+def _possible_conditions(job: Job) -> set[When]:
+    """Return the conditions of variables that the job, or a step that names it, may fulfil."""
+    # `_of_task` checks the parameters and the scheduled time.
+    possible = {When.PARAMETER, When.SCHEDULE, *files_of(job, job.workflow)}
+    if job.after:
+        return possible | {When.AFTER}
+    if job.schedule or job.hook:
+        return possible
+    possible.add(When.AFTER)
+    if job.task:
+        possible.add(When.NEEDS)
+    # A step with its own `onEach` usually means the machine that it runs on.
+    if any(MACHINE in str(task.content) and not getattr(task, "on_each", False) for task in job.tasks.values()):
+        possible.add(When.ROLLOUT)
+    return possible
+
+
 def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:
-    script, words = script_and_words(task)
+    script, words = split_script(task.content)
     for field, value in {"content": words, **{name: getattr(task, name, None) for name in _LITERAL_FIELDS}}.items():
         for place, text in _texts((*path, field), value):
             for written in (*(one[0] for one in _REFERENCE.finditer(text)), *_templates(text, variables)):
-                yield Mistake(place, written, _not_replaced(written, field))
+                yield from unless_ignored(task, Kind.PLAIN_TEXT, Mistake(place, written, _not_replaced(written, field)))
     condition = getattr(task, "only_if", None)
     operand = getattr(condition, "operand", None)
     if condition and isinstance(operand, str) and (_REFERENCE.search(operand) or any(_templates(operand, variables))):
         english = "{} is compared as plain text. To compare two values, let a step return the result"
         why = phrase("job.literal-equals", english, operand[:200])
         yield Mistake((*path, "onlyIf", condition.comparison), operand, why)
-    place, script = (*path, "content"), COMMENT.sub("", script)
+    yield from _of_script((*path, "content"), COMMENT.sub("", script), task, variables)
+
+
+def _of_script(place: Path, script: str, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:
     if task.type == "SHELL":
-        yield from (Mistake(place, one, _not_replaced(one, "content")) for one in _templates(script, variables))
-        yield from _single_quoted(place, script)
+        templates = [Mistake(place, one, _not_replaced(one, "content")) for one in _templates(script, variables)]
+        for mistake in (*templates, *_single_quoted(place, script)):
+            yield from unless_ignored(task, Kind.PLAIN_TEXT, mistake)
     if task.type in ("SHELL", "PYTHON"):
-        yield from _unset(place, script, task, variables)
+        for mistake in _unset(place, script, task, variables):
+            yield from unless_ignored(task, Kind.VARIABLE, mistake)
     if relies_on_scheduled_time(task):
         english = (
             "TASK_SCHEDULED_AT is empty in a run that no schedule starts. "
             "Give the job `params: {{day: {{type: date, default: today}}}}`, and read PARAM_DAY instead"
         )
-        yield Mistake(place, SCHEDULED_AT, phrase("job.scheduled-at", english))
+        mistake = Mistake(place, SCHEDULED_AT, phrase("job.scheduled-at", english))
+        yield from unless_ignored(task, Kind.VARIABLE, mistake)
 
 
 def _texts(path: Path, value: object) -> Iterator[tuple[Path, str]]:
@@ -132,7 +160,7 @@ def _single_quoted(path: Path, script: str) -> Iterator[Mistake]:
 
 def _unset(path: Path, script: str, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:
     used = {one[1]: one[0] for one in (_IN_SHELL if task.type == "SHELL" else _IN_PYTHON).finditer(script)}
-    known = {*variables, *task.env, *task.secrets, *task.secret_files, *_OF_THE_SYSTEM}
+    known = {*variables, *task.env, *task.secrets, *task.secret_files, *VARIABLES, *BASH_VARIABLES}
     known.update(name for one in _ASSIGNED.finditer(script) for name in (one[1] or one[2]).split())
     for name, written in used.items():
         meant = variable_of(name.removeprefix(_RUNDECK_PREFIX))

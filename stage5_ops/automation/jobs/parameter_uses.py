@@ -1,6 +1,5 @@
 """{from: NAME} in the tasks of a job: where it may be written, and how a run fills it in. Internal."""
 
-import re
 from collections.abc import Iterable, Mapping
 from typing import Annotated, Any
 
@@ -16,11 +15,11 @@ from common.features.stage5.jobs.parameter_values import as_text
 from common.features.workflows.value_types import ValueType, check_use
 from common.features.workflows.workflow import WorkflowTaskSpec
 from common.text.phrases import phrase
+from common.text.syntax.word_lists import split_script
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.values import Parameters, message_of, undeclared
 
-_SHELL = re.compile(r"(?:.*/)?(?:(?:ba|da|a|z|k)?sh|su|runuser|flock)")
 _LABELS = TypeAdapter(list[LabelValue])
 _JSON_TYPES = {"integer": "number", "number": "number", "boolean": "boolean"}
 FromParameter = TypedDict("FromParameter", {"from": str})
@@ -105,7 +104,7 @@ def _declared(name: str, field: str, parameters: Parameters) -> Parameter:
 
 
 def _check_placeholders(task: TaskSpec, found: Mapping[tuple[str, str], Placeholder], parameters: Parameters) -> None:
-    code = {task.content[0], script_and_words(task)[0]} if task.type == "SHELL" else set(task.content)
+    code = {task.content[0], split_script(task.content)[0]} if task.type == "SHELL" else set(task.content)
     for (field, key), placeholder in found.items():
         with checking(field, key):
             parameter = _declared(placeholder.name, field, parameters)
@@ -143,18 +142,6 @@ def _check_chooses_agents(name: str, kind: str) -> None:
     if kind not in ("choice", "agent"):
         english = "{} chooses machines, so its values must have the type agent or choice, not {}"
         raise ValueError(phrase("reference.chooses", english, repr(name), kind))
-
-
-def script_and_words(task: TaskSpec) -> tuple[str, list[str]]:
-    """Split the content into the part that an interpreter reads, and the words that a program gets as they are."""
-    if isinstance(task.content, str):
-        return task.content, []
-    words, in_shell = task.content, False
-    for number, word in enumerate(words[:-1]):
-        if in_shell and re.fullmatch("-[a-z]{0,5}c[a-z]{0,5}", word):
-            return words[number + 1], words[:number] + words[number + 2 :]
-        in_shell = in_shell or bool(_SHELL.fullmatch(word))
-    return "", words
 
 
 def referred_by_functions(steps: Iterable[WorkflowTaskSpec]) -> set[str]:

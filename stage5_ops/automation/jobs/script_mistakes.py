@@ -4,9 +4,10 @@ import re
 from collections.abc import Iterator
 
 from common.domain.task import TaskSpec
-from common.features.admission.mistake import COMMENT, Mistake, Path
+from common.features.admission.mistake import Mistake, Path
 from common.text.phrases import phrase
-from stage5_ops.automation.jobs.parameter_uses import script_and_words
+from common.text.syntax.expansion import COMMENT
+from common.text.syntax.word_lists import split_script
 from stage5_ops.automation.jobs.values import Parameters, variable_of
 
 _RUNDECK = re.compile(r"@(?:node|job)\.[\w-]{1,40}@|(?<!\\)\$\{?(RD_(?:NODE|JOB)_\w{1,40}+)(?!:?[-+=?])\}?", re.ASCII)
@@ -26,7 +27,7 @@ def script_mistakes(path: Path, task: TaskSpec, parameters: Parameters) -> Itera
     """Yield the variables of Rundeck in the command at `path`, and the lists and booleans that it misreads."""
     if task.type != "SHELL":
         return
-    place, script = (*path, "content"), COMMENT.sub("", script_and_words(task)[0])
+    place, script = (*path, "content"), COMMENT.sub("", split_script(task.content)[0])
     assigned = {*task.env, *task.secrets, *task.secret_files, *re.findall(r"\b(RD_\w++)=", script)}
     for found in _RUNDECK.finditer(script):
         if found[1] not in assigned:

@@ -5,12 +5,12 @@ from typing import Any
 import pytest
 
 from common.domain.task import Submission
-from common.features.admission.shell_mistakes import shell_mistakes
+from common.features.admission.checks import mistakes_of_task
 
 
 def found(content: Any = "true", **fields: Any) -> list[str]:
     task = Submission.of(content=content, **fields)
-    return [mistake.written for mistake in shell_mistakes((), task)]
+    return [mistake.written for mistake in mistakes_of_task(task)]
 
 
 def test_arguments_get_a_warning_if_the_command_does_not_read_them() -> None:

@@ -1,0 +1,125 @@
+"""Reads a command that is a list, and finds the items that only a shell would understand. Internal."""
+
+import re
+from collections.abc import Sequence
+
+_TAKES_SCRIPT = re.compile(r"(?:.*/)?(?:(?:ba|da|a|z|k)?sh|su|runuser|flock)")
+_SCRIPT_OPTION = re.compile("-[a-z]{0,5}c[a-z]{0,5}")
+_HAS_SHELL = re.compile(r"ssh|pdsh|pssh|parallel|watch|tmux|su|runuser|ansible|salt|adb|hyperfine|concurrently|dts")
+"""These programs pass their arguments to a shell."""
+_HAS_LANGUAGE = re.compile(r"[gm]?awk|sed|perl|php|pwsh|[jy]q|[efz]?grep|rg|tr|expr|test|make|envsubst|systemd-run")
+"""For these programs, $ and operators have a meaning of their own."""
+_TAKES_FILES = re.compile(r"rm|cp|mv|ln|ls|cat|ch(?:mod|own|grp)|g(?:un)?zip|xz|du|wc|head|tail|touch|\w+sum|scp|rsync")
+"""These programs don't expand patterns."""
+_OWN_SYNTAX = re.compile(r"-[dFst]|--?[\w-]*(?:sep|delim|terminat|clude|filter|format|template|pattern|regex)[\w-]*")
+_CODE_OPTION = re.compile(r"-[a-z]?[ce]|--[\w-]*(?:command|cmd|eval|exec|hook|run)[\w-]*")
+_NOT_A_PROGRAM = re.compile(r"(?:cd|export|source|set|exec|umask|ulimit|\.)$|\w++=")
+_OPERATOR = re.compile(r"&&|\|\|?|[12&]?>>?|<|;")
+_ENDING = re.compile(r"&|[12]?>&[12]|[12&]?>>? ?(?:[./~]\S*+|[A-Za-z][\w-]*+\.\w++)(?: 2>&1)?")
+_EXPANSION = re.compile(
+    r"(?<![\\$])\$(?!\{?ORIGIN)(?:\{[A-Z][A-Z0-9_]*+(?:\}|(?=[:%#]))|\([A-Z][A-Z0-9_]++\)|\((?=[a-z]++[ )]))"
+    r"|(?<![^\s:=/@_.,\"'-])\$(?!ORIGIN)[A-Z][A-Z0-9_]*+(?![a-z$])|\$(?:TASK|DTS|PARAM)_\w++"
+    r"|`(?=date [+-]|hostname`|pwd`)|^~(?=/)"
+)
+_PATH = re.compile(r"(?:--[\w-]++=)?(?:~|\$\{?\w++\}?)/[\w./-]*+|\$TASK_\w++")
+_PATTERN = re.compile(r"(?!-)[^\s:*]*+\*[^\s:]*+")
+
+_FIRST_COMMAND = re.compile(r"\S+\.(?:sh|bash|py)|\./[\w-]+|make|pytest|tox|date|pwd|hostname|whoami|uptime")
+_WRAPPER = re.compile(r"run\.|run$|runner|with|retry|wrap|entry|exec|lock|wait|time|env")
+_NEXT_COMMAND = re.compile(
+    r"(?:[\w./-]+\.(?:sh|bash)|\./(?:deploy|publish|release|gradlew|mvnw)|make|pytest|hostname|whoami|uptime)(?: .*)?"
+    r"|(?:\./[\w./-]+ -|(?:echo|cd|cp|rm|ls|df|git|npm|yarn|pip3?|python3?|mvn|cargo|docker|kubectl|bash|sh) ).*"
+)
+_PYTHON_PROGRAM = re.compile(r"\./\S+\.py")
+_COMMAND_LINE = re.compile(r"(?:[\w.-]++|\S+\.(?:sh|py)|\S*/s?bin/[\w.-]++)\s++\S|\S++\s++-\S")
+"""A program with arguments, and not a path with blanks."""
+
+
+def program_name(word: str) -> str:
+    """Return the name of a program without its folder."""
+    return word.rpartition("/")[2]
+
+
+def script_index(words: Sequence[str]) -> int:
+    """Return the place of the script in a list like [bash, -ec, SCRIPT], or 0 if it has none."""
+    in_shell = False
+    for number, word in enumerate(words[:-1]):
+        if in_shell and _SCRIPT_OPTION.fullmatch(word):
+            return number + 1
+        in_shell = in_shell or bool(_TAKES_SCRIPT.fullmatch(word))
+    return 0
+
+
+def split_script(content: str | Sequence[str]) -> tuple[str, list[str]]:
+    """Split a command into the part that an interpreter reads, and the words that a program gets as they are."""
+    if isinstance(content, str):
+        return content, []
+    if index := script_index(content):
+        return content[index], [*content[:index], *content[index + 1 :]]
+    return "", list(content)
+
+
+def is_command_line(word: str) -> bool:
+    """Return whether the first item of a list has a program together with its arguments."""
+    return bool(_COMMAND_LINE.match(word))
+
+
+def are_commands(words: Sequence[str]) -> bool:
+    """Return whether each item looks like a command of its own, as in the files of CI systems."""
+    first, *others = words
+    if not others or not _FIRST_COMMAND.fullmatch(first) or _WRAPPER.match(program_name(first)):
+        return False
+    return all(_NEXT_COMMAND.fullmatch(word) or ("/" in first and _PYTHON_PROGRAM.fullmatch(word)) for word in others)
+
+
+def shell_syntax(words: Sequence[str]) -> tuple[int, str] | None:
+    """Return the place of the first item that is written for a shell, and the part of it that shows this."""
+    if found := _NOT_A_PROGRAM.match(words[0]):
+        return 0, found[0]
+    script = script_index(words)
+    # With more options after -c, or with eval, the later items are code too.
+    if script and (words[script].startswith("-") or "eval " in words[script]):
+        return None
+    has_language = False
+    for index, word in enumerate(words):
+        if _HAS_SHELL.fullmatch(program_name(word)):
+            break
+        if not (script and index == script) and (written := _syntax_in(words, index, has_language=has_language)):
+            return index, written
+        has_language = has_language or (_is_program(words, index) and bool(_HAS_LANGUAGE.fullmatch(program_name(word))))
+    return None
+
+
+def _is_program(words: Sequence[str], index: int) -> bool:
+    # In `npm test`, it is a subcommand.
+    return index == 0 or words[index] != "test"
+
+
+def _syntax_in(words: Sequence[str], index: int, *, has_language: bool) -> str:
+    word = words[index]
+    before = words[index - 1] if index else ""
+    options = (before, word.partition("=")[0])
+    if " " in word and any(map(_CODE_OPTION.fullmatch, options)):
+        return ""
+    if found := _EXPANSION.search(word):
+        is_template = any(len(option) > 2 and _OWN_SYNTAX.fullmatch(option) for option in options)
+        return found[0] if _PATH.fullmatch(word) or not (has_language or is_template) else ""
+    if _OWN_SYNTAX.fullmatch(before) and len(word) == 1:
+        return ""
+    if _PATTERN.fullmatch(word):
+        program = program_name(words[1] if index and words[0] == "sudo" else words[0])
+        is_filter = before.startswith("--") and _OWN_SYNTAX.fullmatch(before)
+        return word if _TAKES_FILES.fullmatch(program) and not is_filter else ""
+    return word if _is_operator(words, index, has_language=has_language) else ""
+
+
+def _is_operator(words: Sequence[str], index: int, *, has_language: bool) -> bool:
+    word = words[index]
+    if not (_ENDING.fullmatch(word) or (_OPERATOR.fullmatch(word) and index + 1 < len(words))):
+        return False
+    programs = set(map(program_name, words[:index]))
+    if programs & {"tr", "expr", "["} or words[0] == "test" or (word == ";" and programs & {"find", "fd"}):
+        return False
+    # The first argument of a program like grep is its pattern.
+    is_pattern = words[index - 1].startswith("-") or _HAS_LANGUAGE.fullmatch(program_name(words[index - 1]))
+    return not (has_language and is_pattern) or "make" in programs
