@@ -32,7 +32,10 @@ from stage4_api.api.tasks import log_outcomes, read_task, retry_response, with_t
 def submit_batch(context: Context, request: Request) -> Reply:
     """Submit up to 1,000 tasks. `results` has one entry for each, with the status that a single request would get."""
     read = [_read(item, context) for item in request.body.tasks]
-    warnings = [as_warnings(mistakes_of_task(one)) if isinstance(one, Submission) else [] for one in read]
+    warnings = [
+        as_warnings(mistakes_of_task(one, around=context.inherited)) if isinstance(one, Submission) else []
+        for one in read
+    ]
     try:
         good = [one for one in read if isinstance(one, Submission)]
         submitted = retry_once(lambda: context.service.submit_all(good, request.by)) if good else []

@@ -31,6 +31,7 @@ from common.domain.ids import IdGenerator
 from common.domain.rights import Rights
 from common.domain.task import TaskSpec
 from common.features.admission.field_mistakes import strategy_warning
+from common.features.admission.variables import When
 from common.features.notifications.urls import hide_urls, receiver_urls
 from common.features.operations.declarations import retry_once as retry_once  # noqa: PLC0414  # handlers import it from here
 from common.features.queries.documents import PlacementCheck, with_warnings
@@ -85,6 +86,8 @@ class Context:
     """Internal. A request that waits reads its task again after at most so many seconds."""
     record_wait: Callable[[float], None] = field(default=lambda _: None, kw_only=True)
     """Internal. Is called with the seconds that a request has waited for `working`."""
+    inherited: tuple[When, ...] = field(default=(), kw_only=True)
+    """Internal. The conditions of variables that a submitting task may fulfil for its children."""
     placing: PlacementCheck = field(init=False)
 
     def __post_init__(self) -> None:

@@ -62,7 +62,7 @@ def submit_task(context: Context, request: Request) -> Reply:
     status = Status.PENDING if new else context.progress(submitted.task_id).status
     location = {"Location": f"/api/v1/tasks/{submitted.task_id}"}
     warnings = (
-        context.warning_fields(submission, as_warnings(mistakes_of_task(submission)))
+        context.warning_fields(submission, as_warnings(mistakes_of_task(submission, around=context.inherited)))
         if status is Status.PENDING
         else {}
     )

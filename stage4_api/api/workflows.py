@@ -58,7 +58,7 @@ def submit_workflow(context: Context, request: Request) -> Reply:
         document |= {name: shown[name] for name in ("status", "each") if name in shown}
     if not new:
         document["existed"] = True
-    if warnings := as_warnings(mistakes_of_workflow(workflow)):
+    if warnings := as_warnings(mistakes_of_workflow(workflow, context.inherited)):
         document["warnings"] = warnings
     return Reply(document, 201 if new else 200, {"Location": f"/api/v1/workflows/{workflow_id}"})
 

@@ -5,11 +5,12 @@ from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 
 from common.domain.task import CALL, Submission, TaskSpec
-from common.features.admission.mistake import Mistake, Path
+from common.features.admission.mistake import Mistake, Path, unless_ignored
 from common.features.admission.variables import RESERVED
 from common.features.notifications.receivers import NotifyValue, list_receivers
 from common.text.phrases import phrase
 from common.text.syntax.expansion import COMMENT
+from common.text.syntax.ignores import Kind
 
 _SELECTOR = re.compile(r"[*?|]|&&|^[!^~<>]|[!<>]$|:[!&]|\[\w+[-:]\w+\]|^not ")
 _RETURNS_NUL = re.compile(r"(?:-print0|--null|--zero| -z)\b[^\n|;&]{0,200}>\W{1,5}TASK_RETURN")
@@ -23,7 +24,8 @@ def field_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     """Yield the mistakes in the fields of the task or step at `path`."""
     if task.returns == "lines" and _RETURNS_NUL.search(COMMENT.sub("", str(task.content))):
         english = "`returns: lines` fails on NUL characters; write one item on each line, like `find -print`"
-        yield Mistake((*path, "content"), "TASK_RETURN", phrase("job.nul-lines", english))
+        mistake = Mistake((*path, "content"), "TASK_RETURN", phrase("job.nul-lines", english))
+        yield from unless_ignored(task, Kind.VARIABLE, mistake)
     if warning := strategy_warning(task):
         yield Mistake((*path, "strategy"), task.strategy, warning)
     # Each submitted task is checked, so a plain one skips the calls.

@@ -13,7 +13,7 @@ from common.text.phrases import phrase
 from common.text.syntax.expansion import expanded
 from common.text.syntax.ignores import Kind, ignored
 from common.text.syntax.shell import CHECKED, script_mistakes, shell_and_script
-from common.text.syntax.word_lists import script_index
+from common.text.syntax.word_lists import is_plain, script_index
 
 _READS_ARGUMENTS = re.compile(r"\$\{?[1-9@*#]|\b(?:getopts|shift|BASH_ARGV|argv|for \w++\s*+;?\s*+do)\b")
 _WORTH_CHECKING = re.compile(r"[&\[{<\x80-\uffff]|dts:|source|docker|podman|nerdctl")
@@ -30,7 +30,7 @@ def shell_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     """Yield the mistakes in the command and the variables of the task or step at `path`."""
     if task.env:
         yield from _env_mistakes(path, task)
-    if isinstance(task.content, str) and not (task.args or _WORTH_CHECKING.search(task.content, 0, CHECKED)):
+    if not _is_worth_checking(task):
         return
     if not ignored(task.content).issubset(Kind):
         english = "a comment `# dts: ignore[KIND]` has no known kind, so it has no effect. The kinds are: {}"
@@ -43,6 +43,13 @@ def unexpanded(value: str) -> str:
     """Return the part of a variable's value that seems to be written for a shell, like ~ or $PATH; otherwise ''."""
     found = ("$" in value or "~" in value) and _EXPANSION.search(value[:CHECKED])
     return found[0] if found else ""
+
+
+def _is_worth_checking(task: TaskSpec) -> bool:
+    if isinstance(task.content, str):
+        return bool(task.args or _WORTH_CHECKING.search(task.content, 0, CHECKED))
+    words = [*task.content, *task.args]
+    return bool(words and (_WORTH_CHECKING.search(" ".join(words), 0, CHECKED) or not is_plain(words)))
 
 
 def _env_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:

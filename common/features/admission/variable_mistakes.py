@@ -97,14 +97,13 @@ def _loads_variables(script: str) -> bool:
 
 def _fulfils(task: TaskSpec, when: When) -> bool:
     """Return whether the task's own fields can fulfil a condition."""
-    values = getattr(task, "params", {}).values()
     fields = {
         When.RETURNS: task.returns,
         When.FILES: task.files,
         When.NEEDS: task.needs,
         When.SHARDS: getattr(task, "shards", None),
         When.SUBMITS: task.submits,
-        When.LARGE_VALUE: task.kwargs or values or getattr(task, "for_each", None) is not None,
+        When.LARGE_VALUE: task.kwargs or getattr(task, "param_names", ()),
     }
     return bool(fields.get(when))
 

@@ -6,7 +6,7 @@ from enum import StrEnum
 
 from common.text.phrases import Phrase, phrase
 
-_COMMENT = re.compile(r"#[ \t]*+dts:[ \t]*+ignore\b(?: ?\[([^\]\n]{0,200}+)\])?")
+_COMMENT = re.compile(r"#[ \t]*+dts:[ \t]*+ignore\b(?: ?\[([^\]\n#]{0,200}+)\])?")
 
 
 class Kind(StrEnum):

@@ -11,8 +11,11 @@ _HAS_LANGUAGE = re.compile(r"[gm]?awk|sed|perl|php|pwsh|[jy]q|[efz]?grep|rg|tr|e
 """For these programs, $ and operators have a meaning of their own."""
 _TAKES_FILES = re.compile(r"rm|cp|mv|ln|ls|cat|ch(?:mod|own|grp)|g(?:un)?zip|xz|du|wc|head|tail|touch|\w+sum|scp|rsync")
 """These programs don't expand patterns."""
-_OWN_SYNTAX = re.compile(r"-[dFst]|--?[\w-]*(?:sep|delim|terminat|clude|filter|format|template|pattern|regex)[\w-]*")
+_OWN_SYNTAX = re.compile(r"--?[\w-]*(?:sep|delim|terminat|clude|filter|format|template|pattern|regex)[\w-]*")
+"""The values of these options are in the program's own syntax."""
+_DELIMITER = re.compile(r"\S+ -[dF]|(?:sort|join) -t|(?:column|seq) -s")
 _CODE_OPTION = re.compile(r"-[a-z]?[ce]|--[\w-]*(?:command|cmd|eval|exec|hook|run)[\w-]*")
+_SPECIAL = re.compile(r"[\s$`~*&|;<>]|sh-")
 _NOT_A_PROGRAM = re.compile(r"(?:cd|export|source|set|exec|umask|ulimit|\.)$|\w++=")
 _OPERATOR = re.compile(r"&&|\|\|?|[12&]?>>?|<|;")
 _ENDING = re.compile(r"&|[12]?>&[12]|[12&]?>>? ?(?:[./~]\S*+|[A-Za-z][\w-]*+\.\w++)(?: 2>&1)?")
@@ -59,6 +62,11 @@ def split_script(content: str | Sequence[str]) -> tuple[str, list[str]]:
     return "", list(content)
 
 
+def is_plain(words: Sequence[str]) -> bool:
+    """Return whether a list has nothing that the other functions here could find. Most lists don't."""
+    return not (_SPECIAL.search("".join(words)) or _NOT_A_PROGRAM.match(words[0]) or _FIRST_COMMAND.fullmatch(words[0]))
+
+
 def is_command_line(word: str) -> bool:
     """Return whether the first item of a list has a program together with its arguments."""
     return bool(_COMMAND_LINE.match(word))
@@ -102,14 +110,13 @@ def _syntax_in(words: Sequence[str], index: int, *, has_language: bool) -> str:
     if " " in word and any(map(_CODE_OPTION.fullmatch, options)):
         return ""
     if found := _EXPANSION.search(word):
-        is_template = any(len(option) > 2 and _OWN_SYNTAX.fullmatch(option) for option in options)
+        is_template = any(map(_OWN_SYNTAX.fullmatch, options))
         return found[0] if _PATH.fullmatch(word) or not (has_language or is_template) else ""
-    if _OWN_SYNTAX.fullmatch(before) and len(word) == 1:
+    program = program_name(words[1] if index and words[0] == "sudo" else words[0])
+    if _OWN_SYNTAX.fullmatch(before) or (word in "|;" and _DELIMITER.fullmatch(f"{program} {before}")):
         return ""
     if _PATTERN.fullmatch(word):
-        program = program_name(words[1] if index and words[0] == "sudo" else words[0])
-        is_filter = before.startswith("--") and _OWN_SYNTAX.fullmatch(before)
-        return word if _TAKES_FILES.fullmatch(program) and not is_filter else ""
+        return word if _TAKES_FILES.fullmatch(program) else ""
     return word if _is_operator(words, index, has_language=has_language) else ""
 
 

@@ -161,9 +161,12 @@ def list_workflows(
 
 def _warn_of_mistakes(wanted: "Workflow") -> None:
     from common.features.admission.checks import as_warnings
+    from common.features.admission.variables import When
     from common.features.workflows.mistakes import mistakes_of_workflow
+    from dts_client.environment import in_task
 
-    for warning in as_warnings(mistakes_of_workflow(wanted)):
+    inherited = [When.FILES] if in_task() else []
+    for warning in as_warnings(mistakes_of_workflow(wanted, inherited)):
         print_note(f"warning: {warning}")
 
 

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from common.domain.errors import NeedsAdmin
 from common.domain.rights import Grant, Rights, Role
+from common.features.admission.variables import When
 from common.process.tokens import Token
 from common.service.tasks import TaskService
 from stage4_api.api.access import RunnerRules
@@ -49,7 +50,7 @@ class Rules(RunnerRules):
             if project not in ("", token.grants[0].project):
                 raise NeedsAdmin("a task can use only its own project; leave out --project and DTS_PROJECT")
             of_attempt = AttemptService(context.service, Proof(token.task_id, token.digest))
-            return replace(context, service=of_attempt, longest_rest=RENEW_EVERY)
+            return replace(context, service=of_attempt, longest_rest=RENEW_EVERY, inherited=(When.FILES,))
         own = rights.projects(Role.OPERATOR) or frozenset()
         service = ConfinedService(context.service, rights, project, token.name if token else "")
         return replace(context, service=service, project=project or (min(own) if len(own) == 1 else ""))
