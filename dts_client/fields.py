@@ -13,6 +13,7 @@ from typing import Any
 
 from dts_client.arguments import encode_arguments
 from dts_client.errors import InvalidTask
+from dts_client.mistakes import warn
 from dts_client.names import call_of, exception_names, options_of
 from dts_client.options import COUNTERPARTS, json_name, keep_running_code, merged
 from dts_client.options import Selection as Selection  # noqa: PLC0414
@@ -54,7 +55,10 @@ def with_options(task: Any) -> Any:
 
 def task_document(fields: Mapping[str, Any], where: str = "") -> dict[str, Any]:
     """Return the document of a task. Its `content` may be a function. `where` is put before names in messages."""
-    named = _named(with_options(fields), where)
+    fields = with_options(fields)
+    if "timeout" in fields and fields["timeout"] is None:
+        warn(f'{where}timeout: None means the default of one hour. Pass timeout="30d" for the longest limit, or "1h"')
+    named = _named(fields, where)
     if callable(content := named.get("content")):
         function, args, kwargs = call_of(named["content"], named.get("args", ()), named.get("kwargs", {}))
         if str(named.setdefault("type", "CALL")).upper() != "CALL":

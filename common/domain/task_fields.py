@@ -19,7 +19,7 @@ from common.domain.parsing.names import (
     TypeName,
 )
 from common.domain.parsing.validation import DOCUMENT_CONFIG
-from common.domain.task_limits import CALL, LARGEST_OUTPUT, MAX_CONTENT, OUTPUT_LIMIT
+from common.domain.task_limits import CALL, DEFAULT_TIMEOUT, LARGEST_OUTPUT, MAX_CONTENT, OUTPUT_LIMIT
 from common.text.decoding import INVISIBLE
 from common.text.phrases import phrase
 
@@ -92,7 +92,7 @@ class BaseFields(BaseModel):
         default_factory=dict, max_length=1000
     )
     env: dict[EnvName, str] = Field(default_factory=dict, max_length=1000)
-    timeout: float = Field(default=3600.0, gt=0, le=MAX_TIMEOUT)
+    timeout: float = Field(default=DEFAULT_TIMEOUT, gt=0, le=MAX_TIMEOUT)
     retries: int = Field(default=0, ge=0, le=100)
     retry_delay: float = Field(default=1.0, ge=0, le=86_400)
     max_retry_delay: float | None = Field(default=None, ge=0, le=86_400)

@@ -19,3 +19,7 @@ LONGEST_WARNING = 1000
 """The most characters in the warning of an attempt."""
 JSON_TYPES = {"integer": "integer", "number": "number", "boolean": "boolean", "list": "array"}
 """The JSON types of a job's parameters. The values of the other types are strings."""
+DEFAULT_TIMEOUT = 3600.0
+"""The time limit of a task without `timeout`, in seconds."""
+LONGEST_BACKOFF = 300.0
+"""The seconds at which the delay of retries stops doubling, without `maxRetryDelay`."""

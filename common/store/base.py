@@ -14,6 +14,7 @@ from common.domain.batches import batches
 from common.domain.errors import CorruptTask
 from common.domain.status import IN_PROGRESS, Answer
 from common.domain.task import Task
+from common.domain.task_limits import LONGEST_BACKOFF
 from common.features import store_hooks
 from common.store import BATCH
 from common.store.codec import decode_task
@@ -47,7 +48,7 @@ class Limits:
     """How many tasks may wait. Further ones are refused with FULL."""
     lost: int = 3
     """A task fails after this many agents were lost while running it."""
-    longest_backoff: float = 300.0
+    longest_backoff: float = LONGEST_BACKOFF
     """The wait before a retry doubles up to this, unless the task has a `maxRetryDelay`."""
     retention: float = 7 * 86_400.0
     """How long an ended task is kept, with its history, logs and requestId."""

@@ -1,4 +1,4 @@
-"""Reads durations like 90s, 5m, 1h30m or "2 hours"."""
+"""Reads and writes durations like 90s, 5m, 1h30m or "2 hours"."""
 
 import re
 from decimal import Decimal
@@ -33,3 +33,14 @@ def parse_duration(text: str) -> float | None:
     if not all(units) or units != sorted(set(units), reverse=True):
         return None
     return float(sum(Decimal(number) * unit for (number, _), unit in zip(parts, units, strict=True)))
+
+
+def duration_text(seconds: float) -> str:
+    """Return a duration as people write it, like 1h30m. Nothing is rounded."""
+    if seconds % 1:
+        return str(seconds)
+    text, rest = "", int(seconds)
+    for unit, size in (("d", 86_400), ("h", 3600), ("m", 60), ("s", 1)):
+        count, rest = divmod(rest, size)
+        text += f"{count}{unit}" if count else ""
+    return text or "0s"

@@ -11,6 +11,7 @@ from common.domain.task import TaskSpec
 from common.features.admission.field_mistakes import field_mistakes
 from common.features.admission.mistake import Mistake, Path
 from common.features.admission.shell_mistakes import shell_mistakes
+from common.features.admission.time_mistakes import time_mistakes
 from common.features.admission.variable_mistakes import variable_mistakes
 from common.features.admission.variables import When
 from common.text.phrases import phrase
@@ -22,6 +23,7 @@ _FUNCTION = re.compile(r"[^\W\d][\w.]{0,200}:[^\W\d][\w.]{0,200}")
 def mistakes_of_task(task: TaskSpec, path: Path = (), around: Collection[When] = ()) -> Iterator[Mistake]:
     """Yield the mistakes of one task. `around` says which variables its workflow, schedule or job may set."""
     yield from field_mistakes(path, task)
+    yield from time_mistakes(path, task)
     yield from shell_mistakes(path, task)
     yield from variable_mistakes(path, task, around)
     if warning := function_warning(task):

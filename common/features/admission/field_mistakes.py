@@ -5,7 +5,9 @@ from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 
 from common.domain.task import CALL, Submission, TaskSpec
+from common.domain.task_limits import DEFAULT_TIMEOUT
 from common.features.admission.mistake import Mistake, Path, unless_ignored
+from common.features.admission.time_mistakes import timeout_for
 from common.features.admission.variables import RESERVED
 from common.features.notifications.receivers import NotifyValue, list_receivers
 from common.text.phrases import phrase
@@ -81,6 +83,8 @@ def _start_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     if task.delay and task.needs:
         english = "counts from the submission, not from the end of {}. For a pause, need a task that runs `sleep {}`"
         why = phrase("effect.delay", english, task.needs[0], f"{task.delay:.10g}")
+        if task.delay >= DEFAULT_TIMEOUT:
+            why = phrase("effect.long-delay", "{}, with `timeout: {}`", why, timeout_for(task.delay))
         yield Mistake((*path, "delay"), "delay", why)
     if task.when == "always" and not task.needs:
         english = "this task starts at once; list the tasks that it follows in `needs`"

@@ -3,10 +3,12 @@
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime
+from itertools import islice, pairwise
 
 from common.domain.task import TaskSpec
 from common.features.admission.field_mistakes import notify_mistakes
 from common.features.admission.mistake import Mistake, Path
+from common.features.admission.time_mistakes import late_retry_warning
 from common.features.admission.variables import When
 from common.features.notifications.receivers import NotifyValue, list_receivers
 from common.features.schedules.cron import DAY
@@ -16,6 +18,7 @@ from common.features.schedules.schedule import Schedule, Timetable
 from common.features.schedules.timing import LAST_DAY, UNITS, Interval, format_time, parse_interval
 from common.features.workflows.function_names import tasks_by_path
 from common.features.workflows.mistakes import files_of, task_mistakes, unused_files
+from common.text.durations import duration_text
 from common.text.phrases import phrase
 
 _WITHOUT_SUMMER = {"EST": ("America/New_York", "America/Panama"), "MST": ("America/Denver", "America/Phoenix")}
@@ -47,7 +50,9 @@ def schedule_mistakes(path: Path, schedule: Timetable) -> Iterator[Mistake]:
             yield Mistake((*path, "every"), "every", warning)
         if parse_interval(schedule.offset or "0s") >= interval.seconds:
             english = "it acts like `offset: {}`, because whole intervals don't count. To begin later, write `from`"
-            yield Mistake((*path, "offset"), "offset", phrase("schedule.long-offset", english, _span(interval.offset)))
+            yield Mistake(
+                (*path, "offset"), "offset", phrase("schedule.long-offset", english, duration_text(interval.offset))
+            )
     if isinstance(schedule, Schedule):
         yield from _run_mistakes(path, schedule)
 
@@ -120,20 +125,13 @@ def _grid_warning(schedule: Timetable, interval: Interval) -> str:
             "it counts from 1970 in UTC and ignores clock changes, so its first time is {}. "
             "To count from `from`, add `offset: {}`; `offset: 0s` keeps the times"
         )
-        return phrase("schedule.every-from", english, format_time(next(interval.times(start))), _span(start % seconds))
+        return phrase(
+            "schedule.every-from", english, format_time(next(interval.times(start))), duration_text(start % seconds)
+        )
     if in_zone and not start:
         english = "it counts in UTC, and ignores clock changes. For midnight in {} in January, add `offset: {}`"
-        return phrase("schedule.every-days", english, schedule.timezone, _span(-winter % seconds))
+        return phrase("schedule.every-days", english, schedule.timezone, duration_text(-winter % seconds))
     return ""
-
-
-def _span(seconds: int) -> str:
-    """Return a duration like 4d9h."""
-    text = ""
-    for unit, size in reversed(UNITS.items()):
-        count, seconds = divmod(seconds, size)
-        text += f"{count}{unit}" if count else ""
-    return text or "0s"
 
 
 def _run_warnings(schedule: Schedule) -> Iterator[tuple[Path, str]]:
@@ -141,6 +139,11 @@ def _run_warnings(schedule: Schedule) -> Iterator[tuple[Path, str]]:
     if schedule.start_by_next and schedule.catch_up == "all":
         english = "with startByNext, all late runs except the last expire at once. Write `catchUp: last`"
         yield ("catchUp",), phrase("schedule.all-expire", english)
+    if schedule.start_by_next and schedule.task and schedule.task.retries:
+        times = islice(schedule.timing.sources[0].times(_SEASONS[0]), 10)
+        longest = max((later - earlier for earlier, later in pairwise(times)), default=0)
+        if warning := late_retry_warning(schedule.task, longest):
+            yield ("startByNext",), warning
     work, kind = schedule.task or schedule.workflow, "task" if schedule.task else "workflow"
     if work and (warning := notify_warning(schedule.notify, work.notify, f"{kind}.notify")):
         yield ("notify",), warning

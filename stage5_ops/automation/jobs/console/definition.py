@@ -6,6 +6,7 @@ from typing import Any
 from flask import Response, request
 
 from common.features.notifications.urls import hide_urls
+from common.text.durations import duration_text
 from common.text.phrases import phrase
 from common.text.yaml_files import yaml_text
 from stage4_api.api.problems import NOT_FOUND, Problem
@@ -53,6 +54,8 @@ def as_yaml(visit: PageRequest, job: JobDocument) -> str:
     definition: dict[str, Any] = {
         name: deepcopy(value) for name, value in written.items() if name not in RESPONSE_FIELDS
     }
+    if "schedule" in definition:
+        definition["schedule"].setdefault("timezone", "UTC")
     parts = [definition, *(definition.get(name, {}) for name in ("task", "workflow", "schedule"))]
     for part in (*parts, *definition.get("workflow", {}).get("tasks", {}).values()):
         if part.get("approval") == {}:
@@ -61,14 +64,3 @@ def as_yaml(visit: PageRequest, job: JobDocument) -> str:
             if isinstance(part.get(name), float) and part[name].is_integer():
                 part[name] = duration_text(part[name])
     return yaml_text([definition if visit.may("operator") else hide_urls(definition)])
-
-
-def duration_text(seconds: float) -> str:
-    """Return a duration as people write it, like 1h30m. Nothing is rounded."""
-    if seconds % 1:
-        return str(seconds)
-    text, rest = "", int(seconds)
-    for unit, size in (("d", 86_400), ("h", 3600), ("m", 60), ("s", 1)):
-        count, rest = divmod(rest, size)
-        text += f"{count}{unit}" if count else ""
-    return text or "0s"

@@ -6,7 +6,7 @@ from typing import Any
 
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.jobs.parameter_values import as_text
-from stage5_ops.automation.jobs.console.definition import duration_text
+from common.text.durations import duration_text
 from stage5_ops.automation.jobs.console.new_job import DEFAULTS, TICKED, TYPES, JobForm
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.errors import InvalidJob
