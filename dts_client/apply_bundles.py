@@ -21,6 +21,7 @@ from dts_client.bundle_files import Selected, select
 from dts_client.bundles import Bundles
 from dts_client.errors import Rejected, Unavailable
 from dts_client.http import Document, Refused
+from dts_client.local_zone import local_zone_warnings
 from dts_client.project_checks import check_project
 
 _DATA = re.compile(r"\.data\.\w+$")
@@ -38,9 +39,9 @@ class Prepared:
     """By the name of a definition's file: the paths in each of its `files`, and what they have selected."""
 
     def completed(self, result: ApplyReport, stored: Bundles) -> ApplyReport:
-        """Add the warnings about files to a result, and the changed `files` to each field that names a bundle."""
+        """Add the client's warnings to a result, and the changed `files` to each field that names a bundle."""
         listed = cache(partial(self._files, stored))
-        warnings = [*self.warnings, *result["warnings"]]
+        warnings = [*self.warnings, *result["warnings"], *local_zone_warnings(result.get("effective", {}))]
         for change in (changed for target in result["changes"] for changed in target["fields"]):
             if is_files_field(change["field"]):
                 old, new = listed(change["old"]), listed(change["new"])

@@ -69,6 +69,15 @@ class ChangedObject(FileLine):
     fields: list[ChangedField]
 
 
+class Effective(TypedDict):
+    """The time zone, time limits and next time of a job or schedule, including defaults."""
+
+    timezone: str | None
+    timeouts: dict[str, float]
+    next: str | None
+    missingTimezone: str | None
+
+
 class ApplyReport(TypedDict):
     """The answer."""
 
@@ -78,4 +87,5 @@ class ApplyReport(TypedDict):
     changes: list[ChangedObject]
     unchanged: int
     leftovers: list[str]
+    effective: NotRequired[dict[str, Effective]]
     warnings: list[str]

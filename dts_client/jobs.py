@@ -10,7 +10,8 @@ from dts_client.api import path_of
 from dts_client.errors import DtsError, Unanswered, Unavailable
 from dts_client.fields import job_document, params_document
 from dts_client.http import Document, Http, Refused, repeat_with, rest_of
-from dts_client.mistakes import warn, warn_of_mistakes
+from dts_client.local_zone import PREFER_EFFECTIVE, as_stored, warn_of_definition
+from dts_client.mistakes import warn
 from dts_client.resources import item_path, read_all, read_item, run_id_for
 from dts_client.selections import uploader, with_bundle_ids
 from dts_client.status import RunWarning, Status, warnings_of
@@ -154,8 +155,10 @@ class Jobs:
         With `if_revision`, raises Refused unless the job has that revision; 0 means that it must not exist.
         """
         body = with_bundle_ids(job_document(fields), uploader(self._http))
-        stored = self._http.ask("PUT", item_path(PATH, job_id), body, query=_revision(if_revision))
-        return warn_of_mistakes(stored, f"job {job_id}: ")
+        stored = self._http.ask(
+            "PUT", item_path(PATH, job_id), body, query=_revision(if_revision), headers=PREFER_EFFECTIVE
+        )
+        return as_stored(warn_of_definition(stored, f"job {job_id}"))
 
     def delete_job(self, job_id: str, *, if_revision: int | None = None) -> None:
         """Delete a job. Runs that have been started continue."""

@@ -6,7 +6,7 @@ from typing import Any
 
 from dts_client.fields import schedule_document
 from dts_client.http import Document, Http
-from dts_client.mistakes import warn_of_mistakes
+from dts_client.local_zone import PREFER_EFFECTIVE, as_stored, warn_of_definition
 from dts_client.resources import item_path, read_all, read_item
 from dts_client.selections import uploader, with_bundle_ids
 from dts_client.times import Time, time_text
@@ -30,7 +30,8 @@ class Schedules:
 
         Times may be datetimes with a time zone, and durations timedeltas. Write `from_` and `except_` with the `_`.
         """
-        return self._put_schedule(schedule_id, with_bundle_ids(schedule_document(fields), uploader(self._http)))
+        document = with_bundle_ids(schedule_document(fields), uploader(self._http))
+        return as_stored(self._put_schedule(schedule_id, document))
 
     def schedule(self, schedule_id: str) -> Document | None:
         """Return the schedule with its next times and last runs, or None if it does not exist."""
@@ -67,8 +68,8 @@ class Schedules:
 
     def _put_schedule(self, schedule_id: str, document: Document, revision: str = "") -> Document:
         query = [("revision", revision)] if revision else []
-        stored = self._http.ask("PUT", item_path(PATH, schedule_id), document, query=query)
-        return warn_of_mistakes(stored, f"schedule {schedule_id}: ")
+        stored = self._http.ask("PUT", item_path(PATH, schedule_id), document, query=query, headers=PREFER_EFFECTIVE)
+        return warn_of_definition(stored, f"schedule {schedule_id}")
 
     def _run_schedule(self, schedule_id: str) -> Document:
         return self._http.ask("POST", f"{item_path(PATH, schedule_id)}/run", again=False)

@@ -11,6 +11,7 @@ import re
 import signal
 import sys
 import tempfile
+import time
 from collections import defaultdict
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
@@ -87,6 +88,9 @@ def _hide_the_users_variables(config: pytest.Config) -> None:
     kept = without_settings(os.environ).keys() | OPTIONS_OF_TESTS
     for name in [name for name in os.environ if name not in kept or name.lower() in proxies]:
         del os.environ[name]
+    # In another time zone, each schedule without one gets a warning.
+    os.environ["TZ"] = "UTC"
+    time.tzset()
     # Tests put temporary paths into shell commands, and into the names of sockets, which have at most 107 bytes.
     if not re.fullmatch(r"[\w/.-]{1,30}", tempfile.gettempdir()):
         os.environ["TMPDIR"] = tempfile.tempdir = "/tmp"

@@ -12,7 +12,7 @@ FIRST, TIMES = 1_767_225_600, 50
 
 def job_and_schedule(schedule_id: str, schedule: Schedule) -> tuple[Document, Document]:
     """The schedule stays an object of its own, so that an imported one keeps its history and its pause."""
-    fields = {"scheduleId": schedule_id, **schedule.document(), "job": schedule_id}
+    fields = {"scheduleId": schedule_id, **schedule.as_request(), "job": schedule_id}
     # A schedule with a job can't have `startByNext`.
     if fields.pop("startByNext", False):
         times = [FIRST]

@@ -55,7 +55,7 @@ class Passwords:
 
     def _replaced(self, schedule: Schedule, secret_for: Callable[[str, str], str]) -> Schedule:
         """`secret_for` takes a variable and its value, and returns the name of a secret, or '' to leave it."""
-        fields = schedule.document()
+        fields = schedule.as_request()
         task = fields["task"]
         env, secrets = task.get("env", {}), dict(task.get("secrets", {}))
         taken = {*env, *secrets}

@@ -377,7 +377,7 @@ def _best(scores: Mapping[_Job, tuple[int, ...]]) -> _Job | None:
 
 def _marked(schedule: Schedule, options: ImportOptions) -> Schedule:
     """Add the labels and the tag of the source to the schedule's task."""
-    fields = schedule.document()
+    fields = schedule.as_request()
     marks = {"labels": dict(options.labels or {}), "tags": {SOURCE: options.source} if options.source else {}}
     return Schedule.of(fields | {"task": fields["task"] | marks})
 
@@ -392,7 +392,7 @@ def _for_stage_5(schedule: Schedule, user: str, stored: _Job | None, options: Im
 
 def _without(schedule: Schedule, part: str) -> Schedule:
     """Return the schedule without its `source`, or without the `settings` that imports of version 0.2.0 ignored."""
-    fields = schedule.document()
+    fields = schedule.as_request()
     if part == "source":
         fields["task"].pop("tags", None)
     else:

@@ -29,6 +29,6 @@ def new_limit(schedule_id: str, runs: int) -> dict[str, int]:
 
 def with_limit(schedule: Schedule, limits: Mapping[str, int]) -> Schedule:
     """Return the schedule with those of the `limits` that have the PREFIX."""
-    fields = schedule.document()
+    fields = schedule.as_request()
     fields["task"]["limits"] = {key: runs for key, runs in limits.items() if key.startswith(PREFIX)}
     return Schedule.of(fields)

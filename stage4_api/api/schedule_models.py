@@ -81,6 +81,15 @@ class NextTime(ApiModel):
     local: str
 
 
+class EffectiveValues(ApiModel):
+    """What applies to a job or schedule, including defaults. A PUT returns it with `Prefer: effective`."""
+
+    timezone: str | None = Field(description="null for a job without a schedule and without dates")
+    timeouts: dict[str, float] = Field(description="seconds for `task`, or for each step that names no job")
+    next: str | None = Field(description="the next time, in that time zone")
+    missing_timezone: str | None = Field(description="the field to set if the caller does not mean UTC")
+
+
 class SkippedDays(ApiModel):
     """A day on which the schedule's calendar prevents runs, or several in a row up to `until`."""
 
@@ -139,6 +148,7 @@ class ScheduleShown(ScheduleDocument):
     """A schedule with its last runs, newest first."""
 
     runs: list[ScheduleRun]
+    effective: EffectiveValues | None = None
     skippedDays: list[SkippedDays] = Field(default_factory=list)  # noqa: N815  the name in JSON
     warnings: list[str] = Field(default_factory=list)
 
@@ -162,6 +172,7 @@ class ScheduleWritten(ApiModel):
     schedule_id: ScheduleId
     answer: Literal["created", "changed", "unchanged"]
     paused: bool | str
+    effective: EffectiveValues | None = None
     next: list[NextTime]
     skipped_days: list[SkippedDays] = Field(default_factory=list)
     warnings: list[str] = Field(default_factory=list)

@@ -19,6 +19,14 @@ from stage4_api.api.requests import json_body
 from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, Route, retry_once
 
 LARGEST = 2_500_000
+PREFER_EFFECTIVE = {"Prefer": "`effective` adds that field to the answer"}
+
+
+def as_preferred(document: Document, request: Request) -> Document:
+    """Leave out `effective` unless the request asks for it. Programs compare the answers to PUT and GET. Internal."""
+    if "effective" in request.headers.get("Prefer", "").lower():
+        return document
+    return {name: value for name, value in document.items() if name != "effective"}
 
 
 def put_schedule(context: Context, request: Request) -> Reply:
@@ -30,6 +38,7 @@ def put_schedule(context: Context, request: Request) -> Reply:
         lambda: context.service.put_schedule(schedule_id, request.body, request.by, request.query.revision)
     )
     document = with_warnings(_document(changed, schedule_id), context.receiver_warnings(request.body.document()))
+    document = as_preferred(document, request)
     return Reply(document, 201 if changed.created else 200, {"Location": f"/api/v1/schedules/{schedule_id}"})
 
 
@@ -131,6 +140,7 @@ ROUTES = [
         StoreService.put_schedule,
         put_schedule,
         query=models.ScheduleRevision,
+        headers=PREFER_EFFECTIVE,
         body=Body(Schedule, Schedule.parse, LARGEST),
         answers={
             201: ResponseSpec("The schedule is created.", models.ScheduleShown, headers=LOCATION),

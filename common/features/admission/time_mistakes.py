@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from common.clock import SystemClock
 from common.domain.task import MAX_TIMEOUT, TaskSpec
 from common.domain.task_limits import DEFAULT_TIMEOUT, LONGEST_BACKOFF
-from common.features.admission.mistake import Mistake, Path
+from common.features.admission.mistake import Mistake, Path, unless_ignored
 from common.text.durations import duration_text
 from common.text.phrases import phrase
-from common.text.syntax.ignores import Kind, ignored, with_ignore_advice
+from common.text.syntax.ignores import Kind
 from common.text.syntax.shell import CHECKED, shell_and_script
 from common.text.syntax.waits import python_pause, shell_limit, shell_pause
 from common.text.timestamps import to_seconds
@@ -43,8 +43,7 @@ def _timeout_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
         english = "the task is stopped after {}, before the time of its `{}` is over. Give the task `timeout: {}`"
         needed = timeout_for(max(pause, own_limit))
         warning = phrase("effect.long-wait", english, duration_text(task.timeout), command, needed)
-        if why := _unless_ignored(task, warning):
-            yield Mistake((*path, "content"), command, why)
+        yield from unless_ignored(task, Kind.TIMEOUT, Mistake((*path, "content"), command, warning))
 
 
 def _waits(task: TaskSpec) -> tuple[float, float]:
@@ -67,30 +66,21 @@ def _deadline_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
         field = "startBy"
         earliest = max(SystemClock().time() + task.delay, to_seconds(task.start_at) if task.start_at else 0)
         seconds = to_seconds(task.start_by) - earliest
-    if warning := late_retry_warning(task, seconds):
-        yield Mistake((*path, field), field, warning)
+    yield from late_retries((*path, field), task, seconds)
 
 
-def late_retry_warning(task: TaskSpec, seconds: float) -> str:
-    """Return a warning if the delays of all retries pass a deadline in so many seconds; otherwise ''."""
+def late_retries(path: Path, task: TaskSpec, seconds: float) -> Iterator[Mistake]:
+    """Yield a mistake if the delays of all retries pass the deadline at `path`, which is in so many seconds."""
     longest = task.max_retry_delay
     if longest is None:
         longest = max(task.retry_delay, LONGEST_BACKOFF)
     factor = 1 if task.backoff == "fixed" else 2
     total = sum(min(task.retry_delay * factor**failures, longest) for failures in range(task.retries))
     if not 0 < seconds < total:
-        return ""
+        return
     english = (
         "counts only for the first attempt. The retries wait {} in total, and start even after this deadline. "
         "Lower `retries` or `retryDelay`"
     )
-    return _unless_ignored(task, phrase("effect.late-retry", english, duration_text(math.ceil(total))))
-
-
-def _unless_ignored(task: TaskSpec, warning: str) -> str:
-    """Return the warning with the comment that turns it off, or '' if the task's script has that comment."""
-    if task.type not in ("SHELL", "PYTHON"):
-        return warning
-    if Kind.TIMEOUT in ignored(task.content):
-        return ""
-    return with_ignore_advice(warning, Kind.TIMEOUT) if isinstance(task.content, str) else warning
+    warning = phrase("effect.late-retry", english, duration_text(math.ceil(total)))
+    yield from unless_ignored(task, Kind.TIMEOUT, Mistake(path, path[-1], warning))

@@ -16,7 +16,7 @@ RESPONSE_FIELDS = frozenset(
     (
         *("revision", "createdAt", "updatedAt", "updatedBy", "words", "next", "fired", "skipped", "missed"),
         *("running", "waiting", "trouble", "runs", "lastResult", "source", "ownedByJob", "skippedDays", "warnings"),
-        *("stuck", "project"),
+        *("stuck", "project", "effective"),
     )
 )
 """Fields that the API adds. They are ignored, so that the output of `dts schedule get --json` can be applied."""

@@ -8,7 +8,7 @@ from itertools import islice, pairwise
 from common.domain.task import TaskSpec
 from common.features.admission.field_mistakes import notify_mistakes
 from common.features.admission.mistake import Mistake, Path
-from common.features.admission.time_mistakes import late_retry_warning
+from common.features.admission.time_mistakes import late_retries
 from common.features.admission.variables import When
 from common.features.notifications.receivers import NotifyValue, list_receivers
 from common.features.schedules.cron import DAY
@@ -60,6 +60,10 @@ def schedule_mistakes(path: Path, schedule: Timetable) -> Iterator[Mistake]:
 def _run_mistakes(path: Path, schedule: Schedule) -> Iterator[Mistake]:
     yield from (Mistake((*path, *place), place[-1], why) for place, why in _run_warnings(schedule))
     yield from notify_mistakes((*path, "notify"), schedule.notify)
+    if schedule.start_by_next and schedule.task and schedule.task.retries:
+        times = islice(schedule.timing.sources[0].times(_SEASONS[0]), 10)
+        longest = max((later - earlier for earlier, later in pairwise(times)), default=0)
+        yield from late_retries((*path, "startByNext"), schedule.task, longest)
     for place, task in tasks_by_path(schedule.task, schedule.workflow).items():
         yield from fixed_times((*path, *place), task)
 
@@ -139,11 +143,6 @@ def _run_warnings(schedule: Schedule) -> Iterator[tuple[Path, str]]:
     if schedule.start_by_next and schedule.catch_up == "all":
         english = "with startByNext, all late runs except the last expire at once. Write `catchUp: last`"
         yield ("catchUp",), phrase("schedule.all-expire", english)
-    if schedule.start_by_next and schedule.task and schedule.task.retries:
-        times = islice(schedule.timing.sources[0].times(_SEASONS[0]), 10)
-        longest = max((later - earlier for earlier, later in pairwise(times)), default=0)
-        if warning := late_retry_warning(schedule.task, longest):
-            yield ("startByNext",), warning
     work, kind = schedule.task or schedule.workflow, "task" if schedule.task else "workflow"
     if work and (warning := notify_warning(schedule.notify, work.notify, f"{kind}.notify")):
         yield ("notify",), warning

@@ -3,7 +3,8 @@
 import json
 from collections.abc import Collection, Sequence
 from contextlib import suppress
-from typing import Any, cast
+from itertools import chain
+from typing import cast
 
 from common.domain.errors import InvalidSchedule, Rejected
 from common.domain.responses import ChangeResult
@@ -19,6 +20,7 @@ from common.features.queries.documents import task_document, with_warnings
 from common.features.schedules import stage5
 from common.features.schedules.admission import admit_schedule, scheduled_run
 from common.features.schedules.answers import ScheduleDocument
+from common.features.schedules.assumptions import schedule_assumptions
 from common.features.schedules.decision import backfill_runs, initial_decision, manual_run
 from common.features.schedules.documents import command_of, outcomes, run_document, schedule_document, written_document
 from common.features.schedules.merging import merged
@@ -57,13 +59,8 @@ _DELETE_MANY = Audited(
 )
 
 
-def _schedule(schedule: Schedule) -> dict[str, Any]:
-    paused = {"paused": schedule.paused} if "paused" in schedule.model_fields_set else {}
-    return schedule.document() | paused
-
-
-SCHEDULE = Codec(_schedule, Schedule.of)
-SCHEDULES = many(Codec(lambda pair: [pair[0], _schedule(pair[1])], lambda pair: (pair[0], Schedule.of(pair[1]))))
+SCHEDULE = Codec(Schedule.as_request, Schedule.of)
+SCHEDULES = many(Codec(lambda pair: [pair[0], pair[1].as_request()], lambda pair: (pair[0], Schedule.of(pair[1]))))
 
 
 def check_schedule(store: TaskStore, schedule_id: str, schedule: Schedule, *_: object) -> None:
@@ -77,10 +74,12 @@ def _check_with_jobs(store: TaskStore, schedule_id: str, schedule: Schedule, *_:
         stage5.JOBS.target(store).accept_schedule(schedule_id, schedule)
 
 
-def _with_mistakes(document: Document, schedule: Schedule, projects: Sequence[str]) -> Document:
-    return with_warnings(
-        document, [*name_warnings(document["scheduleId"], projects), *as_warnings(mistakes_of_schedule(schedule))]
-    )
+def _explained(store: TaskStore, document: Document, written: Schedule, projects: Sequence[str]) -> Document:
+    """Add `effective` and the warnings to the answer for a schedule that was just stored."""
+    assumed = schedule_assumptions(written, lambda job_id: stage5.JOBS.target(store).zone(job_id))
+    warnings = name_warnings(document["scheduleId"], projects)
+    warnings += as_warnings(chain(assumed.mistakes(), mistakes_of_schedule(written)))
+    return with_warnings(document, warnings) | {"effective": assumed.effective(next(iter(document["next"]), None))}
 
 
 def _has_time(arguments: Document) -> bool:
@@ -117,7 +116,7 @@ class StoreSchedules(Operations):
                 raise _owned(schedule_id, "changed", "Change")
             if answer.done or (revision and answer is not Answer.STALE_STATE):
                 found = self.schedule(schedule_id)
-                document = found and _with_mistakes(found, wanted, projects)
+                document = found and _explained(self._store, found, schedule, projects)
                 return ChangeResult(answer, document, created=answer is Answer.OK and record is None)
         return ChangeResult(Answer.CONFLICT, self.schedule(schedule_id))
 
@@ -142,9 +141,10 @@ class StoreSchedules(Operations):
             seen = record.fields.get("revision", "") if record else ""
             writes.append(ScheduleWrite(schedule_id, wanted, initial_decision(wanted, schedule_id, now), seen))
         stored, projects = [], visible_projects(self._store)
-        for write, record, answer in zip(writes, records, self._store.put_schedules(writes, by), strict=False):
+        answers = self._store.put_schedules(writes, by)
+        for (_, schedule), write, record, answer in zip(schedules, writes, records, answers, strict=False):
             if answer.done:
-                stored.append(_with_mistakes(written_document(write, record, answer, now), write.schedule, projects))
+                stored.append(_explained(self._store, written_document(write, record, answer, now), schedule, projects))
             elif answer is Answer.FENCED:
                 problem = str(_owned(write.schedule_id, "changed", "Change"))
             else:

@@ -13,7 +13,7 @@ from common.domain.status import Answer
 from common.features.workflows.call_arguments import check_calls
 from dts_client.fields import schedule_document
 from dts_client.http import Document, Refused
-from dts_client.mistakes import warn_of_mistakes
+from dts_client.local_zone import as_stored, warn_of_definition
 from dts_client.resources import read_page
 from dts_client.schedules import PATH, Schedules
 from dts_client.selections import uploader, with_bundle_ids
@@ -43,7 +43,7 @@ class ApiSchedules(Schedules):
         bodies = {schedule_id: _body(schedule) for schedule_id, schedule in schedules}
         answer = self._http.ask("POST", f"{PATH}:batch", {"schedules": bodies})
         for stored in answer["schedules"]:
-            warn_of_mistakes(stored, f"schedule {stored['scheduleId']}: ")
+            warn_of_definition(stored, f"schedule {stored['scheduleId']}")
         return answer
 
     def apply_schedule(self, schedule_id: str, **fields: Any) -> Document:
@@ -51,7 +51,7 @@ class ApiSchedules(Schedules):
         from common.features.schedules.schedule import Schedule
 
         document = with_bundle_ids(schedule_document(fields), uploader(self._http))
-        return self.put_schedule(schedule_id, Schedule.of(document)).document or {}
+        return as_stored(self.put_schedule(schedule_id, Schedule.of(document)).document or {})
 
     def schedules(self, limit: int = 100, cursor: str = "") -> tuple[list[Document], str]:
         """Return a page of schedules, sorted by id, and the next cursor ('' after the last one)."""
@@ -85,7 +85,7 @@ class ApiSchedules(Schedules):
 
 def _body(schedule: "Schedule") -> Document:
     check_calls(schedule.workflow.tasks.values() if schedule.workflow else [schedule.task])
-    return schedule.document() | ({"paused": schedule.paused} if "paused" in schedule.model_fields_set else {})
+    return schedule.as_request()
 
 
 def _change(request: Callable[..., Document | None], *args: object) -> ChangeResult:

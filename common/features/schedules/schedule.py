@@ -127,6 +127,11 @@ class Schedule(Timetable):
             fields["task"] = {name: _whole(value) for name, value in fields["task"].items()}
         return fields
 
+    def as_request(self) -> dict[str, Any]:
+        """Return the `document`, with the defaults that have a meaning if they are written. Internal."""
+        paused = {"paused": self.paused} if "paused" in self.model_fields_set else {}
+        return self.document() | self.given_zone() | paused
+
     def check_size(self) -> None:
         """Raise InvalidSchedule if it is too large to be stored."""
         READER.check_size(self.document())

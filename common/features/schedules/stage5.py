@@ -27,6 +27,9 @@ class Jobs(Protocol):
     def accept_schedule(self, schedule_id: str, schedule: Schedule) -> None:
         """Call it before the schedule is stored. Raises InvalidSchedule if it does not fit its jobs."""
 
+    def zone(self, job_id: str) -> str | None:
+        """Return the time zone of a job, or None if it has none or does not exist."""
+
     def scheduled_run(
         self, schedule: Schedule, schedule_id: str, turn: PendingRun, trust: Trust
     ) -> Submission | Workflow:

@@ -1,10 +1,12 @@
-"""Says in one line what a schedule runs. It needs no models, so `dts schedule list` starts quickly. Internal."""
+"""Summarizes the document of a schedule or job. It needs no models, so commands start quickly. Internal."""
 
 import json
 import re
 import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any
+
+from common.domain.task_limits import DEFAULT_TIMEOUT
 
 CRON_SCRIPT = re.compile(r"cd; (.*)|cd\n\{ ([^\n]*)\n\} <<'(DTS_INPUT_*)'\n(.*)\n\3", re.DOTALL)
 """What `dts schedule import` makes of a line: its command; or its command, an end mark and its input."""
@@ -23,6 +25,20 @@ def command_of(schedule: Mapping[str, Any]) -> str:
         return " ".join(["job", task["job"], *(f"{name}={shlex.quote(text)}" for name, text in values.items())])
     content = task.get("content") or ""
     return _cron_line(content) or (content if isinstance(content, str) else shlex.join(content))
+
+
+def timeouts_of(definition: Mapping[str, Any]) -> dict[str, float]:
+    """Return the time limit of its `task`, or of each step, in seconds. A job that it names has its own limits."""
+    tasks = (definition.get("workflow") or {}).get("tasks") or {"task": definition.get("task")}
+    return {name: task.get("timeout", DEFAULT_TIMEOUT) for name, task in tasks.items() if task and not task.get("job")}
+
+
+def steps_by_timeout(timeouts: Mapping[str, float]) -> list[tuple[float, list[str]]]:
+    """Return each time limit with the names of its steps, beginning with the most common limit."""
+    steps: dict[float, list[str]] = {}
+    for name, seconds in timeouts.items():
+        steps.setdefault(seconds, []).append(name)
+    return sorted(steps.items(), key=lambda pair: (-len(pair[1]), pair[0] != DEFAULT_TIMEOUT))
 
 
 def _cron_line(content: str | Sequence[str]) -> str:

@@ -226,6 +226,10 @@ class Timetable(BaseModel):
             self.on_day_off,
         )
 
+    def given_zone(self) -> dict[str, str]:
+        """Return that field if it was given, even as the default, which then gets no warning. Internal."""
+        return {"timezone": self.timezone} if "timezone" in self.model_fields_set else {}
+
     def loaded(self, calendars: Callable[[str], WorkingDays]) -> Self:
         """Return it with the days of its calendar. Until then, a timetable with a calendar has no times."""
         if not self.calendar:

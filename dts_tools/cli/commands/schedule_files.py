@@ -14,6 +14,7 @@ from dts_tools.cli.commands.schedule_storing import (
     changed_fields,
     check_mistakes,
     join_names,
+    note_effective,
     put,
     put_all,
     reporting,
@@ -64,6 +65,7 @@ def apply(ctx: click.Context, files: Sequence[BinaryIO], dry_run: bool, as_json:
         stored = stored_or_none(ctx, redis_url)
         check_mistakes(wanted)
         _preview(wanted, stored, as_json=as_json)
+        _note_assumptions(wanted, quiet=as_json)
         return
     with open_connection(ctx, redis_url) as place:
         stored = all_schedules(place.tasks)
@@ -100,6 +102,16 @@ def _read(files: Sequence[BinaryIO], uploads: "Uploads") -> dict[str, "Schedule"
                 )
             origins.setdefault(schedule_id, name)
     return wanted
+
+
+def _note_assumptions(wanted: dict[str, "Schedule"], *, quiet: bool) -> None:
+    from common.features.schedules.assumptions import schedule_assumptions
+
+    assumed = {schedule_id: schedule_assumptions(schedule) for schedule_id, schedule in wanted.items()}
+    note_effective({schedule_id: values.effective() for schedule_id, values in assumed.items()}, quiet=quiet)
+    for schedule_id, values in assumed.items():
+        for mistake in values.mistakes():
+            print_note(f"warning: {schedule_id}: {mistake.message}")
 
 
 def _preview(wanted: dict[str, "Schedule"], stored: list[dict[str, Any]] | None, *, as_json: bool) -> None:

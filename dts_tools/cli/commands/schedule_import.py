@@ -101,6 +101,7 @@ def import_crontab(
     Exit codes: 0 all lines converted · 2 some were not, or there is none; standard error says why · 5 no server
     """
     from common.features.stage5.teams.projects import DEFAULT_PROJECT
+    from dts_client.local_zone import machine_zones
     from dts_tools.cli.commands.schedule_projects import ProjectLines, writable_projects
     from dts_tools.cli.connection import open_connection
     from dts_tools.cli.problem_notes import warn_without_receiver
@@ -110,7 +111,7 @@ def import_crontab(
     if given["jobs"] and not dry_run:
         raise click.UsageError("--jobs only prints: add `--dry-run > FILE`, then run `dts apply FILE --take-over`")
     options = _options(given)
-    zone = given["timezone"] or _local_zone()
+    zone = given["timezone"] or next(iter(machine_zones()), "UTC")
     entries = _entries(crontab, zone, system=given["system"])
     stored = stored_or_none(ctx, redis_url) if dry_run else []
     with nullcontext() if stored is None else open_connection(ctx, redis_url) as place:
@@ -228,7 +229,7 @@ def _preview(plan: "ImportPlan", *, as_json: bool, as_jobs: bool, compared: bool
     from dts_tools.crontab.jobs import job_and_schedule
 
     steps = [step for step in plan.steps if step.action != "refuse"]
-    by_kind = {"schedules": [{"scheduleId": step.schedule_id, **step.schedule.document()} for step in steps]}
+    by_kind = {"schedules": [{"scheduleId": step.schedule_id, **step.schedule.as_request()} for step in steps]}
     if as_jobs:
         pairs = [job_and_schedule(step.schedule_id, step.schedule) for step in steps]
         by_kind = {"jobs": [job for job, _ in pairs], "schedules": [schedule for _, schedule in pairs]}
@@ -291,13 +292,3 @@ def _note_leftovers(plan: "ImportPlan", options: "ImportOptions") -> None:
             f"Still running, from an earlier import of this or another crontab: {', '.join(plan.unsourced)}. "
             "If their lines are gone, remove them with `dts schedule remove ID`."
         )
-
-
-def _local_zone() -> str:
-    """Return this machine's time zone as an IANA name, as cron uses it, or UTC if it can't be determined."""
-    try:
-        named = Path("/etc/timezone").read_text().strip()
-    except OSError:
-        named = ""
-    linked = Path("/etc/localtime").resolve().as_posix().partition("zoneinfo/")[2]
-    return named or linked or "UTC"

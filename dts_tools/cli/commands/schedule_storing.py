@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from common.features.queries.documents import Agents
     from common.features.schedules.schedule import Schedule
     from common.service.tasks import Tasks
-    from dts_client.apply_types import ChangedObject
+    from dts_client.apply_types import ChangedObject, Effective
 
 BY = "cli"
 PAGE = 1000
@@ -216,8 +216,20 @@ def show(done: Iterable[Done], *, as_json: bool) -> None:
         print_json({"schedules": rows})
     elif cells := [(name, word, next_of(now)) for name, word, now in done]:
         print_table(("schedule", "answer", "next"), cells)
+    note_effective({name: now.get("effective") for name, _, now in done}, quiet=as_json)
     for name, _, now in done:
         print_warnings(now, f"{name}: ")
+
+
+def note_effective(schedules: Mapping[str, "Effective | None"], *, quiet: bool) -> None:
+    """Print the zones, time limits and next times unless `quiet`, and warn if this machine's zone contradicts them."""
+    from dts_client.local_zone import local_zone_warnings
+    from dts_tools.cli.views.effective import print_effective
+
+    if not quiet:
+        print_effective(schedules)
+    for warning in local_zone_warnings(schedules):
+        print_note(f"warning: {warning}")
 
 
 def check_mistakes(schedules: Mapping[str, "Schedule"]) -> None:

@@ -5,7 +5,8 @@ from typing import Any
 
 import click
 
-from common.features.schedules.summary import command_of
+from common.features.schedules.summary import command_of, timeouts_of
+from dts_tools.cli.views.effective import timeouts_text
 from dts_tools.cli.views.task import state_cell
 from dts_tools.output.console import Cell, on_terminal, print_note, print_table, status_cell
 
@@ -123,6 +124,8 @@ def _times(schedule: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
         yield "" if number else "next", f"{one['utc']}  {one['local']}"
     for number, (days, reason) in enumerate(skipped_days(schedule)):
         yield "" if number else "days off", f"{days}  {reason}"
+    if limits := timeouts_text(timeouts_of(schedule)):
+        yield "time limit", limits
 
 
 def run_of(run: Mapping[str, Any]) -> tuple[Cell | str, ...]:

@@ -18,6 +18,7 @@ from stage4_api.api.problems import APPLY_CONFLICT, INVALID_FILES, Problem
 from stage4_api.api.routes import Context
 from stage5_ops.access.secrets.advice import with_one_command
 from stage5_ops.automation.apply.calendar_uses import check_calendar_uses
+from stage5_ops.automation.apply.effective import effective_values
 from stage5_ops.automation.apply.kinds import KINDS, Key, Stored
 from stage5_ops.automation.apply.models import ApplyRequest, ApplyResult
 from stage5_ops.automation.apply.operations import LOCK_SECONDS, StoreApply
@@ -79,6 +80,7 @@ class Applying:
             "changes": [change.document() for change in plan.changes],
             "unchanged": plan.unchanged,
             "leftovers": plan.leftovers,
+            "effective": plan.effective,
             "warnings": plan.warnings,
         }
 
@@ -99,6 +101,9 @@ class Applying:
         plan.errors += self._reference_errors(plan, wanted, doubtful)
         if errors or plan.errors:
             raise _invalid([*errors, *plan.errors])
+        plan.effective, warnings = effective_values(wanted, stored, self._context.clock.time())
+        plan.warnings += warnings
+        self._service.renew_apply(self._id)
         return plan
 
     def _unfinished_runs(self, plan: Plan) -> Iterator[str]:

@@ -134,7 +134,11 @@ def _send(api: "Http", body: "ApplyBody") -> "ApplyReport":
 
 
 def _check_offline(body: "ApplyBody", *, quiet: bool) -> "Document":
+    from common.clock import SystemClock
     from dts_client.apply_bundles import invalid_files, prepare
+    from dts_client.local_zone import local_zone_warnings
+    from dts_tools.cli.views.effective import print_effective
+    from stage5_ops.automation.apply.effective import effective_values
     from stage5_ops.automation.apply.models import AppliedFile
     from stage5_ops.automation.apply.reader import read_files, similar_names
 
@@ -146,7 +150,10 @@ def _check_offline(body: "ApplyBody", *, quiet: bool) -> "Document":
     prepared = prepare(body, refuse_unsent)
     found, errors = read_files([AppliedFile.model_validate(file) for file in prepared.body["files"]])
     warnings = prepared.warnings + [text for one in found.values() if one.model for text in one.warnings({})]
-    warnings += similar_names(found)
+    effective, zone_warnings = effective_values(found, {}, SystemClock().time())
+    warnings += [*similar_names(found), *zone_warnings, *local_zone_warnings(effective)]
+    if not errors and not quiet:
+        print_effective(effective)
     for warning in warnings:
         print_note(f"warning: {warning}")
     if not errors and not quiet:

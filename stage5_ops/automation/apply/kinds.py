@@ -68,6 +68,8 @@ class Stored(TypedDict):
     """Set for a calendar of `default` that the caller may use, but not change."""
     shared: NotRequired[bool]
     """Whether other projects use this calendar."""
+    paused: NotRequired[bool | str]
+    """Whether the own schedule of this job is paused now."""
 
 
 class Step(TypedDict):
@@ -185,12 +187,15 @@ class Jobs(Kind):
         return JobStore(store).ids()
 
     def read(self, store: TaskStore, ids: Sequence[str]) -> list[Stored]:
-        found = filter(None, JobStore(store).read(ids))
+        jobs = JobStore(store)
+        found = [*filter(None, jobs.read(ids))]
+        pauses = jobs.pauses(found)
         return [
             {
                 **self._stored(one.job_id, one.revision, one.source, _readable(one, "job")),
                 "trusted": one.trusted,
                 "typed": one.is_typed,
+                "paused": pauses.get(one.job_id, False),
             }
             for one in found
         ]

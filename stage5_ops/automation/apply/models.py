@@ -2,12 +2,14 @@
 
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import Field, model_validator
+from pydantic import Field, GetPydanticSchema, model_validator
 from typing_extensions import TypedDict
 
 from common.service.diff import FieldChange
+from dts_client.apply_types import Effective
 from dts_client.bundle_format import ID
 from stage4_api.api.routes import ApiModel
+from stage4_api.api.schedule_models import EffectiveValues
 
 Action = Literal["create", "change", "delete"]
 _Path = Annotated[str, Field(max_length=1000)]
@@ -86,6 +88,11 @@ class ApplyResult(TypedDict):
     changes: list[AppliedChange]
     unchanged: int
     leftovers: Annotated[list[str], Field(description="the objects that `prune` would delete, like `job report`")]
+    effective: Annotated[
+        dict[str, Effective],
+        GetPydanticSchema(lambda _, schema_of: schema_of(dict[str, EffectiveValues])),
+        Field(description="for each job and schedule in the files, by names like `job report`"),
+    ]
     warnings: list[str]
 
 

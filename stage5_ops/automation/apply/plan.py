@@ -11,6 +11,7 @@ from common.domain.tracing import caller
 from common.features.operations.declarations import Document
 from common.features.schedules.schedule import Schedule
 from common.service.diff import FieldChange, changed_fields
+from dts_client.apply_types import Effective
 from stage5_ops.automation.apply.kinds import KINDS, Key, Step, Stored
 from stage5_ops.automation.apply.models import Action, AppliedChange, ApplyRequest
 from stage5_ops.automation.apply.reader import Definition, FileError
@@ -51,6 +52,7 @@ class Plan:
     leftovers: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     errors: list[FileError] = field(default_factory=list)
+    effective: dict[str, Effective] = field(default_factory=dict)
 
     @property
     def steps(self) -> list[Step]:

@@ -23,6 +23,7 @@ from dts_client.apply_types import Selection
 from stage5_ops.automation.apply.kinds import KINDS, Key, Kind
 from stage5_ops.automation.apply.models import AppliedFile
 from stage5_ops.automation.apply.selections import with_sent_bundles
+from stage5_ops.automation.jobs.assumptions import empty_timeouts
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 
@@ -62,16 +63,24 @@ class Definition:
         return FileError(self.file.name, line, f"{self.kind.name} {self.id[:100]}: {message}")
 
     def mistakes(self) -> list[Mistake]:
-        return mistakes_in(self.model) if isinstance(self.model, Job | Schedule) else []
+        if not isinstance(self.model, Job | Schedule):
+            return []
+        return [*mistakes_in(self.model), *empty_timeouts(self.model, self.values)]
+
+    @property
+    def name(self) -> str:
+        """Its kind and id, like `job report`."""
+        return f"{self.kind.name} {self.id}"
+
+    def warning(self, mistake: Mistake) -> str:
+        """Return the message of a mistake with its file and line."""
+        line = mistake.line(self.values, self.file.text or "") or self.line or 1
+        return f"{self.file.name}:{line}: {self.name}: {mistake.message}"
 
     def warnings(self, old: dict[str, Any]) -> list[str]:
         """Return the warnings about a valid one that replaces the definition `old`."""
-        name = f"{self.kind.name} {self.id}"
-        found = [f"{name}: {text}" for text in self.kind.warnings(self.model, old)]
-        for mistake in self.mistakes():
-            line = mistake.line(self.values, self.file.text or "") or self.line or 1
-            found.append(f"{self.file.name}:{line}: {name}: {mistake.message}")
-        return found
+        found = [f"{self.name}: {text}" for text in self.kind.warnings(self.model, old)]
+        return [*found, *map(self.warning, self.mistakes())]
 
 
 def read_files(files: Sequence[AppliedFile]) -> tuple[dict[Key, Definition], list[FileError]]:

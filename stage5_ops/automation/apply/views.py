@@ -11,13 +11,16 @@ from dts_client.errors import DtsError
 from dts_client.json_types import Document
 from dts_tools.cli.errors import print_error
 from dts_tools.cli.views.diff import SIGNS, place_of
+from dts_tools.cli.views.effective import print_effective
 from dts_tools.output.console import print_note, waiting
 
 MOST_NAMED = 20
 
 
 def print_summary(result: ApplyReport) -> None:
-    """Print the warnings and the number of changes, on standard error."""
+    """Print the effective values of what has changed, the warnings and the number of changes, on standard error."""
+    changed = (f"{change['kind']} {change['id']}" for change in result["changes"])
+    print_effective({name: result.get("effective", {}).get(name) for name in changed})
     for warning in result["warnings"]:
         print_note(f"warning: {warning}")
     if left := result["leftovers"]:

@@ -12,6 +12,7 @@ from stage4_api.api.models import RunWarning
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel
+from stage4_api.api.schedule_models import EffectiveValues
 from stage4_api.api.workflow_models import EachAgent
 from stage5_ops.automation.jobs.model import JobId
 
@@ -184,6 +185,7 @@ class JobShown(JobFields):
     )
     hook: dict[str, Any] | None = None
     warnings: list[str] | None = Field(None, description="likely mistakes; only in the answer to a PUT")
+    effective: EffectiveValues | None = None
     one_at_a_time: bool | None = None
     any_input: bool = False
     keep: str | None = None

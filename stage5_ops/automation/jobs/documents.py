@@ -116,3 +116,13 @@ def started_document(answer: str, run: RunRef) -> Started:
 def is_written(name: str, value: object) -> bool:
     """Return whether a job's file needs this field of an answer. Two empty values have a meaning."""
     return bool(value) or (name, value) in (("approval", {}), ("oneAtATime", False))
+
+
+def zone_of(job: Mapping[str, Any]) -> str | None:
+    """Return the time zone of a job's schedule and dates. It is None if the job has neither, or hides its schedule."""
+    if job.get("timezone"):
+        return str(job["timezone"])
+    if job.get("schedule"):
+        return str(job["schedule"].get("timezone", "UTC"))
+    has_dates = any("date" in (one.get("type"), one.get("of")) for one in job.get("params", {}).values())
+    return "UTC" if has_dates and (job.get("task") or job.get("workflow")) else None

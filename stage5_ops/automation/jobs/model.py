@@ -55,6 +55,7 @@ RESPONSE_FIELDS = frozenset(
         "allowedAgents",
         "lastSkip",
         "warnings",
+        "effective",
         "project",
     }
 )
@@ -320,6 +321,13 @@ class Job(BaseModel):
         if self.schedule and "paused" in self.schedule.model_fields_set:
             # `paused: false` resumes the schedule; without the field, a pause stays.
             fields["schedule"]["paused"] = self.schedule.paused
+        return fields
+
+    def as_request(self) -> dict[str, Any]:
+        """Return the `document`, with the schedule's `timezone` if that is written, even as UTC."""
+        fields = self.document()
+        if self.schedule:
+            fields["schedule"] |= self.schedule.given_zone()
         return fields
 
     def check_size(self) -> None:

@@ -26,6 +26,7 @@ from common.text.name_patterns import matches
 from dts_client.run_names import RunId
 from stage5_ops.automation.jobs import documents
 from stage5_ops.automation.jobs.agent_values import allowed_agents
+from stage5_ops.automation.jobs.assumptions import job_assumptions
 from stage5_ops.automation.jobs.changes import admit_job
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.mistakes import mistakes_in
@@ -38,7 +39,7 @@ from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.history.runs.reader import RunReader
 
 PATH = "/api/v1/jobs/{jobId}"
-JOB = Codec(Job.document, Job.of)
+JOB = Codec(Job.as_request, Job.of)
 _RUNS = Audited(
     "job.run",
     changed=lambda job_id, run: [job_id, RunRef.of(run).id] if run["answer"] == Answer.OK else [],
@@ -129,13 +130,17 @@ class StoreJobs(Operations):
         With `revision`, the job is changed only if it still has that one; "0" means that it must not exist. Without
         `source`, that stays as it is. Raises InvalidJob; and NeedsAdmin if the job is protected, or would be.
         """
+        assumed = job_assumptions(job, self._jobs.zone)
         job = self._checked(job_id, job, source, admin)
         warnings = name_warnings(job_id, visible_projects(self._store))
-        warnings += [mistake.message for mistake in mistakes_in(job)]
+        warnings += [mistake.message for mistake in (*mistakes_in(job), *assumed.mistakes())]
         if (stored := self._jobs.get(job_id)) and not stored.is_typed and stored.digest != job.digest():
             warnings += first_change_warnings(job)
         answer, created = self._jobs.put(job_id, job, Writer(by, admin, revision), source)
-        return ChangeResult(answer, with_warnings(found, warnings) if (found := self.job(job_id)) else None, created)
+        if not (found := self.job(job_id)):
+            return ChangeResult(answer, None, created)
+        document = with_warnings(found, warnings) | {"effective": assumed.effective(found["next"])}
+        return ChangeResult(answer, document, created)
 
     @reads(Role.OPERATOR, project=From.NEW_NAME, forms={"job": JOB})
     def check_job_draft(self, job_id: str, job: Job, admin: bool) -> dict[str, list[documents.AllowedAgent]]:

@@ -43,8 +43,7 @@ def schedule_args(store: TaskStore, job_id: str, old: Job | None, new: Job) -> l
     if schedule is None:
         return []
     (stored,) = store.schedules([job_id])
-    before, after = _paused(old), _paused(new)
-    if stored and (before == after or (after is None and not before)):
+    if stored and keeps_pause(old, new):
         schedule = schedule.model_copy(update={"paused": stored.paused})
     try:
         schedule = with_calendar(store, schedule)
@@ -63,6 +62,12 @@ def timetable(zone: str, stored: StoredSchedule) -> Timetable:
         local = datetime.fromtimestamp(time, load_zone(zone).info).isoformat()
         found["next"] = {"utc": format_time(time), "local": local}
     return found
+
+
+def keeps_pause(old: Job | None, new: Job) -> bool:
+    """Return whether the stored schedule stays paused or active, whatever the new job's `paused` says."""
+    before, after = _paused(old), _paused(new)
+    return before == after or (after is None and not before)
 
 
 def _paused(job: Job | None) -> bool | str | None:

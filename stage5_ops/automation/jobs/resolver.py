@@ -64,6 +64,9 @@ class Resolver(ScheduleJobs, WorkflowJobs):
         if why := why_newly_empty(self._store, lookup, lookup, schedule_id, schedule):
             raise InvalidSchedule(why)
 
+    def zone(self, job_id: str) -> str | None:
+        return JobStore(self._store).zone(job_id)
+
     def scheduled_run(
         self, schedule: Schedule, schedule_id: str, turn: PendingRun, trust: Trust
     ) -> Submission | Workflow:

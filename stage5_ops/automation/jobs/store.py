@@ -137,6 +137,16 @@ class JobStore:
             found = self._redis.hmget(self._keys.revisions(stored.job_id), [f"{number}:about" for number in numbers])
         return [{"revision": number} | json.loads(text) for number, text in zip(numbers, found, strict=True) if text]
 
+    def zone(self, job_id: str) -> str | None:
+        """Return the time zone of a job or of its own schedule, or None."""
+        return next((job.summary.get("dayZone") or job.timezone or None for job in self.summaries([job_id])), None)
+
+    def pauses(self, jobs: Sequence[StoredJob]) -> dict[str, bool | str]:
+        """Return `paused` of each job's own schedule, by the ids of the jobs that have one."""
+        ids = [job.job_id for job in jobs if job.timezone]
+        schedules = read_schedules(self._store, ids, StoredSchedule.paused)
+        return {job_id: schedule.paused for job_id, schedule in zip(ids, schedules, strict=True)}
+
     def timetables(self, jobs: Sequence[StoredJob]) -> list[Timetable]:
         """Return how each job's own schedule stands."""
         zones = {job.job_id: zone for job in jobs if (zone := job.timezone)}

@@ -288,6 +288,7 @@ tickAll();
 localize(document);
 openOutput();
 document.addEventListener("fresh", openOutput);
+for (const field of document.querySelectorAll("[data-local-zone]")) field.value ||= Intl.DateTimeFormat().resolvedOptions().timeZone;
 const previewed = document.querySelector("form[data-preview]");
 if (previewed) preview(previewed);
 if (document.querySelector("main[data-fresh]")) {

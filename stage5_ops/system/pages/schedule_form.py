@@ -43,7 +43,7 @@ def edit(visit: PageRequest) -> Response:
     if found is None:
         raise unknown(schedule_id)
     refuse_if_applied(visit, found)
-    spec = schedule_from_document(found).document()
+    spec = schedule_from_document(found).as_request()
     cron, task = spec.get("cron", ""), spec.get("task", {})
     given = {name: str(spec.get(name, "")) for name in (*TIMES, *CHOICES)}
     given |= {name: str(task.get(name, "")) for name in OF_TASK}

@@ -5,12 +5,14 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from common.features.schedules.summary import timeouts_of
 from common.features.stage5.jobs.parameter_values import as_text
 from common.features.stage5.jobs.revisions import commit_text
+from dts_tools.cli.views.effective import timeouts_text, zone_text
 from dts_tools.cli.views.task import state_cell
 from dts_tools.cli.views.times import ago, format_duration
 from dts_tools.output.console import Cell, print_table
-from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Timetable
+from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Timetable, zone_of
 from stage5_ops.base.runs import Run
 
 if TYPE_CHECKING:
@@ -39,6 +41,7 @@ def job_row(job: BriefJobDocument, now: float) -> Row:
 
 def job_details(job: JobDocument, now: float, commit: str = "") -> Iterator[tuple[str, Cell | str]]:
     """Yield the names and values of a job, without empty ones and without its definition."""
+    zone = zone_of(job)
     details: dict[str, Cell | str | None] = {
         "jobId": job["jobId"],
         "description": job["description"],
@@ -49,7 +52,9 @@ def job_details(job: JobDocument, now: float, commit: str = "") -> Iterator[tupl
         "updatedBy": job.get("updatedBy"),
         "source": job.get("source"),
         "approval": _approval(job),
-        "next": _next(job, now),
+        "zone": zone and Cell(zone_text(zone), plain=zone),
+        "timeLimit": timeouts_text(timeouts_of(job)),
+        "next": _next_with_local_time(job, now),
         "lastSkip": "{at}, after {after}: {reason}".format_map(job["lastSkip"]) if "lastSkip" in job else None,
         "stuck": job.get("stuck") and Cell(job["stuck"], "bold red"),
         "trouble": (trouble := job.get("trouble")) and Cell(trouble, "red"),
@@ -132,6 +137,12 @@ def _next(job: Timetable, now: float) -> Cell | str:
     if job.get("paused"):
         return Cell("paused", "yellow")
     return _time(following["utc"], now) if (following := job.get("next")) else ""
+
+
+def _next_with_local_time(job: Timetable, now: float) -> Cell | str:
+    if job.get("paused") or not (following := job.get("next")):
+        return _next(job, now)
+    return Cell(f"{ago(following['utc'], now)}, at {following['local']}", plain=following["utc"])
 
 
 def _time(stamp: str, now: float) -> Cell:

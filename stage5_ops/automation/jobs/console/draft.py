@@ -2,13 +2,14 @@
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
 from common.text.phrases import find_phrase, id_of, phrase, values_of
 from common.text.syntax.values import line_of
 from common.text.yaml_files import parse_typed_documents
+from stage5_ops.automation.jobs.assumptions import empty_timeouts, job_assumptions
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
@@ -34,6 +35,7 @@ class Draft:
     text: str
     job_id: str = ""
     revision: str = NEW
+    browser_zone: str = ""
 
     @cached_property
     def _values(self) -> Mapping[str, Any]:
@@ -71,9 +73,14 @@ class Draft:
 
     def warnings(self, job: Job) -> list[Finding]:
         """Return the likely mistakes in the job that `parse` returned."""
+        assumed = job_assumptions(job)
+        # Without a schedule, the form for a run takes its dates from the browser anyway.
+        if job.schedule and self.browser_zone:
+            browser = phrase("schedule.zone-of-browser", "your browser")
+            assumed = replace(assumed, other_zones=[*assumed.other_zones, (browser, self.browser_zone)])
         return [
             Finding(mistake.message, mistake.line(self._values, self.text), is_warning=True)
-            for mistake in mistakes_in(job)
+            for mistake in (*mistakes_in(job), *assumed.mistakes(), *empty_timeouts(job, self._values))
         ]
 
 

@@ -93,7 +93,7 @@ def _store(visit: PageRequest, sent: Draft | JobForm, draft: Draft) -> Response:
     line = draft.text.partition("notify")[0].count("\n") + 1
     refused = [Finding(text, line, is_warning=True) for text in visit.context.receiver_warnings(job.document())]
     lines = {found.message: found.line for found in draft.warnings(job)}
-    texts = (saved.document or {}).get("warnings", lines)
+    texts = dict.fromkeys([*(saved.document or {}).get("warnings", ()), *lines])
     mistakes = [Finding(text, lines.get(text, 1), is_warning=True) for text in texts]
     warnings = [
         FlashMessage(
@@ -138,7 +138,7 @@ def _sent_revision() -> str:
 def _sent(visit: PageRequest) -> Draft | JobForm:
     job_id, revision = (id_of(visit), _sent_revision()) if "job_id" in visit.path else ("", NEW)
     if "text" in request.form:
-        return Draft(with_unix_lines(request.form["text"]), job_id, revision)
+        return Draft(with_unix_lines(request.form["text"]), job_id, revision, request.form.get("zone", "")[:64])
     return JobForm(request.form.to_dict(), visit.words, job_id, revision)
 
 

@@ -1,6 +1,7 @@
 """The addresses of the pages of jobs. Internal."""
 
 from common.features.operations.declarations import role_of
+from common.features.schedules.summary import steps_by_timeout, timeouts_of
 from common.features.stage5.jobs.revisions import commit_text
 from stage5_ops.automation.jobs.console import editor
 from stage5_ops.automation.jobs.console.definition import show_definition
@@ -9,11 +10,19 @@ from stage5_ops.automation.jobs.console.job_list import list_jobs
 from stage5_ops.automation.jobs.console.lookup import child_job, open_run
 from stage5_ops.automation.jobs.console.revisions import commits_of, retry_notes
 from stage5_ops.automation.jobs.console.year import slowness
+from stage5_ops.automation.jobs.documents import zone_of
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.base.machines import placements_of
 from stage5_ops.console.page_request import PageRoute
 
-TEMPLATE_GLOBALS = {"child_job": child_job, "placements_of": placements_of, "slowness": slowness}
+TEMPLATE_GLOBALS = {
+    "child_job": child_job,
+    "placements_of": placements_of,
+    "slowness": slowness,
+    "steps_by_timeout": steps_by_timeout,
+    "timeouts_of": timeouts_of,
+    "zone_of": zone_of,
+}
 TEMPLATE_GLOBALS |= {"commit_text": commit_text, "commits_of": commits_of, "retry_notes": retry_notes}
 PAGES = [
     PageRoute("GET", "/jobs", role_of(StoreJobs.jobs), list_jobs),

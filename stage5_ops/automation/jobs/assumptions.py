@@ -1,0 +1,46 @@
+"""Reports the defaults that a new job gets, and finds what contradicts them in its text. Internal."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from common.features.admission.mistake import Mistake, Path
+from common.features.schedules.assumptions import Assumptions, JobZones, depends_on_zone, named_zones
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.summary import timeouts_of
+from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
+from common.features.workflows.function_names import tasks_by_path
+from common.text.phrases import phrase
+from common.text.syntax.values import to_plain
+from stage5_ops.automation.jobs.documents import zone_of
+from stage5_ops.automation.jobs.model import Job
+
+
+def job_assumptions(job: Job, job_zones: JobZones = lambda _: None) -> Assumptions:
+    """Return the assumptions for a job as it was written."""
+    document = job.document()
+    missing = _missing_zone(job)
+    others = [*named_zones(job.tasks.values(), job.step_jobs, job_zones)] if missing else []
+    return Assumptions(zone_of(document), timeouts_of(document), missing, others)
+
+
+def _missing_zone(job: Job) -> Path:
+    schedule = job.schedule
+    if job.timezone or (schedule and schedule.given_zone()):
+        return ()
+    given = schedule.params if schedule else {}
+    days = (given.get(name, parameter.default) for name, parameter in job.params.items() if parameter.kind == "date")
+    uses_today = any(str(day) in RELATIVE_DAYS for day in days)
+    if schedule and (uses_today or depends_on_zone(schedule)):
+        return "schedule", "timezone"
+    return ("timezone",) if uses_today else ()
+
+
+def empty_timeouts(definition: Job | Schedule, values: Mapping[str, Any]) -> Iterator[Mistake]:
+    """Yield each `timeout: null` in the `values` that the definition was read from."""
+    english = "an empty value means the default of 1h. Write `timeout: 30d` for the longest limit, or remove the field"
+    for path in tasks_by_path(definition.task, definition.workflow):
+        task: Any = values
+        for key in path:
+            task = task.get(key) if isinstance(task, Mapping) else None
+        if isinstance(task, Mapping) and "timeout" in task and to_plain(task["timeout"]) is None:
+            yield Mistake((*path, "timeout"), "timeout", phrase("effect.null-timeout", english))
