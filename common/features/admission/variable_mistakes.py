@@ -103,9 +103,15 @@ def _fulfils(task: TaskSpec, when: When) -> bool:
         When.NEEDS: task.needs,
         When.SHARDS: getattr(task, "shards", None),
         When.SUBMITS: task.submits,
-        When.LARGE_VALUE: task.kwargs or getattr(task, "param_names", ()),
+        When.LARGE_VALUE: task.kwargs or _may_get_large_value(task),
     }
     return bool(fields.get(when))
+
+
+def _may_get_large_value(task: TaskSpec) -> bool:
+    # A reference to another value is a dict too.
+    values = getattr(task, "params", {}).values()
+    return getattr(task, "for_each", None) is not None or any(isinstance(value, list | dict) for value in values)
 
 
 def _set_only(name: str, when: When) -> str:

@@ -123,6 +123,15 @@ def test_a_script_that_has_its_variables_gets_no_warning(content: Any) -> None:
     assert warnings(content) == []
 
 
+def test_a_constant_number_gets_no_file_but_a_value_of_another_step_may() -> None:
+    steps = {
+        "first": {"content": "true", "returns": "json"},
+        "constant": {"content": "cat $TASK_PARAMS/n", "params": {"n": 1}},
+        "reference": {"content": "cat $TASK_PARAMS/n", "params": {"n": {"task": "first"}}},
+    }
+    assert [mistake.path[1] for mistake in mistakes_of_workflow(Workflow.of({"tasks": steps}))] == ["constant"]
+
+
 def test_a_task_has_the_variables_of_its_workflow_schedule_and_job() -> None:
     task = {"content": "ls $TASK_FILES"}
     assert list(mistakes_of_workflow(Workflow.of({"files": FILES, "tasks": {"a": task}}))) == []

@@ -59,6 +59,14 @@ def test_tasks_and_steps_inherit_at_every_depth(office: Office, who: str) -> Non
     assert "private" not in str(office.do(parent, "GET", f"tasks/{last}"))
 
 
+def test_a_child_gets_no_warning_about_the_files_that_it_may_inherit(office: Office) -> None:
+    parent = running(office)
+    task: dict[str, Any] = {"content": "ls $TASK_FILES"}
+    for route, body in (("tasks", task), ("tasks:batch", {"tasks": [task]}), ("workflows", steps(a=task))):
+        assert "is set only" in str(office.do("root", "POST", route, **body))
+        assert "is set only" not in str(office.do(parent, "POST", route, **body))
+
+
 def test_asking_for_more_is_refused_by_name_and_stores_nothing(office: Office) -> None:
     parent = running(office, "root", **OWN)
     for name, value in (MORE | {"project": "other", "taskId": "night.20270101T000000Z"}).items():

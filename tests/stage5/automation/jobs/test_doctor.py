@@ -39,7 +39,9 @@ def test_a_likely_mistake_in_a_stored_job_is_named(redis: Redis) -> None:
     store.jobs.put_job("greet", Job.of({"params": {"name": {}}, "task": {"content": "echo $PARAM_NAM"}}), ANN)
     (found,) = [result for result in checks(store.store, Settings()) if result.verdict == "warn"]
     assert found.name == "job greet"
-    assert found.seen.endswith("did you mean PARAM_NAME?")
+    assert found.seen.endswith(
+        "did you mean PARAM_NAME? If not, add the comment `# dts: ignore[variable]` to the script (in YAML, under `|`)"
+    )
 
 
 def test_only_an_older_job_is_named_for_the_types_that_its_function_gets(redis: Redis) -> None:
