@@ -28,6 +28,9 @@ _ERROR = re.compile(
 _ABOUT = re.compile(r"(?:eval: )?(?:can(?:not|'t) (?:create|open) )?([^:]*)")
 _WORD = re.compile(r"""[^\s;&|()<>'"`=/]+""")
 _SHELLS = ("sh", "ash", "bash", "dash", "ksh")
+_ENDS_WITH_SH = re.compile(r"(?<!\w\.)(?<![bd]a)sh$")
+_CAUSES = {"": '"$', "Bad substitution": "${"}
+"""Some errors name no word of the command. It must then have this text. An empty name comes from an unset variable."""
 _LONGEST_LINE = 2048
 _SEARCHED_FULLY = 256 * 1024
 """After so many bytes, a faster search looks only for the name of the task's own shell."""
@@ -103,12 +106,14 @@ class ShellErrorWatch:
         if has_line and last in self._words and last != "configure":
             return last
         # It may follow a text without a line break.
-        is_appended = has_line and not self._file and shell == "sh" and name.endswith((" sh", "..sh"))
+        is_appended = has_line and not self._file and shell == "sh" and _ENDS_WITH_SH.search(name)
         return shell if is_appended and self._is_about_command(message) else ""
 
     def _is_about_command(self, message: str) -> bool:
         about = _ABOUT.findall(message)[0]
-        return any(part in self._words for part in about.split("/")[-2:] if part not in ("bin", "sbin"))
+        if about in _CAUSES:
+            return _CAUSES[about] in self._command
+        return any(word in self._words for word in _WORD.findall(about)[-2:] if word not in ("bin", "sbin"))
 
     @cached_property
     def _command(self) -> str:
