@@ -150,6 +150,8 @@ class _Run:
             self._await_background()
         finally:
             code, overrun, proof = self._clear()
+        if code == 0 and self.all_ended:
+            return _succeeded(proof.means, certain=proof.certain)
         if self.stopped_for is None:
             result = exit_result(code, overrun)
             return replace(result, proof=proof, background_ended=proof.killed, killed_programs=self.killed_programs)
