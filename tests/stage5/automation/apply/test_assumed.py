@@ -206,7 +206,8 @@ def test_a_wait_beyond_the_time_limit_gets_advice_that_ends_the_warning(fields: 
     (warning,) = task_warnings(**fields)
     (advised,) = re.findall(r"`timeout: (\w+)`", warning)
     assert not task_warnings(**fields | {"timeout": advised})
-    for comment in re.findall("the line `(# dts.*?)`", warning):
+    (comment,) = re.findall("`(# dts.*?)`", warning)
+    if isinstance(fields["content"], str):
         assert not task_warnings(**fields | {"content": f"{fields['content']}\n{comment}"})
 
 

@@ -106,3 +106,21 @@ def test_a_browser_sends_an_untouched_form_back_unchanged(page: Page, backend: C
     page.open("/jobs/daily/edit")
     page.click(".new-job #save")
     page.shows(".messages", "No changes.")
+
+
+def test_the_forms_for_schedules_know_the_zone_of_the_browser(
+    page: Page, chrome: Chrome, backend: ConsoleBackend
+) -> None:
+    put(backend, "nightly", {"schedule": {"cron": "0 3 * * *"}, "workflow": {"tasks": {"a": {"content": "true"}}}})
+    chrome.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": "Asia/Shanghai"})
+    try:
+        page.open("/schedules/new")
+        assert page.run("return document.querySelector('[name=timezone]').value") == "Asia/Shanghai"
+        page.open("/jobs/nightly/edit")
+        page.run(
+            "const area = document.querySelector('textarea'); area.value = area.value.replace('timezone: UTC', '')"
+        )
+        page.type("textarea", " ")
+        page.shows("#findings", "your browser has Asia/Shanghai")
+    finally:
+        chrome.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": ""})
